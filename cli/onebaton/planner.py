@@ -10,13 +10,12 @@ from onebaton.cutover.plan import CUT_GATES, duration
 from onebaton.model import PriorPhase, World
 from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_open, same_schema_only
 from onebaton.rollout.plan import (
-    RUNBOOK,
-    SWAP_RUNBOOK,
     Choice,
     Plan,
     Transition,
     first_of,
     look_ahead,
+    next_in_roll,
     require_bearable,
 )
 from onebaton.rollout.progress import kept_generation
@@ -83,7 +82,7 @@ def next_step(situation: Situation) -> Choice | None:
     """The step to take now; ``None`` if the world is as wanted."""
     if situation.cutting or situation.changes_schema:
         return first_of(cutover.RUNBOOK, situation)
-    return first_of(SWAP_RUNBOOK if situation.swaps else RUNBOOK, situation)
+    return next_in_roll(situation)
 
 
 def describe_roll(wanted: Wanted, world: World, plan: Plan, *, dated: bool = False) -> PlanView:

@@ -18,7 +18,7 @@ from tests.simulation.schedules import drawn
 from onebaton import planner
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model import World
-from onebaton.rollout.plan import Choice, retire_follower
+from onebaton.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.retire import Retire, Swap
@@ -92,8 +92,8 @@ def test_a_leader_that_is_retired_before_the_hand_over_is_found_out(monkeypatch)
         return (Retire(situation.old[0].server), "it is old") if situation.old else None
 
     rules = {retire_follower: retire_whoever}
-    broken = tuple(rules.get(rule, rule) for rule in planner.RUNBOOK)
-    monkeypatch.setattr(planner, "RUNBOOK", broken)
+    broken = tuple(rules.get(rule, rule) for rule in RUNBOOK)
+    monkeypatch.setattr("onebaton.rollout.plan.RUNBOOK", broken)
     monkeypatch.setattr(Retire, "check", lambda _step, _site, _world: True)
     assert found_out("is stopped, and leads")
 
@@ -128,7 +128,7 @@ def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
         spec = situation.place_of(left[0]) if left else None
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
-    monkeypatch.setattr(planner, "SWAP_RUNBOOK", (swap_whoever, *planner.SWAP_RUNBOOK))
+    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_whoever, *SWAP_RUNBOOK))
     monkeypatch.setattr(planner, "require_bearable", lambda *_: None)
     assert found_out("more than one server is down by the tool's doing")
 

@@ -14,7 +14,7 @@ from onebaton import planner
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import NodeState, Schema, Server
 from onebaton.planner import plan_roll
-from onebaton.rollout.plan import Choice, Plan
+from onebaton.rollout.plan import SWAP_RUNBOOK, Choice, Plan
 from onebaton.rollout.repair import plan_swap_back
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
@@ -415,8 +415,8 @@ def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
         spec = situation.place_of(left[0]) if left else None
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
-    broken = (swap_whoever, *planner.SWAP_RUNBOOK)
-    monkeypatch.setattr(planner, "SWAP_RUNBOOK", broken)
+    broken = (swap_whoever, *SWAP_RUNBOOK)
+    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", broken)
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):
         plan_roll(lab.wanted, lab.observe())

@@ -371,6 +371,11 @@ SWAP_RUNBOOK: tuple[Rule, ...] = (
 )
 
 
+def next_in_roll(situation: Situation) -> Choice | None:
+    """The next step of a roll or a swap; ``None`` if the world is as wanted."""
+    return first_of(SWAP_RUNBOOK if situation.swaps else RUNBOOK, situation)
+
+
 def _join(situation: Situation, spec: NodeSpec, why: str) -> Choice:
     ahead = [m for m in situation.new if m.server.address != spec.address]
     member = situation.member_of(spec)

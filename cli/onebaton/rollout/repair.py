@@ -17,7 +17,6 @@ from onebaton.model import (
     World,
     short_name,
 )
-from onebaton.planner import next_step
 from onebaton.rollout.gates import (
     Finding,
     enabled,
@@ -44,6 +43,7 @@ from onebaton.rollout.plan import (
     hand_over,
     heal_member,
     look_ahead,
+    next_in_roll,
     prepare_and_join,
     require_bearable,
     restart,
@@ -139,7 +139,7 @@ def plan_swap_back(former: Wanted, world: World) -> Plan:
     again = "onebaton abort"
     refuse_if_any(former.zone, [*not_cut_over(situation)], again=again)
     require_open(situation, but=(not_older, not_revoked), again=again)
-    return _plan(situation, next_step, (), again)
+    return _plan(situation, next_in_roll, (), again)
 
 
 def former_digest(given_up: Wanted, world: World) -> str:
