@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from onebaton.cutover import plan as cutover
+from onebaton.cutover import rules as cutover
 from onebaton.cutover.cut import CutOver
-from onebaton.cutover.plan import CUT_GATES, duration
+from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.model import PriorPhase, World
 from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_open, same_schema_only
 from onebaton.rollout.plan import (
@@ -63,7 +63,7 @@ def plan_roll(wanted: Wanted, world: World) -> Plan:
     """Plan the steps that are left until only the wanted generation runs the zone.
 
     If the wanted image has another database schema, the plan is a cut-over
-    (:mod:`onebaton.cutover.plan`), which keeps the old generation.
+    (:mod:`onebaton.cutover.rules`), which keeps the old generation.
 
     :raises RefusedError: with all gates that are shut, or if a step would lose the quorum.
     """

@@ -50,7 +50,7 @@ from onebaton.rollout.bootstrap import Found
 from onebaton.rollout.situation import Wanted
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, Restart, Restore
-from onebaton.rollout.steps.nodes import Destroy, Provision, Seed
+from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.rollout.steps.step import Step
 

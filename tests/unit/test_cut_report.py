@@ -10,7 +10,7 @@ from tests.fakes.worlds import wanted, zone
 
 from onebaton.cutover.cut import CutOver, CutReport
 from onebaton.model import Health, Prior, PriorPhase, World
-from onebaton.rollout.steps.nodes import Seed
+from onebaton.rollout.steps.provision import Seed
 from onebaton.views import StepRow
 
 

@@ -17,7 +17,7 @@ from onebaton.node.facts import Configured
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import AT_REST, UnderWay, goal_of
 from onebaton.rollout.situation import Condemned, Wanted
-from onebaton.rollout.steps.nodes import Destroy, Provision
+from onebaton.rollout.steps.provision import Destroy, Provision
 
 OLD = image("6.10.0")
 

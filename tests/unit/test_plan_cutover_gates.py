@@ -6,7 +6,7 @@ import pytest
 from tests.fakes.wanting import NEXT_SCHEMA, lost
 from tests.fakes.worlds import Lab, image, next_release, wanted, zone
 
-from onebaton.cutover.plan import duration
+from onebaton.cutover.rules import duration
 from onebaton.errors import RefusedError
 from onebaton.model import Schema
 from onebaton.planner import plan_roll

@@ -14,7 +14,7 @@ from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join
-from onebaton.rollout.steps.nodes import Provision
+from onebaton.rollout.steps.provision import Provision
 
 #: More than any rollout of nine nodes with a few crashes takes.
 ENOUGH = 200

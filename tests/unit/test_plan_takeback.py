@@ -10,7 +10,7 @@ from onebaton.errors import RefusedError
 from onebaton.model import NodeState, PriorPhase, Schema
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.nodes import Destroy
+from onebaton.rollout.steps.provision import Destroy
 
 
 def served(size: int = 3, slot: str | None = "a") -> Lab:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from onebaton.cutover import rehearse
-from onebaton.cutover.plan import refuse_losses
+from onebaton.cutover.rules import refuse_losses
 from onebaton.node.raft_log import Contents
 from onebaton.rollout.situation import CutWish
 from onebaton.views import RehearsalView

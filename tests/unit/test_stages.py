@@ -27,7 +27,7 @@ from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.stages import CUT, ROLL, itinerary
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, Restart, Restore
-from onebaton.rollout.steps.nodes import Destroy, Provision, Seed
+from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.retire import Retire
 from onebaton.rollout.steps.step import Step
 

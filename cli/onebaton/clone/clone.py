@@ -35,7 +35,7 @@ from onebaton.model import (
 from onebaton.node.seed import Dump
 from onebaton.ports import Store
 from onebaton.rollout.situation import Wanted
-from onebaton.rollout.steps.nodes import Provision
+from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import Site, Stopwatch
 from onebaton.state.store import Note
 

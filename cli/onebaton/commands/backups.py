@@ -334,7 +334,7 @@ def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
     """
     from onebaton.backup.backup import latest
     from onebaton.model import World
-    from onebaton.rollout.steps.nodes import Provision
+    from onebaton.rollout.steps.provision import Provision
 
     step, nowhere = Provision(cluster.wanted.specs("a")), World.without_zone()
     nodes = cluster.platform.nodes()

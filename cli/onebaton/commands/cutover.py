@@ -224,7 +224,7 @@ def _decide_rollback(cluster: Cluster) -> tuple[Reinstate, tuple[str, ...]]:
 def ask_finalize(options: Options) -> str:
     """Say what would be destroyed, and note the old servers that stay: not our nodes."""
     from onebaton.cutover.rollback import machines_that_stay, plan_finalize
-    from onebaton.rollout.steps.nodes import Destroy
+    from onebaton.rollout.steps.provision import Destroy
 
     with open_cluster(options) as cluster:
         cluster.platform.check()

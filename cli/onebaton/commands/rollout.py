@@ -452,7 +452,7 @@ def _agree_on(
 
 def _follow_up(cluster: Cluster, chronicle: Chronicle) -> tuple[Outcome, tuple[str, ...]]:
     """Update the drivers of the hypervisors if configured; otherwise say what would."""
-    from onebaton.rollout.hypervisors import update_drivers
+    from onebaton.rollout.drivers import update_drivers
 
     if not cluster.wanted.syncs_hypervisors:
         return "done", tell_old_drivers(cluster)

@@ -67,7 +67,7 @@ def _change_one(
 
 def ask_replace(options: Options, node: str) -> str:
     """Note each step of a replacement. There is no question if the old machine is gone already."""
-    from onebaton.rollout.steps.nodes import Destroy
+    from onebaton.rollout.steps.provision import Destroy
     from onebaton.rollout.steps.retire import Fence
 
     with open_cluster(options) as cluster:

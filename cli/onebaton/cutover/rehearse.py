@@ -20,7 +20,7 @@ from dataclasses import asdict, dataclass, field, replace
 
 from onebaton.cutover.ahead_copy import VERSIONS
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
-from onebaton.cutover.plan import refuse_losses
+from onebaton.cutover.rules import refuse_losses
 from onebaton.cutover.trial_copy import AheadProof, Migrations
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Host, Image, Member, NodeSpec, NodeState, OnedbRun, World
@@ -28,8 +28,8 @@ from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.gates import large_enough, require_open, same_schema
 from onebaton.rollout.situation import CutWay, CutWish, Situation, Wanted, allowed_outage_s
-from onebaton.rollout.steps.nodes import Destroy, Provision, Seed
 from onebaton.rollout.steps.proof import ship_until_level
+from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import SOLO_ID, Site, Step, Stopwatch, host_named, is_needed
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow

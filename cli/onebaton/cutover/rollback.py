@@ -47,13 +47,13 @@ from onebaton.ports import StandBy
 from onebaton.rollout.gates import Finding, holds_images, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.situation import stage_of
-from onebaton.rollout.steps.nodes import Destroy
 from onebaton.rollout.steps.proof import (
     require_put_away,
     wait_one_vip_holder,
     wait_write_through,
     write_once,
 )
+from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import Site, Step, host_named, host_of
 
 

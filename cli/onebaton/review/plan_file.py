@@ -59,7 +59,7 @@ from onebaton.planner import describe_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import CutWay, Situation, Wanted, schema_of
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.nodes import Destroy, Provision
+from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap
 from onebaton.state.store import canonical, digest_of, read_json
 from onebaton.templates import render_template

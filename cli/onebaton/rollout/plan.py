@@ -51,7 +51,7 @@ from onebaton.model import Member, Node, NodeSpec, Quorum
 from onebaton.rollout.situation import Situation, machine_gone, put_away
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, Restart, Restore
-from onebaton.rollout.steps.nodes import Destroy, Provision, Seed
+from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.retire import Retire, Swap
 from onebaton.rollout.steps.step import Step
 

@@ -60,7 +60,7 @@ from onebaton.rollout.situation import (
     shares_secrets_and_schema,
 )
 from onebaton.rollout.steps.join import Restart
-from onebaton.rollout.steps.nodes import Seed
+from onebaton.rollout.steps.provision import Seed
 from onebaton.rollout.steps.retire import Fence, Park, Retire
 
 GO_ON = "Go on with the rollout instead: `onebaton rollout`."

@@ -47,7 +47,7 @@ from onebaton.rollout.runner import Chronicle, Clearance
 from onebaton.rollout.situation import put_away
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join
-from onebaton.rollout.steps.nodes import Provision, Seed
+from onebaton.rollout.steps.provision import Provision, Seed
 from onebaton.rollout.steps.retire import Retire, Swap
 from onebaton.rollout.steps.step import Step
 from onebaton.state.store import Note
