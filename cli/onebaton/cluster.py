@@ -253,9 +253,9 @@ class Cluster:
     @cached_property
     def platform(self) -> Platform:
         settings = self.config.platform
-        if isinstance(settings, schema.AwsPlatform):
+        if isinstance(settings, schema.AwsConfig):
             return _aws(self, settings)
-        if isinstance(settings, schema.PodmanPlatform):
+        if isinstance(settings, schema.PodmanConfig):
             return _podman(self, settings)
         return make_module_platform(self, settings)
 
@@ -656,7 +656,7 @@ def open_store(place: str, s3: S3Config) -> Store:
     return FolderStore(Path(place))
 
 
-def _podman(cluster: Cluster, settings: schema.PodmanPlatform) -> Platform:
+def _podman(cluster: Cluster, settings: schema.PodmanConfig) -> Platform:
     return PodmanPlatform(
         cluster=cluster.config.zone.name,
         network=cluster.config.network,
@@ -672,14 +672,14 @@ def _podman(cluster: Cluster, settings: schema.PodmanPlatform) -> Platform:
 
 
 def make_module_platform(
-    cluster: Cluster, settings: schema.ModulePlatform | schema.KvmPlatform
+    cluster: Cluster, settings: schema.ModuleConfig | schema.KvmConfig
 ) -> ModulePlatform:
     from onebaton.platform.kvm import KvmPlatform, as_module
     from onebaton.platform.module import ModulePlatform
 
     config = cluster.config
     platform = ModulePlatform
-    if isinstance(settings, schema.KvmPlatform):
+    if isinstance(settings, schema.KvmConfig):
         platform, settings = KvmPlatform, as_module(settings)
     return platform(
         cluster=config.zone.name,
@@ -707,7 +707,7 @@ def _backend(cluster: Cluster, kind: str, region: str | None = None) -> S3Backen
     return S3Backend(config.state, f"terraform/{kind}.tfstate", config.s3, region=region)
 
 
-def _aws(cluster: Cluster, settings: schema.AwsPlatform) -> Platform:
+def _aws(cluster: Cluster, settings: schema.AwsConfig) -> Platform:
     from onebaton.platform.aws import AwsPlatform
 
     configured = cluster.config

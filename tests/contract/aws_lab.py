@@ -67,7 +67,7 @@ class AwsLab:
         self.build_image()
         self.platform = self.new_platform()
 
-    def settings(self, **changes: object) -> schema.AwsPlatform:
+    def settings(self, **changes: object) -> schema.AwsConfig:
         """As ``cluster.yaml`` would say it."""
         values: dict[str, Any] = {
             "kind": "aws",
@@ -87,10 +87,10 @@ class AwsLab:
             "permissions_boundary": BOUNDARY,
             "tags": {"team": "cloud"},
         }
-        return schema.AwsPlatform.model_validate(values | changes)
+        return schema.AwsConfig.model_validate(values | changes)
 
     def new_platform(
-        self, settings: schema.AwsPlatform | None = None, *, folder: str = "state"
+        self, settings: schema.AwsConfig | None = None, *, folder: str = "state"
     ) -> AwsPlatform:
         """As another run of the command would make it.
 

@@ -105,7 +105,7 @@ class KvmLab(ModuleLab):
 
     def new_platform(self, **changes: object) -> KvmPlatform:
         values: dict[str, Any] = {"kind": "kvm", "hosts": self.hosts, "pool": "default-pool"}
-        settings = schema.KvmPlatform.model_validate(values | changes)
+        settings = schema.KvmConfig.model_validate(values | changes)
         return KvmPlatform(settings=as_module(settings), **self.common())
 
     def ask(self, host: str, *words: str) -> str:

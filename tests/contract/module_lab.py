@@ -61,7 +61,7 @@ class ModuleLab:
             "host_key": ("/bin/sh", "scripts/host-key.sh", str(self.machines)),
         }
         return ModulePlatform(
-            settings=schema.ModulePlatform.model_validate(values | changes), **self.common()
+            settings=schema.ModuleConfig.model_validate(values | changes), **self.common()
         )
 
     def common(self) -> dict[str, Any]:

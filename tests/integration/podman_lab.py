@@ -77,7 +77,7 @@ class PodmanLab:
                 subnet=self.subnet,
                 generations={"a": (self._address(11),), "b": (self._address(21),)},
             ),
-            settings=schema.PodmanPlatform(memory_mib=256),
+            settings=schema.PodmanConfig(memory_mib=256),
             state=self.state,
             authorized_key=KEY,
             podman=self.podman,

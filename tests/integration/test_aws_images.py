@@ -16,7 +16,7 @@ from tests.integration.ec2_cloud import REGION, Cloud, cloud, keys_of
 from tests.integration.podman_lab import tiny_root
 
 from onebaton import main
-from onebaton.config.schema import AwsPlatform
+from onebaton.config.schema import AwsConfig
 from onebaton.errors import ConfigError, RefusedError, Status, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import Image, Schema
@@ -222,7 +222,7 @@ def test_the_life_of_images(yard: Yard, tmp_path: Path, capsys: pytest.CaptureFi
     assert all(name.endswith(b.name) for name in yard.left())
 
 
-def settings(service: Cloud, **changes: object) -> AwsPlatform:
+def settings(service: Cloud, **changes: object) -> AwsConfig:
     subnet = {"id": "subnet-00000000000000000", "cidr": "10.213.248.0/24"}
     values = {
         "kind": "aws",
@@ -233,7 +233,7 @@ def settings(service: Cloud, **changes: object) -> AwsPlatform:
         "access": {"operators": ["10.213.248.0/24"]},
         "source_ami": {"owner": "self"},
     }
-    return AwsPlatform.model_validate(values | changes)
+    return AwsConfig.model_validate(values | changes)
 
 
 def aws_build(service: Cloud, **changes: object) -> AwsBuild:

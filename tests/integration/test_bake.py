@@ -63,7 +63,7 @@ class Bakery:
                     "b": (IPv4Address("10.213.250.21"),),
                 },
             ),
-            settings=schema.PodmanPlatform(),
+            settings=schema.PodmanConfig(),
             state=state,
             authorized_key="",
             podman=self.podman,

@@ -79,7 +79,7 @@ def test_a_disk_boots_as_a_node(tmp_path: Path, bridge: str):
     key = tmp_path / "key"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key)], check=True)
     with host(tmp_path / "host", real=True) as address:
-        settings = schema.KvmPlatform(
+        settings = schema.KvmConfig(
             kind="kvm",
             hosts=(address,),
             bridge=bridge,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.commands.adopt import Access, Draft, Found, describe, endpoint_of, platform_of
+from onebaton.commands.adopt import Access, Draft, ForeignZone, describe, endpoint_of, platform_of
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
@@ -77,7 +77,7 @@ FACTS = FrontEndFacts(
 )
 
 
-def found(folder: Path, *machines: str, servers: int = 3) -> Found:
+def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
     zone = Zone(
         0,
         "OpenNebula Berlin",
@@ -87,7 +87,7 @@ def found(folder: Path, *machines: str, servers: int = 3) -> Found:
         ),
     )
     texts = machines or (printed(),)
-    return Found(
+    return ForeignZone(
         access=Access(
             "http://10.0.0.100:2633/RPC2", "oneadmin", folder / "pw", "root", 22, folder / "key"
         ),

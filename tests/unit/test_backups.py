@@ -12,7 +12,7 @@ from onebaton.backup.backup import (
 )
 from onebaton.backup.restic import Snapshot
 from onebaton.backup.restore import Restoring, require_gone
-from onebaton.config.schema import AwsPlatform, KvmPlatform
+from onebaton.config.schema import AwsConfig, KvmConfig
 from onebaton.errors import RefusedError
 from onebaton.image.catalogue import PackageRow, changed_packages
 from onebaton.model import Node, NodeSpec, NodeState
@@ -65,9 +65,9 @@ def test_a_backup_that_broke_off_goes_and_one_that_may_be_under_way_stays():
 
 
 def test_a_restore_elsewhere_does_not_see_the_old_machines():
-    def aws(region: str) -> AwsPlatform:
+    def aws(region: str) -> AwsConfig:
         subnet = {"id": "subnet-0123456789abcdef0", "cidr": "10.0.0.0/24"}
-        return AwsPlatform.model_validate(
+        return AwsConfig.model_validate(
             {
                 "kind": "aws",
                 "region": region,
@@ -80,7 +80,7 @@ def test_a_restore_elsewhere_does_not_see_the_old_machines():
     assert place_of(aws("eu-central-1")) == place_of(aws("eu-central-1"))
     assert place_of(aws("eu-central-1")) != place_of(aws("eu-west-1"))
     far, near = (
-        KvmPlatform(kind="kvm", hosts=(host,))
+        KvmConfig(kind="kvm", hosts=(host,))
         for host in ("qemu+ssh://kvm1/system", "qemu:///system")
     )
     assert place_of(far) == "qemu+ssh://kvm1/system"

@@ -21,7 +21,7 @@ from onebaton.clone.clone import (
 from onebaton.clone.isolation import Place, list_places
 from onebaton.clone.scrub import Production, ScrubRule, read
 from onebaton.config.load import load, written
-from onebaton.config.schema import AwsPlatform, ClusterConfig, StagesConfig
+from onebaton.config.schema import AwsConfig, ClusterConfig, StagesConfig
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.model import ClonePhase
 from onebaton.report.status import clone_row, label
@@ -147,7 +147,7 @@ def on_aws(folder, clone=CLONE, text=ON_AWS) -> ClusterConfig:
 def test_on_aws_a_clone_is_in_its_own_vpc_and_may_do_nothing_to_production(tmp_path):
     own = on_aws(tmp_path)
     platform = own.platform
-    assert isinstance(platform, AwsPlatform)
+    assert isinstance(platform, AwsConfig)
     assert (platform.vpc_id, platform.subnets[0].id, len(platform.subnets)) == (
         "vpc-00000002",
         "subnet-00000002",
@@ -171,7 +171,7 @@ def test_on_aws_a_clone_has_the_profile_that_is_meant_for_clones(tmp_path):
         "    vpc_id: vpc-00000002", "    instance_profile: of-clones\n    vpc_id: vpc-00000002"
     )
     platform = on_aws(tmp_path, text=text).platform
-    assert isinstance(platform, AwsPlatform)
+    assert isinstance(platform, AwsConfig)
     assert platform.instance_profile == "of-clones"
 
 

@@ -13,7 +13,7 @@ from onebaton.model import StateIdentity
 from onebaton.planner import plan_roll
 from onebaton.review.guard import (
     Around,
-    Difference,
+    Deviation,
     PlanGuard,
     changed_around,
     changed_steps,
@@ -39,7 +39,7 @@ def artefact() -> Artefact:
     return planned()[1]
 
 
-def told(found: Iterable[Difference]) -> list[str]:
+def told(found: Iterable[Deviation]) -> list[str]:
     return [str(one) for one in found]
 
 

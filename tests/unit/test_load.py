@@ -8,7 +8,7 @@ import pytest
 
 from onebaton.config import load as module
 from onebaton.config.load import load, schema
-from onebaton.config.schema import AwsPlatform, PodmanPlatform
+from onebaton.config.schema import AwsConfig, PodmanConfig
 from onebaton.errors import ConfigError, Status
 
 GOOD = """\
@@ -680,7 +680,7 @@ TWO_SUBNETS = "10.0.0.0/25}\n    - {id: subnet-1a1b2c3d, cidr: 10.0.0.128/25}"
 def test_nodes_on_aws_are_read_whole(folder):
     config = load(write(folder, ON_AWS), environ={})
     platform = config.platform
-    assert isinstance(platform, AwsPlatform)
+    assert isinstance(platform, AwsConfig)
     assert [(s.id, str(s.cidr)) for s in platform.subnets] == [("subnet-0a1b2c3d", "10.0.0.0/25")]
     assert platform.address.via == "secondary-private-ip"
     assert platform.source_ami.owner == "136693071363"
@@ -696,13 +696,13 @@ def test_an_elastic_ip_serves_nodes_in_several_subnets(folder):
         .replace("10.0.0.23]", "10.0.0.223]")
     )
     config = load(write(folder, text), environ={})
-    assert isinstance(config.platform, AwsPlatform)
+    assert isinstance(config.platform, AwsConfig)
     assert config.platform.address.allocation_id == "eipalloc-0a1b2c3d"
 
 
 def test_a_platform_without_a_kind_is_the_machine_at_hand(folder):
     text = GOOD.replace("  kind: podman", "  memory_mib: 2048")
-    assert load(write(folder, text), environ={}).platform == PodmanPlatform(memory_mib=2048)
+    assert load(write(folder, text), environ={}).platform == PodmanConfig(memory_mib=2048)
 
 
 #: The same on aws.

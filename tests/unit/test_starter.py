@@ -8,15 +8,15 @@ from ruamel.yaml import YAML
 
 from onebaton.config.load import load
 from onebaton.config.schema import (
-    AwsPlatform,
+    AwsConfig,
     ClusterConfig,
     DatabaseConfig,
     Gates,
-    KvmPlatform,
-    ModulePlatform,
+    KvmConfig,
+    ModuleConfig,
     NotifyConfig,
     OnedConfig,
-    PodmanPlatform,
+    PodmanConfig,
     ProbeConfig,
     RolloutConfig,
     S3Config,
@@ -67,7 +67,7 @@ def test_its_values_are_the_defaults(folder):
     assert config.rollout.probe == ProbeConfig()
     assert config.oned == OnedConfig()
     assert config.database == DatabaseConfig()
-    assert config.platform == PodmanPlatform()
+    assert config.platform == PodmanConfig()
     for section in (config.zone, config.zone.vip, config.ssh, config.image):
         for name, field in type(section).model_fields.items():
             if not field.is_required():
@@ -85,7 +85,7 @@ def test_its_values_are_the_defaults(folder):
 def test_on_aws_too_its_values_are_the_defaults(folder):
     config = begin(folder, dataclasses.replace(CHOICES, platform="aws"))
     platform = config.platform
-    assert isinstance(platform, AwsPlatform)
+    assert isinstance(platform, AwsConfig)
     assert platform.clones is not None  # where the clones are that the file speaks of
     sections = (platform, platform.source_ami, platform.volumes, platform.address, platform.clones)
     for section in sections:
@@ -175,7 +175,7 @@ def test_stages_as_they_are_meant(folder):
     assert (config.notify.url.env, config.notify.events) == ("HOOK", ("failed",))
 
 
-@pytest.mark.parametrize("platform", [PodmanPlatform, AwsPlatform, KvmPlatform, ModulePlatform])
+@pytest.mark.parametrize("platform", [PodmanConfig, AwsConfig, KvmConfig, ModuleConfig])
 def test_it_holds_every_option_with_a_comment(platform):
     text = render_config(dataclasses.replace(CHOICES, platform=kind_of(platform)))
     data = YAML(typ="safe", pure=True).load(text)
@@ -185,7 +185,7 @@ def test_it_holds_every_option_with_a_comment(platform):
     unsaid = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
     unsaid.add("backup")
     # On aws platform.source_ami says it.
-    absent = {"image.base"} if platform is AwsPlatform else set()
+    absent = {"image.base"} if platform is AwsConfig else set()
 
     def keys(section: type[Section], values: dict, prefix: str):
         for name, field in section.model_fields.items():

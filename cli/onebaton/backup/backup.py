@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 from onebaton import shell
 from onebaton.backup.restic import Restic, Snapshot, Source
 from onebaton.config.schema import (
-    AnyPlatform,
-    AwsPlatform,
-    KvmPlatform,
-    ModulePlatform,
-    PodmanPlatform,
+    AwsConfig,
+    KvmConfig,
+    ModuleConfig,
+    PlatformConfig,
+    PodmanConfig,
 )
 from onebaton.errors import UnavailableError
 from onebaton.model import EMPTY_LOG_INDEX, Host, Member, World
@@ -284,18 +284,18 @@ def list_servers(world: World) -> list[tuple[str, str, bool]]:
     ]
 
 
-def place_of(platform: AnyPlatform) -> str:
+def place_of(platform: PlatformConfig) -> str:
     """Where a platform's machines are. From another place nobody sees whether they run."""
     here = machine_digest() or socket.gethostname()
     match platform:
-        case AwsPlatform(region=region, vpc_id=vpc):
+        case AwsConfig(region=region, vpc_id=vpc):
             return f"{vpc} in {region}"
-        case KvmPlatform(hosts=hosts):
+        case KvmConfig(hosts=hosts):
             local = any(not urlsplit(host).hostname for host in hosts)
             return " ".join([*sorted(hosts), *([here] if local else [])])
-        case ModulePlatform(inventory=inventory, settings=settings):
+        case ModuleConfig(inventory=inventory, settings=settings):
             return json.dumps([inventory, settings], sort_keys=True, default=str)
-        case PodmanPlatform():
+        case PodmanConfig():
             return here
 
 

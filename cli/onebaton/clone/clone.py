@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 
 from onebaton.clone.isolation import CloneNodes, Place, list_places
 from onebaton.clone.scrub import Identity, Production, ScrubRule
-from onebaton.config.schema import AwsPlatform, ClusterConfig
+from onebaton.config.schema import AwsConfig, ClusterConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError, StepFailedError
@@ -146,13 +146,13 @@ def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> 
         "fence": production.clones.fence if production.clones is not None else "platform",
         "apart_from": [str(production.network.subnet)],
     }
-    if isinstance(platform, AwsPlatform):
+    if isinstance(platform, AwsConfig):
         del data["image"]["base"]  # platform.source_ami takes its place
         _move_on_aws(data, platform, clone)
     return data
 
 
-def _move_on_aws(data: dict[str, Any], platform: AwsPlatform, clone: Clone) -> None:
+def _move_on_aws(data: dict[str, Any], platform: AwsConfig, clone: Clone) -> None:
     """Move a clone's configuration to the VPC for clones.
 
     It gets nothing that could act on production: neither the Elastic IP nor the right to move

@@ -136,7 +136,7 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ForeignZone:
     """A zone that somebody else built.
 
     :param leader: ``None`` if no server says that it leads.
@@ -167,7 +167,7 @@ class Found:
         return count if count % 2 else count + 1
 
 
-def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> Found:
+def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
     """Read everything; UnavailableError if no machine of the zone can be read over ssh."""
     from onebaton.node import foreign
     from onebaton.node.facts import ask_each, facts_script, parse_facts
@@ -205,7 +205,7 @@ def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> Found:
     for one in machines.values():
         taken |= {address.ip for _, address in (*one.addresses, *_vips(one))}
     taken |= {address for address in map(_address, hosts) if address is not None}
-    return Found(
+    return ForeignZone(
         access=access,
         zone=zone,
         leader=leader,
@@ -269,7 +269,7 @@ class Draft:
         self.remarks[key] = f"GUESS: {text}"
 
 
-def describe(found: Found, platform: str, folder: Path) -> Draft:
+def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
     """Decide what the configuration says.
 
     :param folder: of the file: paths below it are written without it.
@@ -332,7 +332,7 @@ def _path(path: Path, folder: Path) -> str:
     return str(whole.relative_to(folder)) if whole.is_relative_to(folder) else str(whole)
 
 
-def _zone(draft: Draft, found: Found, platform: str, folder: Path) -> dict[str, object]:
+def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict[str, object]:
     from onebaton.config.starter import interface_of
 
     access, machine = found.access, found.machine
@@ -438,7 +438,7 @@ def _choose(repositories: Sequence[Repository]) -> Repository | None:
     return next(iter((*named, *reversed(others))), None)
 
 
-def _network(draft: Draft, found: Found, platform: str) -> dict[str, object]:
+def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
     from onebaton.config.starter import GENERATIONS
 
     subnet = _own_address(found.machine, found.host.address).network
@@ -470,7 +470,7 @@ def _raft(machine: Foreign) -> Iterator[tuple[str, object]]:
             yield name, value
 
 
-def _losses(found: Found) -> Iterator[str]:
+def _losses(found: ForeignZone) -> Iterator[str]:
     """What a rollout could not take over, or not go on with."""
     settings = found.machine.settings
     mode = settings.get("FEDERATION/MODE", "STANDALONE")

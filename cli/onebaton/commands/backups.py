@@ -294,7 +294,7 @@ def _require_gone(cluster: Cluster, backup: Backup, gone: str | None) -> None:
     """Check that no machine of the old zone runs."""
     from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, place_of
     from onebaton.backup.restore import find_unused, require_gone
-    from onebaton.config.schema import ModulePlatform
+    from onebaton.config.schema import ModuleConfig
     from onebaton.node.configuration import read_files
 
     config = cluster.config
@@ -302,7 +302,7 @@ def _require_gone(cluster: Cluster, backup: Backup, gone: str | None) -> None:
     if gone not in (None, name):
         raise UsageError(f"--gone: the zone is called {name}", resolution="Give its name.")
     # Without its state, a module of the operator's shows only what its inventory lists.
-    sees_all = not isinstance(config.platform, ModulePlatform) or bool(config.platform.inventory)
+    sees_all = not isinstance(config.platform, ModuleConfig) or bool(config.platform.inventory)
     unseen: list[str] = []
     # The zone may have been elsewhere when this backup was made, or when the newest one was.
     for one in {one.name: one for one in (backup, _backups(cluster)[-1])}.values():

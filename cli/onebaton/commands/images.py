@@ -115,7 +115,7 @@ def _platform_build(cluster: Cluster) -> PlatformBuild:
     from onebaton.config import schema
 
     settings = cluster.config.platform
-    if isinstance(settings, schema.AwsPlatform):
+    if isinstance(settings, schema.AwsConfig):
         from onebaton.platform.aws_images import AwsBuild
 
         return AwsBuild(
@@ -127,7 +127,7 @@ def _platform_build(cluster: Cluster) -> PlatformBuild:
     from onebaton.platform.podman_images import Podman, PodmanBuild
 
     base, podman = cluster.config.image.base, Podman(cluster.local / "podman")
-    if isinstance(settings, schema.PodmanPlatform):
+    if isinstance(settings, schema.PodmanConfig):
         return PodmanBuild(base, podman, cluster.local / "bake", cluster.reporter)
     from onebaton.platform.disks import FOLDER, DiskBuild
 
@@ -178,11 +178,11 @@ def add(
     It has to hold all that `onebaton bake` puts into one (packer/provision, packer/files). It is
     not tried.
     """
-    from onebaton.config.schema import ModulePlatform
+    from onebaton.config.schema import ModuleConfig
     from onebaton.platform.module import describe_named
 
     with open_cluster(options) as cluster, hold_lock(cluster, "images add"):
-        if not isinstance(cluster.config.platform, ModulePlatform):
+        if not isinstance(cluster.config.platform, ModuleConfig):
             raise UsageError(
                 f"the platform {cluster.config.platform.kind} takes no images by name",
                 resolution="Bake one: onebaton bake",

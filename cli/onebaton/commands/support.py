@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from onebaton.cluster import Cluster, Options
-    from onebaton.node.oned_log import Entry
+    from onebaton.node.oned_log import LogLine
 
 app = new_app()
 
@@ -90,7 +90,7 @@ def logs(
     return show
 
 
-def _line(entry: Entry, width: int) -> str:
+def _line(entry: LogLine, width: int) -> str:
     moment = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry.at))
     return f"{moment}  {entry.machine:<{width}}  {entry.text}"
 

@@ -27,7 +27,7 @@ from onebaton.views import ReportView
 
 if TYPE_CHECKING:
     from onebaton.cluster import Cluster, Options
-    from onebaton.config.schema import ModulePlatform
+    from onebaton.config.schema import ModuleConfig
     from onebaton.rollout.plan import Plan
 
 app = new_app()
@@ -119,7 +119,7 @@ def check(
     made.
     """
     from onebaton.config.load import load
-    from onebaton.config.schema import ModulePlatform
+    from onebaton.config.schema import ModuleConfig
     from onebaton.report.console import show_line
 
     cluster = load(config, version=version, state=state, files=not without_files)
@@ -127,13 +127,13 @@ def check(
     show_line(f"ok: {config}")
     show_line(f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}")
     show_line(f"ok: OpenNebula {image.version} on {cluster.platform.kind}")
-    if isinstance(cluster.platform, ModulePlatform) and not without_files:
+    if isinstance(cluster.platform, ModuleConfig) and not without_files:
         with open_options(config=config, state=state, version=version) as options:
             _check_module(options, cluster.platform)
         show_line(f"ok: the module {cluster.platform.module} keeps the contract")
 
 
-def _check_module(options: Options, settings: ModulePlatform) -> None:
+def _check_module(options: Options, settings: ModuleConfig) -> None:
     from onebaton.cluster import make_module_platform
 
     with open_cluster(options) as cluster:

@@ -26,10 +26,10 @@ from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from onebaton.config.schema import (
-    AwsPlatform,
+    AwsConfig,
     AwsSubnet,
     ClusterConfig,
-    PodmanPlatform,
+    PodmanConfig,
     VipConfig,
 )
 from onebaton.config.types import (
@@ -456,7 +456,7 @@ def _find_conflicts(config: ClusterConfig) -> Iterator[Conflict]:
     for rule in _RULES:
         yield from _until_wrong(rule(config))
     platform = vars(config).get("platform")  # it may be wrong itself
-    if isinstance(platform, AwsPlatform):
+    if isinstance(platform, AwsConfig):
         for aws_rule in _AWS_RULES:
             yield from _until_wrong(aws_rule(config, platform))
 
@@ -533,7 +533,7 @@ def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
 def _vip_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     platform = config.platform
     # An Elastic IP is not in the nodes' own network.
-    if not (isinstance(platform, AwsPlatform) and platform.address.via == "elastic-ip"):
+    if not (isinstance(platform, AwsConfig) and platform.address.via == "elastic-ip"):
         yield from _is_free("zone.vip.address", config.zone.vip.address.ip, config.network.subnet)
 
 
@@ -646,7 +646,7 @@ def _clones_apart(config: ClusterConfig) -> Iterator[Conflict]:
 def _clones_fenced(config: ClusterConfig) -> Iterator[Conflict]:
     """Somebody keeps each clone's network apart."""
     platform, clones = config.platform, config.clones
-    is_fenced = isinstance(platform, PodmanPlatform | AwsPlatform)
+    is_fenced = isinstance(platform, PodmanConfig | AwsConfig)
     if not is_fenced and clones is not None and clones.fence != "own":
         yield "clones.fence", f"must be own: the platform {platform.kind} fences no network"
 
@@ -659,7 +659,7 @@ def _clones_fit(config: ClusterConfig) -> Iterator[Conflict]:
         yield "clones", "must not be in a clone's own file: a clone has no clones"
     size = config.clones.size
     # Its own address, the gateway, the virtual IP and the broadcast; AWS keeps two more.
-    not_for_nodes = 6 if isinstance(config.platform, AwsPlatform) else 4
+    not_for_nodes = 6 if isinstance(config.platform, AwsConfig) else 4
     for place, subnet in _entries("clones.subnets", config.clones.subnets):
         if subnet.num_addresses < 2 * size + not_for_nodes:
             yield place, f"{subnet} is too small for two generations of {size} nodes and a VIP"
@@ -677,12 +677,12 @@ def _aws_ranges(place: str, subnets: Iterable[AwsSubnet]) -> list[Range]:
     ]
 
 
-def _aws_base(config: ClusterConfig, _platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_base(config: ClusterConfig, _platform: AwsConfig) -> Iterator[Conflict]:
     if "base" in config.image.model_fields_set:
         yield "image.base", "is for other platforms: on aws, use platform.source_ami"
 
 
-def _aws_subnets(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_subnets(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     subnets = _aws_ranges("platform.subnets", platform.subnets)
     yield from _overlaps(combinations(subnets, 2))
     for place, subnet in subnets:
@@ -690,7 +690,7 @@ def _aws_subnets(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Confl
             yield place, f"{subnet} is outside network.subnet {config.network.subnet}"
 
 
-def _aws_nodes(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_nodes(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """Each node's address is in a subnet, and free there."""
     subnets = _aws_ranges("platform.subnets", platform.subnets)
     if len(subnets) < len(platform.subnets):
@@ -704,7 +704,7 @@ def _aws_nodes(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflic
             yield place, f"{address} of {own} is reserved by AWS"
 
 
-def _aws_allocation(_config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_allocation(_config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """An Elastic IP is named by its allocation."""
     is_elastic = platform.address.via == "elastic-ip"
     if is_elastic and platform.address.allocation_id is None:
@@ -713,7 +713,7 @@ def _aws_allocation(_config: ClusterConfig, platform: AwsPlatform) -> Iterator[C
         yield "platform.address.allocation_id", "is for platform.address.via elastic-ip"
 
 
-def _aws_vip(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_vip(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """A private address moves within its subnet only."""
     if platform.address.via == "elastic-ip":
         address = config.zone.vip.address
@@ -732,7 +732,7 @@ def _aws_vip(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]
                 yield "zone.vip.address", f"{address.ip} is not in {subnet}, the nodes' subnet"
 
 
-def _aws_hook(config: ClusterConfig, _platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_hook(config: ClusterConfig, _platform: AwsConfig) -> Iterator[Conflict]:
     """The image's own hook moves the address, and moves one."""
     if config.zone.more_vips:
         yield "zone.more_vips", "is for other platforms: on aws a zone has one address"
@@ -740,7 +740,7 @@ def _aws_hook(config: ClusterConfig, _platform: AwsPlatform) -> Iterator[Conflic
         yield "zone.hook", "is for other platforms: on aws the image has its own"
 
 
-def _aws_clones(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_clones(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """Clones have a VPC apart from the zone's."""
     if config.clones is None:
         return
@@ -750,7 +750,7 @@ def _aws_clones(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Confli
         yield "platform.clones.vpc_id", "is the zone's own VPC, so clones could reach the zone"
 
 
-def _aws_clones_profile(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_clones_profile(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """Clones have no right to act on the zone."""
     if config.clones is not None and platform.clones is not None:
         profile = platform.clones.instance_profile
@@ -761,7 +761,7 @@ def _aws_clones_profile(config: ClusterConfig, platform: AwsPlatform) -> Iterato
             )
 
 
-def _aws_clones_subnets(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_clones_subnets(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """Each subnet for clones is described."""
     if config.clones is not None and platform.clones is not None:
         described = _aws_ranges("platform.clones.subnets", platform.clones.subnets)
@@ -772,7 +772,7 @@ def _aws_clones_subnets(config: ClusterConfig, platform: AwsPlatform) -> Iterato
                 yield place, f"{subnet} is not in platform.clones.subnets"
 
 
-def _aws_clones_endpoints(config: ClusterConfig, platform: AwsPlatform) -> Iterator[Conflict]:
+def _aws_clones_endpoints(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:
     """What clones may reach is apart from the zone and its hypervisors."""
     if config.clones is not None and platform.clones is not None:
         reached = [*_entries("platform.clones.endpoints", platform.clones.endpoints)]
@@ -800,7 +800,7 @@ _RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _clones_fenced,
     _clones_fit,
 )
-_AWS_RULES: tuple[Callable[[ClusterConfig, AwsPlatform], Iterator[Conflict]], ...] = (
+_AWS_RULES: tuple[Callable[[ClusterConfig, AwsConfig], Iterator[Conflict]], ...] = (
     _aws_base,
     _aws_subnets,
     _aws_nodes,

@@ -164,7 +164,7 @@ class ImageConfig(Section):
     """Additional provisioning scripts, run in this order at the end of the bake."""
 
 
-class PodmanPlatform(Section):
+class PodmanConfig(Section):
     """Nodes are system containers on this machine."""
 
     kind: Literal["podman"] = "podman"
@@ -252,7 +252,7 @@ class AwsTimeouts(Section):
     """Deadline of an image's trial boot, in seconds."""
 
 
-class AwsPlatform(Section):
+class AwsConfig(Section):
     """Nodes are EC2 instances in one VPC.
 
     Keys come from the usual AWS places: environment, profile, the machine's role.
@@ -291,7 +291,7 @@ class AwsPlatform(Section):
     timeouts: AwsTimeouts = AwsTimeouts()
 
 
-class ModulePlatform(Section):
+class ModuleConfig(Section):
     """Nodes are made by your own Terraform module. docs/platforms.md has its contract."""
 
     kind: Literal["module"]
@@ -314,7 +314,7 @@ class ModulePlatform(Section):
     """Deadline of these two programs, in seconds."""
 
 
-class KvmPlatform(Section):
+class KvmConfig(Section):
     """Nodes are virtual machines of libvirt, on one or more hosts."""
 
     kind: Literal["kvm"]
@@ -341,7 +341,7 @@ class KvmPlatform(Section):
 
 
 #: What ``platform`` may be; ``kind`` tells which.
-AnyPlatform = PodmanPlatform | AwsPlatform | KvmPlatform | ModulePlatform
+PlatformConfig = PodmanConfig | AwsConfig | KvmConfig | ModuleConfig
 
 
 class GenerationsConfig(Section):
@@ -780,7 +780,7 @@ class ClusterConfig(Section):
 
     zone: ZoneConfig
     image: ImageConfig
-    platform: AnyPlatform = Field(discriminator="kind")
+    platform: PlatformConfig = Field(discriminator="kind")
     """Where nodes run."""
     network: NetworkConfig
     ssh: SshConfig
@@ -815,7 +815,7 @@ class ClusterConfig(Section):
     def _which_platform(cls, value: object) -> object:
         # Pydantic wants the tag of a union to be there.
         if isinstance(value, Mapping) and "kind" not in value:
-            return {"kind": PodmanPlatform.model_fields["kind"].default, **value}
+            return {"kind": PodmanConfig.model_fields["kind"].default, **value}
         return value
 
     @field_validator("local")

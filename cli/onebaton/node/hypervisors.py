@@ -79,7 +79,7 @@ def find_strays(ssh: Ssh, frontend: Host, database: str) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
+class Placement:
     """A virtual machine in OpenNebula's database.
 
     :param host: where it should run; empty if it should not.
@@ -92,14 +92,14 @@ class Machine:
 
 def compare_places(output: str) -> Iterator[str]:
     """Read what ``running_machines.sh`` prints; a sentence for each difference."""
-    known: dict[str, Machine] = {}
+    known: dict[str, Placement] = {}
     found: defaultdict[str, set[str]] = defaultdict(set)
     asked: set[str] = set()
     silent: set[str] = set()
     for line in output.splitlines():
         match line.split("\t"):
             case ["known", number, domain, host, state]:
-                machine = Machine(f"virtual machine {number}", host, state == RUNNING)
+                machine = Placement(f"virtual machine {number}", host, state == RUNNING)
                 known[domain or f"one-{number}"] = machine
             case ["runs", domain, host]:
                 found[domain].add(host)

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from onebaton.config.schema import AwsPlatform, ClusterConfig
+from onebaton.config.schema import AwsConfig, ClusterConfig
 from onebaton.errors import StepFailedError
 from onebaton.model import VENDORS_HOOK, RaftHook, Secret
 from onebaton.templates import render_template
@@ -306,7 +306,7 @@ def hook_of(config: ClusterConfig, role: str) -> RaftHook:
     """The hook by which a new ``leader`` takes the virtual IPs, or a new ``follower`` gives them
     up."""
     platform, hook = config.platform, list(config.zone.hook)
-    if isinstance(platform, AwsPlatform):
+    if isinstance(platform, AwsConfig):
         hook = [AWS_COMMAND]
         if platform.address.allocation_id is not None:
             hook += ["--elastic-ip", platform.address.allocation_id]

@@ -31,7 +31,7 @@ _SECRETS = (
 )
 
 
-class Entry(NamedTuple):
+class LogLine(NamedTuple):
     """A line of a log; ``at`` is exact to the second."""
 
     at: float
@@ -48,7 +48,7 @@ def read_logs(
     errors: bool = False,
     follow: bool = False,
     warn: Callable[[str], None],
-) -> Iterator[Entry]:
+) -> Iterator[LogLine]:
     """Read the logs of all machines at once, by time.
 
     :param lines: how many of each machine, if no time is given.
@@ -63,7 +63,7 @@ def read_logs(
         follow="yes" if follow else "no",
     )
     #: ``None`` for a machine that has no more to say.
-    said: queue.SimpleQueue[Entry | None] = queue.SimpleQueue()
+    said: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
 
     def listen(host: Host) -> None:
         timeout_s = FOLLOW_S if follow else READ_S
@@ -84,7 +84,7 @@ def read_logs(
         threading.Thread(target=listen, args=(host,), daemon=True, name="log").start()
     left = len(machines)
     while left:
-        batch: list[Entry] = []
+        batch: list[LogLine] = []
         until = time.monotonic() + TOGETHER_S
         while left and (not follow or time.monotonic() < until):
             try:
@@ -98,7 +98,7 @@ def read_logs(
         yield from sorted(batch, key=lambda entry: entry.at)
 
 
-def parse(machine: str, lines: Iterable[str]) -> Iterator[Entry]:
+def parse(machine: str, lines: Iterable[str]) -> Iterator[LogLine]:
     """Entries of what ``read_log.sh`` prints, without secrets.
 
     A line without a time belongs to the one before.
@@ -111,7 +111,7 @@ def parse(machine: str, lines: Iterable[str]) -> Iterator[Entry]:
         found = _LINE.fullmatch(line)
         if found is not None:
             at = _seconds(f"{found[1]} {offset}")
-        yield Entry(at, machine, hide_secrets(found[2] if found is not None else line))
+        yield LogLine(at, machine, hide_secrets(found[2] if found is not None else line))
 
 
 @lru_cache(1024)  # many lines have the same time

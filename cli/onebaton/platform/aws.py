@@ -227,7 +227,7 @@ class AwsPlatform(TerraformPlatform):
         self,
         *,
         cluster: str,
-        settings: schema.AwsPlatform,
+        settings: schema.AwsConfig,
         oned_port: int,
         ssh_port: int,
         packages: Sequence[str],

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from onebaton.config.schema import AwsPlatform
+from onebaton.config.schema import AwsConfig
 from onebaton.errors import ConfigError, DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.image.packer import Packer
 from onebaton.image.recipe import Recipe
@@ -183,7 +183,7 @@ class AwsBuild:
     plugin = ("amazon", ">= 1.2.0")
 
     def __init__(
-        self, settings: AwsPlatform, *, cluster: str, reporter: Reporter, clock: Clock
+        self, settings: AwsConfig, *, cluster: str, reporter: Reporter, clock: Clock
     ) -> None:
         self._settings = settings
         self._ec2 = aws_session.ec2(settings)

@@ -26,9 +26,9 @@ _LABEL = re.compile(r"""(\w+)=["']([^"']*)["']""")
 HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
-def as_module(settings: schema.KvmPlatform) -> schema.ModulePlatform:
+def as_module(settings: schema.KvmConfig) -> schema.ModuleConfig:
     """Describe our own module as an operator would describe his."""
-    return schema.ModulePlatform(
+    return schema.ModuleConfig(
         kind="module",
         module=part("terraform", "kvm"),
         settings=settings.model_dump(mode="json", exclude={"kind", "apply_s"}),

@@ -175,7 +175,7 @@ class ModulePlatform(TerraformPlatform):
         self,
         *,
         cluster: str,
-        settings: schema.ModulePlatform,
+        settings: schema.ModuleConfig,
         network: schema.NetworkConfig,
         interface: str,
         ssh_port: int,

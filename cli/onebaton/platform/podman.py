@@ -315,7 +315,7 @@ class PodmanPlatform(TerraformPlatform):
         *,
         cluster: str,
         network: schema.NetworkConfig,
-        settings: schema.PodmanPlatform,
+        settings: schema.PodmanConfig,
         state: Path,
         authorized_key: str,
         program: str = "terraform",

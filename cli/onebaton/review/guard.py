@@ -45,7 +45,7 @@ OFF_PLATFORM = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class Deviation:
     """One thing that changed, by its name, e.g. ``leader``."""
 
     what: str
@@ -78,7 +78,7 @@ class Around:
 # What changed
 
 
-def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Difference]:
+def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Deviation]:
     """Compare the zone with each moment of the plan, and return the fewest differences.
 
     A missing leader is no difference: either a step of the plan is the reason, or the gates refuse
@@ -90,9 +90,9 @@ def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Dif
     return min((list(_between(zone, seen)) for zone in foreseen), key=len)
 
 
-def _between(planned: Waypoint, seen: Waypoint) -> Iterator[Difference]:
+def _between(planned: Waypoint, seen: Waypoint) -> Iterator[Deviation]:
     if seen.leader is not None and seen.leader != planned.leader:
-        yield Difference("leader", planned.leader or "none", seen.leader)
+        yield Deviation("leader", planned.leader or "none", seen.leader)
     expected = {one.endpoint: one for one in planned.members}
     there = {one.endpoint: one for one in seen.members}
     for endpoint in sorted({*expected, *there}):
@@ -101,9 +101,9 @@ def _between(planned: Waypoint, seen: Waypoint) -> Iterator[Difference]:
             # This plan added it, and the leader chose its id.
             before = replace(before, id=now.id)
         if before != now:
-            yield Difference(f"server at {endpoint}", _describe(before), _describe(now))
+            yield Deviation(f"server at {endpoint}", _describe(before), _describe(now))
     if seen.schema != planned.schema and None not in (seen.schema, planned.schema):
-        yield Difference("schema of the zone", f"{planned.schema}", f"{seen.schema}")
+        yield Deviation("schema of the zone", f"{planned.schema}", f"{seen.schema}")
 
 
 def _describe(server: Listed | None) -> str:
@@ -114,31 +114,31 @@ def _describe(server: Listed | None) -> str:
 
 def changed_around(
     artefact: Artefact, now: Around, *, state: StateIdentity | None
-) -> Iterator[Difference]:
+) -> Iterator[Deviation]:
     """What changed besides the zone.
 
     :param state: expected of Terraform: as the plan was made on it, or as its last step left it.
     """
     image, rehearsal = artefact.image, artefact.rehearsal
     if now.onebaton != artefact.onebaton:
-        yield Difference("onebaton", artefact.onebaton, now.onebaton)
+        yield Deviation("onebaton", artefact.onebaton, now.onebaton)
     if changed := changed_settings(artefact.settings, now.settings):
-        yield Difference("configuration", "as it was", f"other values of {', '.join(changed)}")
+        yield Deviation("configuration", "as it was", f"other values of {', '.join(changed)}")
     if not now.known:
-        yield Difference("image", short_name(image.name), "not in the catalogue any more")
+        yield Deviation("image", short_name(image.name), "not in the catalogue any more")
     if now.revoked:
-        yield Difference("image", short_name(image.name), f"revoked: {now.revoked}")
+        yield Deviation("image", short_name(image.name), f"revoked: {now.revoked}")
     if image.channel is not None and now.channel_digest != image.digest:
         holds = now.channel_digest or "no image"
-        yield Difference(f"channel {image.channel}", image.digest, holds)
+        yield Deviation(f"channel {image.channel}", image.digest, holds)
     if rehearsal is not None and now.rehearsal != rehearsal.digest:
         found = "there is a newer one, or it changed" if now.rehearsal else "it is gone"
-        yield Difference("rehearsal", rehearsal.kept_as, found)
+        yield Deviation("rehearsal", rehearsal.kept_as, found)
     if now.state != state:
-        yield Difference("Terraform state", str(state or "none"), str(now.state or "none"))
+        yield Deviation("Terraform state", str(state or "none"), str(now.state or "none"))
 
 
-def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Difference]:
+def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviation]:
     """Return a difference if the remaining steps are not the end of the reviewed plan.
 
     :param plan: the remaining steps.
@@ -157,7 +157,7 @@ def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Differ
     said = {step.id: step.what for step in artefact.steps}
     said |= {step.id: str(step) for step in plan.steps}
     was, now = ("; ".join(said[step] for step in steps) for steps in (planned, needed))
-    return [Difference("steps", was or "nothing", f"needed are {now or 'none'}")]
+    return [Deviation("steps", was or "nothing", f"needed are {now or 'none'}")]
 
 
 def _may_repeat(step: str, planned: Sequence[str]) -> bool:
@@ -257,7 +257,7 @@ class PlanGuard:
         expired = []
         if use is None and self._clock.now() >= self._artefact.expires_at:
             until = f"to begin before {moment(self._artefact.expires_at)} UTC"
-            expired.append(Difference("time", until, "the plan is expired"))
+            expired.append(Deviation("time", until, "the plan is expired"))
         self._compare(world, expired, everything=not _busy(world))
         self._just_looked = True
 
@@ -314,7 +314,7 @@ class PlanGuard:
         self._use = use
         self._store.write(self._key, _to_json(use))
 
-    def _compare(self, world: World, found: Iterable[Difference] = (), *, everything: bool) -> None:
+    def _compare(self, world: World, found: Iterable[Deviation] = (), *, everything: bool) -> None:
         if _cutting(world):
             return
         zone = changed_zone(self._artefact, waypoint_of(world), fresh=self._use is None)
@@ -333,7 +333,7 @@ class PlanGuard:
             return now.state
         return StateIdentity(*self._use.state) if self._use.state is not None else None
 
-    def _refuse(self, found: Sequence[Difference]) -> None:
+    def _refuse(self, found: Sequence[Deviation]) -> None:
         if not found:
             return
         things = "one thing" if len(found) == 1 else f"{len(found)} things"

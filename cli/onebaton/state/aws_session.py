@@ -17,7 +17,7 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
-from onebaton.config.schema import AwsPlatform, S3Config, SecretsConfig
+from onebaton.config.schema import AwsConfig, S3Config, SecretsConfig
 from onebaton.config.types import bucket_and_prefix
 from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
 from onebaton.parallel import within
@@ -386,11 +386,11 @@ def _config(timeout_s: float, patience: Patience) -> Config:
     )
 
 
-def ec2(settings: AwsPlatform) -> Service["EC2Client"]:
+def ec2(settings: AwsConfig) -> Service["EC2Client"]:
     return _service("ec2", settings, settings.timeouts.call_s, SLOW)
 
 
-def iam(settings: AwsPlatform) -> Service["IAMClient"]:
+def iam(settings: AwsConfig) -> Service["IAMClient"]:
     return _service("iam", settings, settings.timeouts.call_s, SLOW)
 
 
@@ -402,7 +402,7 @@ def secret_service(kind: Literal["ssm", "secretsmanager"], settings: SecretsConf
 
 def _service(
     kind: str,
-    settings: AwsPlatform | SecretsConfig,
+    settings: AwsConfig | SecretsConfig,
     timeout_s: float,
     patience: Patience,
     **more: Any,  # noqa: ANN401 - of Service

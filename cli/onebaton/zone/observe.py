@@ -44,7 +44,7 @@ LOOPBACK = "127."
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ServerAnswer:
     """One server's answer; ``read_at`` is when ``raft`` was read, on the monotonic clock."""
 
     raft: RaftStatus | None = None
@@ -210,7 +210,7 @@ class Observer:
 
     def _ask_all(
         self, servers: Sequence[Server], nodes: Sequence[Node]
-    ) -> tuple[dict[Server, Answer], dict[str, FrontEndFacts | str]]:
+    ) -> tuple[dict[Server, ServerAnswer], dict[str, FrontEndFacts | str]]:
         """Ask all servers by their API and all running machines over ssh, at the same time."""
         off = {node.host for node in nodes if node.state is not NodeState.RUNNING}
         hosts = [machine_of(server, nodes) for server in servers]
@@ -224,20 +224,20 @@ class Observer:
         answers = {}
         for server in servers:
             answer = found.get(server)
-            answers[server] = answer if isinstance(answer, Answer) else self._unknown(answer)
+            answers[server] = answer if isinstance(answer, ServerAnswer) else self._unknown(answer)
         return answers, dict(facts) if isinstance(facts, dict) else {}
 
-    def _unknown(self, found: object) -> Answer:
+    def _unknown(self, found: object) -> ServerAnswer:
         silent = f"did not answer within {self.deadline_s:g} s"
         problem = found.message if isinstance(found, OnebatonError) else silent
-        return Answer(health=Health.UNKNOWN, problem=problem)
+        return ServerAnswer(health=Health.UNKNOWN, problem=problem)
 
-    def _ask(self, server: Server) -> Answer:
+    def _ask(self, server: Server) -> ServerAnswer:
         """Ask a server about itself, by calls that a follower does not forward to its leader.
 
         The second call is left out if the first fails, so that a hung server costs one deadline.
         """
-        answer = Answer(read_at=self.clock.monotonic())
+        answer = ServerAnswer(read_at=self.clock.monotonic())
         try:
             answer = replace(answer, raft=self.api.raft_status(server.endpoint))
             return replace(answer, zone=self.api.zone(server.endpoint))
@@ -249,8 +249,8 @@ class Observer:
             return replace(answer, health=Health.UNKNOWN, problem=error.message)
 
     def _ask_after(
-        self, leader: Leader, answers: Mapping[Server, Answer]
-    ) -> tuple[dict[Server, Answer], OnedSettings | None]:
+        self, leader: Leader, answers: Mapping[Server, ServerAnswer]
+    ) -> tuple[dict[Server, ServerAnswer], OnedSettings | None]:
         """Read the followers' log indexes again, after the leader's, and the leader's settings.
 
         Writes go on meanwhile. Compared with an index that the leader had *before*, a follower that
@@ -277,7 +277,9 @@ class Observer:
         settings = found.get("settings")
         return later, settings if isinstance(settings, OnedSettings) else None
 
-    def _let_catch_up(self, leader: Leader, answers: dict[Server, Answer]) -> dict[Server, Answer]:
+    def _let_catch_up(
+        self, leader: Leader, answers: dict[Server, ServerAnswer]
+    ) -> dict[Server, ServerAnswer]:
         """Wait a moment for followers that lag to reach the index that the leader had.
 
         On a busy machine a healthy follower may be many records late for a second.
@@ -300,8 +302,8 @@ class Observer:
         return answers
 
     def _ask_again_for_lists(
-        self, leader: Leader, answers: dict[Server, Answer], settings: OnedSettings | None
-    ) -> dict[Server, Answer]:
+        self, leader: Leader, answers: dict[Server, ServerAnswer], settings: OnedSettings | None
+    ) -> dict[Server, ServerAnswer]:
         """Ask the servers again whose server list differs from the leader's.
 
         After a change of the list a follower still has the old one, until the next record or
@@ -361,8 +363,8 @@ class Observer:
             pool.shutdown(wait=False, cancel_futures=True)
 
     def _judge(
-        self, server: Server, answer: Answer, leader: Leader | None, leaders: Sequence[Server]
-    ) -> Answer:
+        self, server: Server, answer: ServerAnswer, leader: Leader | None, leaders: Sequence[Server]
+    ) -> ServerAnswer:
         """Add the server's health and problem; ``leader`` is ``None`` unless exactly one leads."""
         if answer.health is not Health.HEALTHY or answer.raft is None:
             return answer
@@ -418,7 +420,7 @@ def _lag(raft: RaftStatus | None, leader: Leader | None) -> int | None:
 
 def _member(
     server: Server,
-    answer: Answer,
+    answer: ServerAnswer,
     leader: Leader | None,
     nodes: Sequence[Node],
     facts: Mapping[str, FrontEndFacts | str],
@@ -453,7 +455,7 @@ def _is_held(zone: Zone) -> bool:
     return any(at_loopback) and not all(at_loopback)
 
 
-def _leaders(answers: Mapping[Server, Answer]) -> list[Server]:
+def _leaders(answers: Mapping[Server, ServerAnswer]) -> list[Server]:
     return [
         server
         for server, answer in answers.items()
@@ -461,9 +463,9 @@ def _leaders(answers: Mapping[Server, Answer]) -> list[Server]:
     ]
 
 
-def _one_leader(answers: Mapping[Server, Answer]) -> Leader | None:
+def _one_leader(answers: Mapping[Server, ServerAnswer]) -> Leader | None:
     leaders = _leaders(answers)
-    answer = answers[leaders[0]] if len(leaders) == 1 else Answer()
+    answer = answers[leaders[0]] if len(leaders) == 1 else ServerAnswer()
     if answer.raft is None or answer.zone is None:
         return None
     return Leader(leaders[0], answer.raft, answer.zone, answer.read_at)
