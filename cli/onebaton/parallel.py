@@ -1,15 +1,41 @@
-"""Work on several machines at once, and calls that have to end in time."""
+"""Runs calls at the same time, and calls that have to end in time. All thread pools are here."""
 
-import concurrent.futures
 import threading
-from collections.abc import Callable, Sequence
-from concurrent.futures import Future
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from functools import partial
 from typing import TypeVar
 
 from onebaton.errors import OnebatonError
 from onebaton.model import Host
 
+K = TypeVar("K")
 T = TypeVar("T")
+
+
+def call_each(
+    calls: Mapping[K, Callable[[], T]], *, timeout_s: float | None = None
+) -> dict[K, T | OnebatonError]:
+    """Make all calls at once; the result or the error of each, by its key.
+
+    :param timeout_s: calls that take longer are left out of the result, and go on until their own
+        deadlines. Without it, all calls are waited for, even after ^C.
+    """
+
+    def answer(call: Callable[[], T]) -> T | OnebatonError:
+        try:
+            return call()
+        except OnebatonError as error:
+            return error
+
+    pool = ThreadPoolExecutor(max_workers=max(1, len(calls)))
+    try:
+        running = {key: pool.submit(answer, call) for key, call in calls.items()}
+        done, _ = wait(running.values(), timeout_s)
+        return {key: future.result() for key, future in running.items() if future in done}
+    finally:
+        pool.shutdown(wait=timeout_s is None)
 
 
 def on_each(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T | OnebatonError]:
@@ -17,21 +43,7 @@ def on_each(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T | 
 
     There is no deadline here: the work needs its own.
     """
-    if not hosts:
-        return {}
-
-    def answer(host: Host) -> T | OnebatonError:
-        try:
-            return work(host)
-        except OnebatonError as error:
-            return error
-
-    with concurrent.futures.ThreadPoolExecutor(
-        max_workers=len(hosts), thread_name_prefix="each"
-    ) as pool:
-        # Not pool.map(): it would cancel waiting work as soon as one call fails.
-        running = {host: pool.submit(answer, host) for host in hosts}
-        return {host: future.result() for host, future in running.items()}
+    return call_each({host: partial(work, host) for host in hosts})
 
 
 def on_all(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T]:
@@ -42,6 +54,19 @@ def on_all(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T]:
             raise answer
         done[host] = answer
     return done
+
+
+def map_limited(work: Callable[[K], T], items: Sequence[K], *, at_once: int) -> list[T]:
+    """Work on many items, a few at a time. The first error is raised, and cancels the rest."""
+    with ThreadPoolExecutor(max_workers=at_once) as pool:
+        return list(pool.map(work, items))
+
+
+@contextmanager
+def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
+    """Make a call while the block runs. The block's end waits for it, even if the block fails."""
+    with ThreadPoolExecutor(max_workers=1) as pool:
+        yield pool.submit(call)
 
 
 def within(timeout_s: float, call: Callable[[], T], *, name: str) -> T:

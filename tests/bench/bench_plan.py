@@ -8,7 +8,6 @@ leave for ``oned``, in simulated zones of three to nine servers. Fails above the
 """
 
 import argparse
-import concurrent.futures
 import contextlib
 import io
 import os
@@ -31,6 +30,7 @@ from tests.fakes.simulated_tool import AtOnce, running_zone
 from tests.fakes.worlds import wanted
 
 from onebaton import main as onebaton_main
+from onebaton import parallel
 
 OLD, NEW = "6.10.0", "6.10.5"
 SIZES = (3, 5, 7, 9)
@@ -70,7 +70,7 @@ class Counting:
 def calls_of(size: int) -> int:
     """Calls to the zone in one plan of a simulated zone."""
     with pytest.MonkeyPatch.context() as patch, tempfile.TemporaryDirectory() as folder:
-        patch.setattr(concurrent.futures, "ThreadPoolExecutor", AtOnce)
+        patch.setattr(parallel, "ThreadPoolExecutor", AtOnce)
         cluster = running_zone(wanted(size), leader=1)
         cluster.api = counting = Counting(cluster.api)
         made = commands(Path(folder) / "zone", cluster, patch, None, size=size)

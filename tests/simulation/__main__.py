@@ -4,7 +4,6 @@
 """
 
 import argparse
-import concurrent.futures
 import multiprocessing
 import os
 import signal
@@ -18,6 +17,8 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated_tool import AtOnce
 from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
+
+from onebaton import parallel
 
 #: Seeds a worker takes at a time.
 CHUNK = 5
@@ -53,7 +54,7 @@ class Tally:
 
 def play_seeds(seeds: Iterable[int]) -> Tally:
     """Play some schedules, one after the other."""
-    concurrent.futures.ThreadPoolExecutor = AtOnce
+    parallel.ThreadPoolExecutor = AtOnce
     tally = Tally()
     for seed in seeds:
         tally.played += 1
@@ -69,7 +70,7 @@ def play_seeds(seeds: Iterable[int]) -> Tally:
 
 
 def one(seed: int) -> int:
-    concurrent.futures.ThreadPoolExecutor = AtOnce
+    parallel.ThreadPoolExecutor = AtOnce
     print(drawn(seed))
     try:
         outcome = play(drawn(seed), print)

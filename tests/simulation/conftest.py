@@ -1,14 +1,15 @@
 """For all tests in memory: a simulated cluster answers at once, and always in the same order."""
 
-import concurrent.futures
 from collections.abc import Iterator
 
 import pytest
 from tests.fakes.simulated_tool import AtOnce
 
+from onebaton import parallel
+
 
 @pytest.fixture(autouse=True, scope="module")
 def _no_threads() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(concurrent.futures, "ThreadPoolExecutor", AtOnce)
+        patch.setattr(parallel, "ThreadPoolExecutor", AtOnce)
         yield

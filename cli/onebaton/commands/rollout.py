@@ -207,10 +207,9 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact]:
 
     The platform is asked while the zone is watched.
     """
-    import concurrent.futures
-
     from onebaton import __version__
     from onebaton.health.doctor import Case, diagnose
+    from onebaton.parallel import meanwhile
     from onebaton.review.plan_file import Asked, compose, first_nodes
     from onebaton.rollout.situation import Situation
 
@@ -220,8 +219,7 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact]:
 
     plan, platform = _plan_roll(cluster, world), cluster.platform
     nodes = first_nodes(world, plan)
-    with concurrent.futures.ThreadPoolExecutor(max_workers=1) as pool:
-        asking = pool.submit(ask)
+    with meanwhile(ask) as asking:
         checkup = _ask_doctor(cluster, world) if plan.steps else None
         state, preview = asking.result()
     options, config, wanted = cluster.options, cluster.config, cluster.wanted

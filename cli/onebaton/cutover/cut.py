@@ -14,10 +14,10 @@ The zone takes no writes until the new server leads. So everything in between is
 small intervals, and reports how long it took.
 """
 
-import concurrent.futures
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import NoReturn
 
 from onebaton.cutover.ahead_copy import SETTINGS
@@ -52,7 +52,7 @@ from onebaton.model import (
     Server,
     World,
 )
-from onebaton.parallel import on_all, on_each
+from onebaton.parallel import meanwhile, on_all, on_each
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import (
@@ -356,10 +356,9 @@ class Crossing:
     def _bring_ahead(self, record: Prior, index: int) -> None:
         """Migrate the last batch, and compare its rows with the old leader's."""
         site, source = self.site, self.source
-        pool = concurrent.futures.ThreadPoolExecutor(max_workers=1, thread_name_prefix="cut")
-        with self._timed("last records migrated"), pool:
-            # Its fence can go meanwhile: its server list alone keeps it from winning an election.
-            loosened = pool.submit(site.standby.loosen, self.host, server=self.server)
+        # Its fence can go meanwhile: its server list alone keeps it from winning an election.
+        loosen = partial(site.standby.loosen, self.host, server=self.server)
+        with self._timed("last records migrated"), meanwhile(loosen) as loosened:
             try:
                 batch = site.standby.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)

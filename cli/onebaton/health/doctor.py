@@ -10,7 +10,6 @@ gate instead of repeating its condition, and adds what the gate does not look at
 asks the doctor, and is refused for any blocker that no gate found (:func:`in_the_way`).
 """
 
-import concurrent.futures
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -33,7 +32,7 @@ from onebaton.model import (
     World,
     speaks_grpc,
 )
-from onebaton.parallel import on_each
+from onebaton.parallel import meanwhile, on_each
 from onebaton.ports import Clock, ZoneApi
 from onebaton.rollout import gates
 from onebaton.rollout.gates import Finding
@@ -1045,9 +1044,7 @@ def check_up(
     """
     began = world.read_at if world.read_at is not None else clock.monotonic()
     hosts = tuple(dict.fromkeys(member.host for member in world.members))
-    with concurrent.futures.ThreadPoolExecutor(max_workers=2) as pool:
-        comparing = pool.submit(compare)
-        listing = pool.submit(_transients, api, world)
+    with meanwhile(compare) as comparing, meanwhile(lambda: _transients(api, world)) as listing:
         examinations = examine(hosts)
         transients, changes = listing.result(), comparing.result()
     rest = window_s - (clock.monotonic() - began)

@@ -15,7 +15,6 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
@@ -35,7 +34,7 @@ from onebaton.model import Host, Secret
 from onebaton.node.mariadb import harmless
 from onebaton.node.raft_log import POSITION_SQL
 from onebaton.node.ssh import ONED_RUNS, Ssh
-from onebaton.parallel import on_all
+from onebaton.parallel import map_limited, on_all
 from onebaton.ports import Reporter
 from onebaton.process import Pipe, ProgramError
 
@@ -514,9 +513,7 @@ class S3Passage:
                     details=[f"{found[0][0]} is still there after it was removed"],
                     resolution="See what keeps it (a lock on objects, a rule of the bucket).",
                 )
-            with ThreadPoolExecutor(max_workers=AT_ONCE) as pool:
-                # list() raises the error of a removal that failed.
-                removed += len(list(pool.map(self._remove, found)))
+            removed += len(map_limited(self._remove, found, at_once=AT_ONCE))
             before = found
         return removed
 

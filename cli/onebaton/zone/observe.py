@@ -4,7 +4,6 @@ A server that does not answer is unknown, not down: a leader that is cut off han
 the virtual IP. So machines are asked over ssh too (docs/opennebula.md, "A leader that is cut off").
 """
 
-import concurrent.futures
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -29,6 +28,7 @@ from onebaton.model import (
     machine_of,
     node_at,
 )
+from onebaton.parallel import call_each
 from onebaton.ports import Clock, FrontEnds, Platform, ZoneApi
 from onebaton.zone.api import AUTHENTICATION
 
@@ -344,23 +344,7 @@ class Observer:
 
     def _at_once(self, questions: Mapping[object, Callable[[], object]]) -> dict[object, object]:
         """Answers, or errors, that came within the deadline, by the keys of their questions."""
-
-        def answer(question: Callable[[], object]) -> object:
-            try:
-                return question()
-            except OnebatonError as error:
-                return error
-
-        pool = concurrent.futures.ThreadPoolExecutor(
-            max_workers=max(1, len(questions)), thread_name_prefix="observe"
-        )
-        try:
-            running = {pool.submit(answer, question): name for name, question in questions.items()}
-            done, _ = concurrent.futures.wait(running, self.deadline_s)
-            return {running[future]: future.result() for future in done}
-        finally:
-            # Calls that hang are not waited for: they end by their own deadlines.
-            pool.shutdown(wait=False, cancel_futures=True)
+        return call_each(questions, timeout_s=self.deadline_s)
 
     def _judge(
         self, server: Server, answer: ServerAnswer, leader: Leader | None, leaders: Sequence[Server]
