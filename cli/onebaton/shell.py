@@ -2,7 +2,7 @@
 
 A script names its parameters in a line like ``: "${vip:?}" "${port:?}"``, and includes functions of
 another file with ``source unit.sh``; shellcheck understands both. On the machine it runs under
-``bash -euo pipefail``.
+``bash -euo pipefail``. SQL is in such files too; :func:`onebaton.node.mariadb.sql` fills it in.
 """
 
 import re
@@ -11,8 +11,13 @@ from functools import cache
 from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
+_COMMENT = {".sh": "#", ".sql": "--"}
 #: Read at the start: a run needs them to its end, even if the package is updated meanwhile.
-_FILES = {path: path.read_text(encoding="utf-8") for path in _PACKAGE.glob("*/*.sh")}
+_FILES = {
+    path: path.read_text(encoding="utf-8")
+    for suffix in _COMMENT
+    for path in _PACKAGE.glob(f"*/*{suffix}")
+}
 #: The first line of a script, and the only comment that is sent.
 _NAME_LINE = re.compile(r"^# (\w+/\w+\.sh)$", re.MULTILINE)
 _PARAMETERS_LINE = re.compile(r'^: "\$\{.*', re.MULTILINE)
@@ -27,7 +32,7 @@ def script(name: str, **parameters: object) -> str:
     :param name: path below the package, e.g. ``node/cut_off.sh``.
     :raises TypeError: if these are not exactly the parameters that the script names.
     """
-    text = _text(_PACKAGE / name)
+    text = text_of(name)
     named = parameters_of(name)
     if named != parameters.keys():
         raise TypeError(f"{name} takes {sorted(named)}, and was given {sorted(parameters)}")
@@ -39,19 +44,20 @@ def shorten(text: str) -> str:
     """A script as messages show it: only the names of our files, each as a comment."""
     for name in _NAME_LINE.findall(text):
         before, line, rest = text.partition(f"# {name}\n")
-        text = before + line + rest.partition(_text(_PACKAGE / name))[2]
+        text = before + line + rest.partition(text_of(name))[2]
     return text.strip()
 
 
 def parameters_of(name: str) -> set[str]:
-    lines = "".join(_PARAMETERS_LINE.findall(_text(_PACKAGE / name)))
+    lines = "".join(_PARAMETERS_LINE.findall(text_of(name)))
     return set(re.findall(r"\$\{(\w+)", lines))
 
 
 @cache
-def _text(path: Path) -> str:
+def text_of(name: str | Path) -> str:
     """A file without comments, with the files that it sources put in their place."""
-    text = re.sub(r"^\s*#.*\n", "", _FILES[path.resolve()], flags=re.MULTILINE)
+    path = (_PACKAGE / name).resolve()
+    text = re.sub(rf"^\s*{_COMMENT[path.suffix]}.*\n", "", _FILES[path], flags=re.MULTILINE)
     return re.sub(
-        r"^source (\S+)\n", lambda found: _text(path.parent / found[1]), text, flags=re.MULTILINE
+        r"^source (\S+)\n", lambda found: text_of(path.parent / found[1]), text, flags=re.MULTILINE
     )

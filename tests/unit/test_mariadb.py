@@ -1,6 +1,8 @@
-"""What a failed script is quoted with: nothing that a statement holds."""
+"""Parameters of statements, and failures that quote nothing of what a statement holds."""
 
-from onebaton.node.mariadb import harmless
+import pytest
+
+from onebaton.node.mariadb import harmless, literal, sql
 from onebaton.process import Completed, ProgramError
 
 FAILED = """\
@@ -40,3 +42,22 @@ def test_no_failed_program_shows_a_statement():
         details = ProgramError(Completed(("bash",), 1, "", stderr)).details
         assert "some warning" in details
         assert not [line for line in details if "INSERT" in line or "PASSWORD" in line]
+
+
+@pytest.mark.parametrize(
+    ("value", "text"),
+    [(None, "NULL"), (-1, "-1"), (b"\0'", "0x0027"), (b"", "''"), ("it's", r"'it\'s'")],
+)
+def test_a_value_is_written_by_its_type(value, text):
+    assert literal(value) == text
+
+
+def test_a_parameter_cannot_end_its_quotes_or_stand_for_another():
+    assert r"table_schema = '\' :database' AND" in sql("cutover/tables.sql", database="' :database")
+    statements = sql("cutover/create_notes.sql", notes="a`; b")
+    assert statements.startswith("DROP DATABASE IF EXISTS `a``; b`;")
+
+
+def test_a_forgotten_parameter_is_refused_here_and_not_by_the_server():
+    with pytest.raises(TypeError, match="takes"):
+        sql("cutover/tables.sql")

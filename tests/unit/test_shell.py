@@ -8,26 +8,32 @@ from pathlib import Path
 import pytest
 
 from onebaton import shell
+from onebaton.node import mariadb
 
 PACKAGE = Path(shell.__file__).parent
 SCRIPTS = sorted(str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.sh"))
 
 
-def calls() -> Iterator[tuple[str, str, set[str]]]:
-    """Each ``shell.script("…", …)`` of the package: where it stands, the file, the parameters."""
+def calls(*functions: str) -> Iterator[tuple[str, str, set[str]]]:
+    """Each call of these in the package: where it stands, the file, the parameters."""
     for path in PACKAGE.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
-            if isinstance(node, ast.Call) and ast.unparse(node.func) in ("script", "shell.script"):
+            if isinstance(node, ast.Call) and ast.unparse(node.func) in functions:
                 where = f"{path.relative_to(PACKAGE)}:{node.lineno}"
                 assert isinstance(node.args[0], ast.Constant), where
                 yield where, node.args[0].value, {str(word.arg) for word in node.keywords}
 
 
-def test_every_call_gives_the_parameters_that_the_script_names():
+@pytest.mark.parametrize(
+    ("module", "functions"), [(shell, ("script", "shell.script")), (mariadb, ("sql",))]
+)
+def test_every_call_gives_the_parameters_that_its_file_names(module, functions):
+    found = list(calls(*functions))
+    assert found
     wrong = [
         f"{where} gives {name} {sorted(given)}"
-        for where, name, given in calls()
-        if given != shell.parameters_of(name)
+        for where, name, given in found
+        if given != module.parameters_of(name)
     ]
     assert wrong == []
 

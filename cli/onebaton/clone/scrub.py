@@ -36,7 +36,7 @@ from onebaton.config.types import Many, Section
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Secret, Server
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Database, Session, literal
+from onebaton.node.mariadb import Database, Session, identifiers, literal
 from onebaton.node.object_xml import Element, New, edited, elements, selector
 
 #: Makes a new body from an object's id and its body.
@@ -390,7 +390,7 @@ class Copy:
         self, table: str, column: str, where: str
     ) -> Iterator[list[tuple[tuple[int, ...], bytes]]]:
         """Primary keys and bodies in the order of the keys, a portion at a time."""
-        names = ", ".join(f"`{name}`" for name in self._keys[table])
+        names = identifiers(self._keys[table])
         after = "TRUE"
         while True:
             rows = self._session.rows(

@@ -29,7 +29,7 @@ from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Names, NodeDatabase, Rows, Session
+from onebaton.node.mariadb import Names, NodeDatabase, Rows, Session, identifiers, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.zone.api import DOCUMENT_TYPE
 
@@ -40,8 +40,7 @@ VERSIONS = ("db_versioning", "local_db_versioning")
 #: Raft's log keeps growing, and migrators treat each of its records by itself.
 NEVER_WHOLE = frozenset({"logdb"})
 
-#: Further tables beside the notes: changed tables without a key; which tables go through the
-#: migrator whole; whether the next batch's database exists.
+#: Further tables beside the notes; ``create_notes.sql`` says what they hold.
 WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
 #: The row of ``onebaton_ready`` that is there while the next batch's database exists.
 BATCH_STANDS = 1
@@ -101,18 +100,7 @@ Tables = dict[str, Table]
 def read_tables(session: Session, *databases: str) -> list[Tables]:
     """The tables of each database, by name."""
     # Each database has its own statements: the server finds a schema fast only by a constant name.
-    statements = []
-    for name in databases:
-        statements += [
-            f"SELECT 't', table_schema, table_name, '', '', '', '' FROM information_schema.tables "
-            f"WHERE table_schema = '{name}' AND table_type = 'BASE TABLE' ORDER BY table_name",
-            "SELECT 'c', table_schema, table_name, column_name, column_type, is_nullable, extra "
-            f"FROM information_schema.columns WHERE table_schema = '{name}' "
-            "ORDER BY table_name, ordinal_position",
-            "SELECT 'k', table_schema, table_name, column_name, COALESCE(sub_part, ''), '', '' "
-            f"FROM information_schema.statistics WHERE table_schema = '{name}' "
-            "AND index_name = 'PRIMARY' ORDER BY table_name, seq_in_index",
-        ]
+    statements = [sql("cutover/tables.sql", database=name) for name in databases]
     rows = session.rows(";\n".join(statements), what="reading the tables' columns")
     return [tables_in(rows, name) for name in databases]
 
@@ -151,18 +139,10 @@ def tables_in(rows: Rows, database: str) -> Tables:
 def notes_sql(names: Names, tables: Sequence[Table]) -> str:
     """Create the database of notes anew, and triggers that write there which rows change."""
     notes = names.notes
-    statements = [
-        f"DROP DATABASE IF EXISTS `{notes}`",
-        f"CREATE DATABASE `{notes}` CHARACTER SET utf8mb4",
-        f"CREATE TABLE `{notes}`.{WHOLE_NOTES} (name VARCHAR(64) PRIMARY KEY, "
-        f"{USED} TINYINT NOT NULL DEFAULT 0) ENGINE=InnoDB",
-        f"CREATE TABLE `{notes}`.{TABLES} (name VARCHAR(64) PRIMARY KEY, "
-        "is_whole TINYINT NOT NULL) ENGINE=InnoDB",
-        f"CREATE TABLE `{notes}`.{READY} (is_ready TINYINT PRIMARY KEY) ENGINE=InnoDB",
-    ]
+    statements = [sql("cutover/create_notes.sql", notes=notes)]
     for table in tables:
         if table.key:
-            key = _list(table.key)
+            key = identifiers(table.key)
             # The SELECT gives the columns the key's types, character sets and collations.
             statements.append(
                 f"CREATE TABLE `{notes}`.`{table.name}` ({USED} TINYINT NOT NULL DEFAULT 0, "
@@ -186,7 +166,7 @@ def _triggers(names: Names, table: Table) -> Iterator[str]:
             values = ", ".join(
                 f"({', '.join(f'{side}.`{column}`' for column in table.key)}, 0)" for side in sides
             )
-            target = f"`{table.name}` ({_list(table.key)}, {USED})"
+            target = f"`{table.name}` ({identifiers(table.key)}, {USED})"
         else:
             target, values = f"{WHOLE_NOTES} (name, {USED})", f"('{table.name}', 0)"
         yield (
@@ -210,7 +190,7 @@ def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str
     statements = [delete_sql(names, table, target) for table in tables]
     for table in tables:
         columns = ", ".join(f"s.`{column}`" for column in table.names)
-        into = f"INSERT INTO `{target}`.`{table.name}` ({_list(table.names)}) SELECT"
+        into = f"INSERT INTO `{target}`.`{table.name}` ({identifiers(table.names)}) SELECT"
         if not table.key:
             statements.append(f"{into} {columns} FROM `{source}`.`{table.name}` AS s")
             continue
@@ -260,10 +240,6 @@ def _on(table: Table, side: str) -> str:
 def _but_own(table: Table, side: str) -> str:
     """Leave out the row with a server's own term and vote: it is never replaced."""
     return f" AND {side}.`name` <> '{OWN_ATTRIBUTE}'" if table.name == SETTINGS else ""
-
-
-def _list(columns: Sequence[str]) -> str:
-    return ", ".join(f"`{column}`" for column in columns)
 
 
 # The copy
@@ -361,16 +337,12 @@ class AheadCopy:
         self.session.rows(_AS_THEY_ARE, what=what)
         statements = [
             self._not_ready_sql,
-            f"DROP DATABASE IF EXISTS `{names.batch}`",
-            f"SELECT CONCAT('CREATE DATABASE `{names.batch}` CHARACTER SET ', "
-            "default_character_set_name, ' COLLATE ', default_collation_name) INTO @make "
-            f"FROM information_schema.schemata WHERE schema_name = '{names.warm}'",
-            "EXECUTE IMMEDIATE @make",
+            sql("cutover/create_batch.sql", batch=names.batch, warm=names.warm),
         ]
         for name, table in tables.items():
             statements.append(f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.warm}`.`{name}`")
             if name in whole or name in VERSIONS:
-                columns = _list(table.names)
+                columns = identifiers(table.names)
                 statements.append(
                     f"INSERT INTO `{names.batch}`.`{name}` ({columns}) "
                     f"SELECT {columns} FROM `{names.warm}`.`{name}`"
@@ -524,7 +496,7 @@ class AheadCopy:
         own = f" AND name <> '{OWN_ATTRIBUTE}'" if table.name == SETTINGS else ""
         for begin in range(0, len(rows), _CHUNK):
             listed = ", ".join(value for (value,) in rows[begin : begin + _CHUNK])
-            yield f"({_list(table.key)}) IN ({listed}){own}"
+            yield f"({identifiers(table.key)}) IN ({listed}){own}"
 
     def _progress(self) -> tuple[bool, set[str]]:
         """Whether the next batch's database exists, and which tables it holds whole."""

@@ -33,7 +33,7 @@ from onebaton.model import (
     Written,
 )
 from onebaton.node import object_xml, oned_conf, raft_log
-from onebaton.node.mariadb import NodeDatabase, Rows, Session, standby_names
+from onebaton.node.mariadb import NodeDatabase, Rows, Session, sql, standby_names
 from onebaton.zone import api
 from onebaton.zone.api import FailedCallError, OneZone
 
@@ -206,11 +206,7 @@ class SshStandBy:
         )
 
     def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
-        statement = f"""SELECT vm.oid, vm.name, vm.state,
-  COALESCE(EXTRACTVALUE(history.body, '/HISTORY/HOSTNAME'), '')
-FROM vm_pool vm LEFT JOIN history ON history.vid = vm.oid
-  AND history.seq = (SELECT MAX(seq) FROM history WHERE vid = vm.oid)
-WHERE vm.state <> {api.DONE}"""  # noqa: S608 - a number
+        statement = sql("cutover/virtual_machines.sql", done=api.DONE)
         rows = self._nodes.own(host).rows(
             statement, what="reading the virtual machines", timeout_s=LONG_TIMEOUT_S
         )
@@ -362,12 +358,13 @@ WHERE vm.state <> {api.DONE}"""  # noqa: S608 - a number
 
 
 def _records_after(session: Session, index: int) -> Rows:
-    return session.rows(
-        "SELECT log_index, COALESCE(timestamp, 0), COALESCE(sqlcmd, '') FROM logdb "  # noqa: S608 - numbers
-        f"WHERE log_index > {index} AND log_index <> {raft_log.NO_INDEX} "
-        f"ORDER BY log_index LIMIT {raft_log.BATCH_RECORDS}",
-        what="reading the log",
+    statement = sql(
+        "cutover/records_after.sql",
+        index=index,
+        no_index=raft_log.NO_INDEX,
+        limit=raft_log.BATCH_RECORDS,
     )
+    return session.rows(statement, what="reading the log")
 
 
 def _table_of(sqlcmd: str) -> str:

@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.cutover.ahead_copy import USED, VERSIONS, AheadCopy, Table, delete_sql
+from onebaton.cutover.ahead_copy import VERSIONS, AheadCopy, Table, delete_sql
 from onebaton.cutover.new_nodes import NewNodes, body_of
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun, Secret
 from onebaton.node import oned_conf
-from onebaton.node.mariadb import NodeDatabase, derive_name, proof_names
+from onebaton.node.mariadb import NodeDatabase, derive_name, proof_names, sql
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.zone.api import FailedCallError, decode, encode
 
@@ -284,13 +284,15 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
     cluster). Each ``offset`` below :data:`APART` chooses other rows. Some rows are in no sample, so
     that what the migrator made of them at first is compared as well.
     """
-    key = ", ".join(f"`{column}`" for column in table.key)
-    return (
-        f"INSERT INTO `{notes}`.`{table.name}` ({key}, {USED}) "  # noqa: S608 - the server's names
-        f"SELECT {key}, 0 FROM (SELECT {key}, ROW_NUMBER() OVER (ORDER BY {key}) - 1 AS place, "
-        f"COUNT(*) OVER () AS total FROM `{warm}`.`{table.name}`) AS numbered "
-        f"WHERE place > 0 AND place MOD GREATEST({APART}, CEIL(total / {limit})) = {offset} "
-        f"ON DUPLICATE KEY UPDATE {USED} = 0"
+    return sql(
+        "cutover/note_sample.sql",
+        notes=notes,
+        warm=warm,
+        table=table.name,
+        key=table.key,
+        apart=APART,
+        limit=limit,
+        offset=offset,
     )
 
 

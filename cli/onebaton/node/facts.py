@@ -23,7 +23,7 @@ from onebaton.model import (
     Secret,
 )
 from onebaton.node import oned_conf
-from onebaton.node.mariadb import size_sql, standby_names
+from onebaton.node.mariadb import sql, standby_names
 from onebaton.node.object_xml import NOBODY
 from onebaton.node.raft_log import POSITION_SQL, position_of
 from onebaton.node.ssh import Ssh
@@ -77,37 +77,20 @@ def _number(text: str | None) -> int | None:
 
 
 def facts_script(*, vips: str, database: str) -> str:
+    questions = sql(
+        "node/facts.sql",
+        database=database,
+        # The client cannot choose the database, which may not exist.
+        position=POSITION_SQL.replace("FROM logdb", f"FROM `{database}`.logdb"),
+        nobody=f"%{NOBODY[0]}%",
+    )
     return shell.script(
         "node/facts.sh",
         vips=vips,
-        questions=_questions(database),
+        questions=questions,
         warm_database=standby_names(database).warm,
         position=POSITION_SQL,
     )
-
-
-def _questions(database: str) -> str:
-    """SQL for the data's folder and, if there is a complete database, for its facts."""
-    position = POSITION_SQL.replace("FROM logdb", f"FROM {database}.logdb")
-    questions = [
-        position.replace("SELECT", "SELECT 'position=',", 1),
-        f"SELECT 'nobody=', COUNT(*) FROM {database}.zone_pool WHERE body LIKE '%{NOBODY[0]}%'",  # noqa: S608
-        *(
-            f"SELECT CONCAT('{name}=', version) FROM {database}.{table} ORDER BY oid DESC LIMIT 1"  # noqa: S608
-            for name, table in (("shared", "db_versioning"), ("local", "local_db_versioning"))
-        ),
-    ]
-    size = size_sql(f"'{database}'").replace("SELECT ", "SELECT 'size=', ", 1)
-    if_whole = (
-        "EXECUTE IMMEDIATE IF(@whole, '{}', 'DO 0');".format(question.replace("'", "''"))
-        for question in questions
-    )
-    is_whole = (
-        "SELECT COUNT(*) = 4 INTO @whole FROM information_schema.tables "  # noqa: S608
-        f"WHERE table_schema = '{database}' AND table_name IN "
-        "('logdb', 'db_versioning', 'local_db_versioning', 'zone_pool');"
-    )
-    return "\n".join(["SELECT @@datadir;", f"{size};", is_whole, *if_whole])
 
 
 def parse_facts(output: str) -> FrontEndFacts:

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from functools import cache
 from typing import NoReturn, Protocol
 
 from onebaton import shell
@@ -31,6 +32,9 @@ _STATEMENT = re.compile(r"^-{14}$", re.MULTILINE)
 #: A full disk has numbers of its own, or is the reason within another error: the system's, or
 #: InnoDB's (errno 135; seen with MariaDB 10.11).
 _DISK_FULL = re.compile(r"ERROR (?:1021|1114) |No space left on device|errno: 135\b")
+
+#: A parameter in a file of SQL: between backticks a name, otherwise a value.
+_PARAMETER = re.compile(r"`:(?P<name>\w+)`|:(?P<value>\w+)")
 
 Rows = list[tuple[str, ...]]
 
@@ -170,15 +174,14 @@ class NodeDatabase(Database):
         return read_rows(done, what=f"{what} on {self.place}", private=private)
 
 
-def size_sql(database: str) -> str:
-    """The query for a database's size in bytes, which may be too small right after a load."""
-    sizes = "SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables"
-    return f"{sizes} WHERE table_schema = {database}"
-
-
 def whole_timeout_s(database: Database) -> float:
     """Seconds allowed for reading all tables of a database, by its size."""
-    rows = database.rows(size_sql("DATABASE()"), what="reading the database's size", timeout_s=30)
+    rows = database.rows(
+        "SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables "
+        "WHERE table_schema = DATABASE()",
+        what="reading the database's size",
+        timeout_s=30,
+    )
     return WHOLE_S + int(rows[0][0]) / SLOWEST_BYTES_S
 
 
@@ -219,9 +222,46 @@ def harmless(stderr: str) -> list[str]:
     return [*before, found.group(), *full]
 
 
-def literal(text: str) -> str:
-    """A string literal for statements, with MariaDB's default backslash escapes."""
-    escaped = text.replace("\\", "\\\\").replace("'", "\\'").replace("\0", "\\0")
+def sql(file: str, **parameters: object) -> str:
+    """The statements of a file with their parameters quoted and filled in, without the last ``;``.
+
+    ``:index`` stands for a value. Between backticks it stands for the name of a database, a table
+    or a column, or for a tuple of such names. ``source other.sql`` includes a file.
+
+    :param file: path below the package, e.g. ``node/position.sql``.
+    :raises TypeError: if these are not exactly the parameters that the file names.
+    """
+
+    def fill(found: re.Match[str]) -> str:
+        if found["value"]:
+            return literal(parameters[found["value"]])
+        names = parameters[found["name"]]
+        return identifiers(names if isinstance(names, tuple) else [str(names)])
+
+    if (named := parameters_of(file)) != parameters.keys():
+        raise TypeError(f"{file} takes {sorted(named)}, and was given {sorted(parameters)}")
+    return _PARAMETER.sub(fill, shell.text_of(file).strip().removesuffix(";"))
+
+
+@cache
+def parameters_of(file: str) -> set[str]:
+    return {name or value for name, value in _PARAMETER.findall(shell.text_of(file))}
+
+
+def identifiers(names: Sequence[str]) -> str:
+    """Names of databases, tables or columns for a statement: quoted, with commas between them."""
+    return ", ".join(f"`{name.replace('`', '``')}`" for name in names)
+
+
+def literal(value: object) -> str:
+    """A value for a statement; texts have MariaDB's default backslash escapes."""
+    if value is None:
+        return "NULL"
+    if isinstance(value, int):
+        return f"{value:d}"
+    if isinstance(value, bytes):
+        return f"0x{value.hex()}" if value else "''"
+    escaped = str(value).replace("\\", "\\\\").replace("'", "\\'").replace("\0", "\\0")
     return f"'{escaped}'"
 
 

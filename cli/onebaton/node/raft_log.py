@@ -23,7 +23,9 @@ from onebaton.node.mariadb import (
     Rows,
     Session,
     SqlError,
+    identifiers,
     literal,
+    sql,
     whole_timeout_s,
 )
 
@@ -33,32 +35,12 @@ NO_INDEX = 18446744073709551615
 FIRST_INDEX = 0
 #: Records that are shipped in one transaction.
 BATCH_RECORDS = 2000
-#: MariaDB's number for a duplicate key.
-DUPLICATE_KEY = 1062
 #: Classes of SQLSTATE that mean that the statement itself is wrong: number of columns, data that do
 #: not fit, a constraint, syntax or an unknown name. Others come from the server's state and may not
 #: come again: a lock or a full disk (HY), a deadlock (40), the connection (08).
 FAULTY_STATEMENT = "21,22,23,42"
 
-#: The last applied record. A server goes on after it, and never applies an earlier one.
-_TOP_SQL = f"""(SELECT MAX(log_index) FROM logdb
-              WHERE applied = 1 AND log_index <> {NO_INDEX})"""
-#: One row: last stored index, last index up to which all records are applied, term of the last one,
-#: and the first record that was passed over, or 0. Signed, because the index before 0 is -1.
-POSITION_SQL = f"""
-SELECT COALESCE(last, {EMPTY_LOG_INDEX}),
-       COALESCE(CAST(pending AS SIGNED) - 1, last, {EMPTY_LOG_INDEX}),
-       COALESCE((SELECT term FROM logdb WHERE log_index = bounds.last), 0),
-       IF(pending < {_TOP_SQL}, pending, 0)
-FROM (SELECT (SELECT CAST(MAX(log_index) AS SIGNED) FROM logdb
-              WHERE log_index <> {NO_INDEX}) AS last,
-             (SELECT MIN(log_index) FROM logdb
-              WHERE (applied = 0 OR applied IS NULL) AND log_index <> {NO_INDEX}) AS pending
-     ) AS bounds"""
-
-_POSITION_INTO_SQL = POSITION_SQL.replace(
-    "\nFROM (", " INTO @last, @applied, @term, @passed_over\nFROM (", 1
-)
+POSITION_SQL = sql("node/position.sql")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +52,8 @@ class Record:
     sqlcmd: str
 
 
-def encode(sql: bytes) -> str:
-    return base64.b64encode(zlib.compress(sql)).decode("ascii") if sql else ""
+def encode(statement: bytes) -> str:
+    return base64.b64encode(zlib.compress(statement)).decode("ascii") if statement else ""
 
 
 def decode(sqlcmd: str) -> bytes:
@@ -150,20 +132,14 @@ def _read(
     :returns: index of the last record to ship, the database's character set, and the applied
         records from the anchor on.
     """
-    limit = "@applied" if up_to is None else f"LEAST(@applied, {up_to})"
-    rows = source.rows(
-        f"""SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
-START TRANSACTION WITH CONSISTENT SNAPSHOT;
-{_POSITION_INTO_SQL};
-SET @applied = {limit};
-SELECT @applied, @@character_set_database;
-SELECT log_index, term, timestamp, fed_index, COALESCE(sqlcmd, '') FROM logdb
-WHERE log_index >= {max(anchor, FIRST_INDEX)} AND log_index <= @applied
-  AND log_index <> {NO_INDEX} ORDER BY log_index LIMIT {BATCH_RECORDS + 1};
-COMMIT;""",
-        what="reading the log",
-        timeout_s=timeout_s,
+    statements = sql(
+        "node/read_records.sql",
+        first=max(anchor, FIRST_INDEX),
+        up_to=up_to,
+        limit=BATCH_RECORDS + 1,
+        no_index=NO_INDEX,
     )
+    rows = source.rows(statements, what="reading the log", timeout_s=timeout_s)
     applied, encoding = rows[0]
     records = [
         Record(int(index), int(term), int(timestamp), int(fed_index), sqlcmd)
@@ -276,18 +252,9 @@ def _statement(record: Record) -> str:
                 resolution="Have the server that it was read from seeded anew: `onebaton park`, "
                 "drop its database, `onebaton unpark`.",
             ) from None
-        # UNCOMPRESS wants the size in four bytes, low byte first, before the zlib stream.
-        prefix = struct.pack("<I", size).hex()
-        # @sql is NULL if the text is too long for the server: then the statement is not wrong.
-        run = (
-            f"SET @sql = UNCOMPRESS(CONCAT(0x{prefix}, FROM_BASE64(@sqlcmd))); "
-            f"BEGIN DECLARE CONTINUE HANDLER FOR {DUPLICATE_KEY} BEGIN END; "
-            "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN "
-            "GET DIAGNOSTICS CONDITION 1 @state = RETURNED_SQLSTATE, @number = MYSQL_ERRNO; "
-            "IF @sql IS NULL OR NOT FIND_IN_SET(LEFT(@state, 2), @faulty) THEN RESIGNAL; END IF; "
-            f"SELECT {record.index}, @number; END; "
-            "EXECUTE IMMEDIATE @sql; END; "
-        )
+        run = sql("node/run_record.sql", index=record.index, size=struct.pack("<I", size))
+        # On one line, so that the line of an error tells which record failed.
+        run = f"{' '.join(run.split())}; "
     return f"BEGIN NOT ATOMIC SET @sqlcmd = {literal(record.sqlcmd)}; {run}{store} END $$"
 
 
@@ -299,10 +266,7 @@ def _record_at(records: Sequence[Record], line: int | None) -> str:
 def _anchor(database: Client) -> tuple[int, int]:
     """Index and term of a database's last applied record; term 0 if there is none."""
     rows = database.rows(
-        f"{_POSITION_INTO_SQL};\nSELECT @applied, COALESCE("
-        "(SELECT term FROM logdb WHERE log_index = @applied), 0);",
-        what="reading the log position",
-        timeout_s=30,
+        sql("node/last_applied.sql"), what="reading the log position", timeout_s=30
     )
     index, term = rows[0]
     return int(index), int(term)
@@ -336,8 +300,6 @@ PAUSE_S = 0.002
 #: Checksums by table; ``None`` where MariaDB had none.
 Sums = dict[str, int | None]
 
-_SNAPSHOT_SQL = f"""SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
-COMMIT; START TRANSACTION WITH CONSISTENT SNAPSHOT;{POSITION_SQL}"""
 _TABLES_SQL = """SELECT table_name FROM information_schema.tables
 WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE' ORDER BY table_name"""
 _COLUMNS_SQL = """SELECT table_name, column_name, column_type, is_nullable
@@ -431,7 +393,7 @@ def of_two(
 
 
 def _snapshot(session: Session) -> LogPosition:
-    return position_of(session.rows(_SNAPSHOT_SQL, what="reading the log position")[-1])
+    return position_of(session.rows(sql("node/snapshot.sql"), what="reading the log position")[-1])
 
 
 def _settled(position: LogPosition) -> bool:
@@ -450,7 +412,7 @@ def _sums(session: Session) -> Sums:
 
 
 def _checksum_sql(names: Sequence[str]) -> str:
-    return f"CHECKSUM TABLE {', '.join(f'`{name}`' for name in names)}"
+    return f"CHECKSUM TABLE {identifiers(names)}"
 
 
 def _read_sums(rows: Rows) -> Sums:

@@ -1,0 +1,6 @@
+-- Create the batch's database anew, empty, with the character set of the warm one.
+DROP DATABASE IF EXISTS `:batch`;
+SELECT CONCAT('CREATE DATABASE `:batch` CHARACTER SET ', default_character_set_name,
+              ' COLLATE ', default_collation_name) INTO @make
+FROM information_schema.schemata WHERE schema_name = :warm;
+EXECUTE IMMEDIATE @make;

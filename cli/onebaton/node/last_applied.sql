@@ -1,0 +1,5 @@
+-- Index and term of the record up to which all are applied; term 0 if there is none.
+SELECT last_applied INTO @applied FROM (
+source position.sql
+) AS log_position;
+SELECT @applied, COALESCE((SELECT term FROM logdb WHERE log_index = @applied), 0);
