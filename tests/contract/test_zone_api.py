@@ -1,5 +1,6 @@
 """One suite for whatever implements ``ports.ZoneApi``: the adapter against recorded answers
-and against a living zone (the stand-in's, or any that the environment names), and the fake.
+and against a living zone (the stand-in's, or any that the environment names), and the
+simulated cluster.
 """
 
 import re
@@ -10,7 +11,8 @@ from dataclasses import dataclass
 import pytest
 from tests.contract import loopback
 from tests.contract.loopback import SESSION, Replay, closed, serving
-from tests.fakes.zone import three_servers
+from tests.fakes.simulated import quiet_zone
+from tests.fakes.simulated_api import SimulatedApi
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model import RaftState, Secret
@@ -31,10 +33,9 @@ class Subject:
 
 
 def fake() -> Subject:
-    api, stranger = three_servers(), three_servers()
-    stranger.password_is_right = False
-    first, *others = api.servers
-    return Subject(api, stranger, first, tuple(others))
+    cluster = quiet_zone()
+    first, *others = cluster.endpoints
+    return Subject(cluster.api, SimulatedApi(cluster, "oneadmin:wrong"), first, tuple(others))
 
 
 def living(request: pytest.FixtureRequest) -> Subject:

@@ -26,10 +26,18 @@ from tests.fakes.frontends import (
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated_api import SimulatedApi
 from tests.fakes.simulated_frontends import TRAFFIC, SimulatedFrontEnds
-from tests.fakes.simulated_raft import SETTINGS, TICK_S, WARM_UP_S, Oned, Raft
+from tests.fakes.simulated_raft import (
+    INTERNAL,
+    SETTINGS,
+    TICK_S,
+    WARM_UP_S,
+    Oned,
+    Raft,
+    endpoint,
+    refusal,
+)
 from tests.fakes.standby import FakePriors, FakeStandBy
 from tests.fakes.wanting import NORMAL_MS
-from tests.fakes.zone import INTERNAL, endpoint, refusal
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import (
@@ -71,6 +79,7 @@ class Faults:
 class SimulatedCluster:
     """The machines, and everything that goes on among them.
 
+    :ivar enabled: the state that the zone shows.
     :ivar guarded: objections are on; off while a zone is founded, which nobody uses yet.
     :ivar swaps: machines of servers may be made anew in their places.
     :ivar late_allowed: how many servers may be not caught up at a time.
@@ -93,6 +102,7 @@ class SimulatedCluster:
         self.faults = Faults()
         self.raft = Raft(self)
         self.log_retention = log_retention
+        self.enabled = True
         self.guarded = True
         self.swaps = False
         self.late_allowed = 1
@@ -416,6 +426,7 @@ class SimulatedCluster:
     def copy(self) -> "SimulatedCluster":
         """Another one just like it, with nothing in its record of calls."""
         self.frontends.calls.clear()
+        self.api.calls.clear()
         return deepcopy(self)
 
 
@@ -462,6 +473,18 @@ def zone(
     cluster.guarded = cluster.traffic = True
     cluster.clock.sleep(2.0)
     cluster.longest_gap_s = 0.0
+    return cluster
+
+
+def quiet_zone(**addresses: str) -> SimulatedCluster:
+    """A zone without clients, which a test may put into any state. The first server leads.
+
+    :param addresses: of its servers by name; by default n1, n2 and n3 at 10.0.0.11 to 10.0.0.13.
+    """
+    addresses = addresses or {f"n{i}": f"10.0.0.{10 + i}" for i in (1, 2, 3)}
+    cluster = zone([], len(addresses), addresses=[*addresses.values()], names=[*addresses])
+    cluster.guarded = cluster.traffic = False
+    cluster.clock.sleep(1.0)  # followers apply the last write with the next heartbeat
     return cluster
 
 

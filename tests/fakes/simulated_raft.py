@@ -13,8 +13,8 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from tests.fakes.frontends import ZONE, ZONE_POOL, Change, FakeDatabase, row_of, servers_in
-from tests.fakes.zone import ACTION, INTERNAL, refusal
 
+from onebaton.errors import ZoneRefusal
 from onebaton.model import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
 
 TICK_S = 0.1
@@ -28,6 +28,18 @@ TERM_OF_OTHER_SECRETS = 4294967295
 USERS, ONEADMIN = "user_pool", "oneadmin"
 #: Where the default quotas stand.
 SETTINGS = "system_attributes"
+#: Codes of ``oned``'s refusals.
+AUTHENTICATION, NO_EXISTS, ACTION, INTERNAL = 256, 1024, 2048, 8192
+
+
+def refusal(code: int, text: str) -> ZoneRefusal:
+    """``oned`` says no."""
+    return ZoneRefusal(text, code=code)
+
+
+def endpoint(address: str) -> str:
+    """The endpoint of a server at an address."""
+    return f"http://{address}:2633/RPC2"
 
 
 @dataclass

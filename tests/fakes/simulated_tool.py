@@ -9,10 +9,10 @@ from functools import partial
 from tests.fakes import simulated
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import NORMAL_MS, PASSWORD, TRAFFIC, USER, VIP, SimulatedCluster
+from tests.fakes.simulated_raft import endpoint
 from tests.fakes.staging import Staging
 from tests.fakes.store import MemoryStore
 from tests.fakes.worlds import ELSEWHERE, STEERED_MS, image
-from tests.fakes.zone import endpoint
 
 from onebaton.config.schema import Gates, OnedConfig, Timeouts
 from onebaton.cutover.rollback import plan_finalize, plan_rollback

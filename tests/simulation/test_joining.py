@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 from tests.fakes.simulated import SimulatedCluster, let_die, let_happen
+from tests.fakes.simulated_raft import endpoint
 from tests.fakes.simulated_tool import Tool, assert_rolled, running_zone
 from tests.fakes.worlds import wanted
-from tests.fakes.zone import endpoint
 
 from onebaton.errors import StepFailedError
 from onebaton.model import RaftState

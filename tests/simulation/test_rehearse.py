@@ -8,9 +8,9 @@ import pytest
 from tests.fakes import simulated
 from tests.fakes.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated import TRAFFIC, SimulatedCluster, let_die
+from tests.fakes.simulated_raft import endpoint
 from tests.fakes.simulated_tool import OLD, Tool
 from tests.fakes.worlds import image, wanted
-from tests.fakes.zone import endpoint
 
 from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, forecast_plain
 from onebaton.errors import RefusedError, StepFailedError

@@ -6,8 +6,8 @@ import pytest
 from tests.fakes.configurations import VIP, FakeConfigurations, as_written, decided
 from tests.fakes.platform import FakePlatform
 from tests.fakes.seen import SeenZone
+from tests.fakes.simulated import SimulatedCluster, quiet_zone
 from tests.fakes.worlds import ELSEWHERE, image, next_release, wanted, zone
-from tests.fakes.zone import FakeServer, FakeZoneApi
 
 from onebaton.cutover.cut import CutOver
 from onebaton.errors import RefusedError
@@ -342,13 +342,13 @@ def test_a_word_for_no_leader_with_two():
 # What is under way, and what is kept
 
 
-def view(site: Place, *others: FakeServer, under_way=AT_REST):
+def view(site: Place, others: SimulatedCluster | None = None, *, under_way=AT_REST):
     world = site.world
     specs = [node.spec for node in world.nodes]
     platform = FakePlatform({spec.image: spec.image_digest for spec in specs})
     platform.apply(specs)
     configurations = FakeConfigurations(site.machines)
-    api = FakeZoneApi(*others)
+    api = (others or SimulatedCluster([])).api
     seen = Sight(site.goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
     sight = look_closer(seen, platform, configurations, api)
     assert {method for method, _ in api.calls} == {"raft_status"}
@@ -433,9 +433,9 @@ def test_only_machines_that_answer_are_read_and_nothing_is_changed():
 
 
 def test_whoever_answers_at_a_free_address_is_a_stranger():
-    there = FakeServer(0, "theirs", "http://10.0.0.22:2633/RPC2")
+    there = quiet_zone(theirs="10.0.0.22")
     told, _ = view(at_rest(), there)
-    assert [(row.place, row.found) for row in told.rows] == [("10.0.0.22", "an oned (follower)")]
+    assert [(row.place, row.found) for row in told.rows] == [("10.0.0.22", "an oned (leader)")]
 
 
 def test_a_platform_that_could_not_do_it_says_so():
@@ -447,6 +447,6 @@ def test_a_platform_that_could_not_do_it_says_so():
 
     seen = Sight(site.goal, site.world, VIP, VIP.address, unbaked="", channel=None, revoked={})
     files = FakeConfigurations(site.machines)
-    sight = look_closer(seen, Refuses({}), files, FakeZoneApi())
+    sight = look_closer(seen, Refuses({}), files, SimulatedCluster([]).api)
     (one,) = drift_view(sight, 5.0, AT_REST).rows
     assert (one.area, one.found) == ("terraform", "10.0.0.12 is taken: by x")

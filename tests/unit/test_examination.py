@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.examiner import FakeExaminer, sound
-from tests.fakes.worlds import wanted, zone
-from tests.fakes.zone import FakeServer, FakeZoneApi, Reach
+from tests.fakes.simulated_tool import Tool, running_zone
+from tests.fakes.worlds import wanted
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
 from onebaton.health.doctor import Reading, check_up
-from onebaton.model import RaftState, Transient
+from onebaton.model import Transient
 from onebaton.node import facts
 from onebaton.zone.api import image_state, vm_state
 
@@ -198,54 +198,57 @@ def test_states_of_images():
 
 
 def living():
-    """A zone of three as observed, and its API."""
-    lab = zone(wanted(3))
-    world = lab.observe()
-    servers = [
-        FakeServer(s.id, s.name, s.endpoint, term=lab.term, log_index=lab.index)
-        for s in lab.servers
-    ]
-    servers[0].state = RaftState.LEADER
-    return world, FakeZoneApi(*servers), servers
+    """A zone of three as observed, and its machines."""
+    cluster = running_zone(wanted(3))
+    world = Tool(cluster, wanted(3)).observe()
+    cluster.api.calls.clear()
+    return replace(world, read_at=None), cluster
 
 
 def test_a_checkup_asks_every_machine_once_and_every_server_again_after_the_window():
-    world, api, servers = living()
-    clock = VirtualClock(on_sleep=lambda _now: setattr(servers[1], "term", 9))
+    world, cluster = living()
+    clock = VirtualClock(on_sleep=lambda _now: setattr(cluster.raft.oneds["z-a2"], "term", 9))
     examiner = FakeExaminer({"z-a1": sound(), "z-a2": sound()})
-    servers[2].reach = Reach.REFUSES
-    api.busy = [Transient("VM", 4, "v", "BOOT")]
+    cluster.kill("z-a3")
+    cluster.operations[Transient("VM", 4, "v", "BOOT")] = float("inf")
 
-    seen = check_up(api, examiner.examine, world, clock=clock, window_s=6.0)
+    seen = check_up(cluster.api, examiner.examine, world, clock=clock, window_s=6.0)
 
     assert examiner.calls == [("z-a1", "z-a2", "z-a3")]
     assert seen.examinations["z-a1"] == sound()
     assert seen.examinations["z-a3"] == "z-a3 does not answer over ssh"
-    assert seen.readings == {0: Reading(3, (0, 1, 2), "6.10.0"), 1: Reading(9, (0, 1, 2), "6.10.0")}
+    assert seen.readings == {0: Reading(2, (0, 1, 2), "6.10.0"), 1: Reading(9, (0, 1, 2), "6.10.0")}
     assert seen.transients is not None
     assert seen.transients.found == (Transient("VM", 4, "v", "BOOT"),)
     assert seen.window_s == 6.0
 
 
 def test_the_window_begins_when_the_servers_were_asked_first():
-    world, api, _ = living()
+    world, cluster = living()
     clock = VirtualClock()
     world = replace(world, read_at=clock.monotonic() - 1.5)
     begin = clock.monotonic()
-    seen = check_up(api, FakeExaminer({}).examine, world, clock=clock, window_s=2.0)
+    seen = check_up(cluster.api, FakeExaminer({}).examine, world, clock=clock, window_s=2.0)
     assert (seen.window_s, clock.monotonic() - begin) == (2.0, 0.5)
 
 
 def test_a_checkup_changes_nothing():
-    world, api, servers = living()
-    before = [server.log_index for server in servers]
-    check_up(api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0)
-    assert {method for method, _ in api.calls} == {"raft_status", "zone", "version", "transients"}
-    assert [server.log_index for server in servers] == before
+    world, cluster = living()
+    before = cluster.leader.last
+    check_up(cluster.api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0)
+    assert {method for method, _ in cluster.api.calls} == {
+        "raft_status",
+        "zone",
+        "version",
+        "transients",
+    }
+    assert cluster.leader.last == before
 
 
 def test_a_leader_that_does_not_list_its_pools_leaves_them_unknown():
-    world, api, servers = living()
-    servers[0].reach = Reach.REFUSES
-    seen = check_up(api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0)
+    world, cluster = living()
+    cluster.kill("z-a1")
+    seen = check_up(
+        cluster.api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0
+    )
     assert seen.transients is None

@@ -7,7 +7,9 @@ from contextlib import contextmanager
 
 import pytest
 from tests.fakes.shared_clock import SharedClock
-from tests.fakes.zone import FakeZoneApi, endpoint, refusal, three_servers
+from tests.fakes.simulated import quiet_zone
+from tests.fakes.simulated_api import DOCUMENTS, documents_of
+from tests.fakes.simulated_raft import endpoint, refusal
 
 from onebaton.cluster import SystemClock
 from onebaton.cutover.cut import CutOver
@@ -33,7 +35,8 @@ class Scene:
 
     def __init__(self, **members: str) -> None:
         self.clock = SharedClock("probe ", BEGIN)
-        self.api: FakeZoneApi = three_servers()
+        self.cluster = quiet_zone()
+        self.api, self.leader = self.cluster.api, self.cluster.leader
         self.outages: list[tuple[str, float, float, Callable[[], None]]] = []
         self.api.before = self._before
         self.probe = Probe(
@@ -45,6 +48,15 @@ class Scene:
             timeout_s=2.0,
         )
         self._members = members
+
+    @property
+    def documents(self) -> dict[int, str]:
+        return documents_of(self.leader)
+
+    def put(self, documents: dict[int, str]) -> None:
+        """Somebody else creates these documents; an empty name deletes one."""
+        for number, name in documents.items():
+            self.cluster.raft.append(self.leader, (DOCUMENTS, str(number), name))
 
     def start(self) -> None:
         self.probe.start()
@@ -130,15 +142,12 @@ def test_an_outage_is_measured_to_one_period():
 def test_reads_go_on_while_writes_are_refused():
     with running() as scene:
         scene.run(2)
-        leader = scene.api.servers[N1]
-        leader.state = RaftState.CANDIDATE
-        scene.api.vip, scene.api.servers[VIP] = None, leader
+        scene.leader.state = RaftState.CANDIDATE
         scene.run(4)
-        leader.state = RaftState.LEADER
+        scene.leader.state = RaftState.LEADER
         scene.run(6)
         write = found(scene, VIP_TARGET, "write")
         assert 2.0 <= write.longest_s <= 2.2
-        assert write.failed == 20
         assert write.failed == 20
         assert found(scene, VIP_TARGET, "read").longest_s == pytest.approx(0.1)
 
@@ -267,27 +276,27 @@ def test_from_the_start_to_the_first_good_answer_counts():
 def test_a_document_removed_by_somebody_is_replaced():
     with running() as scene:
         scene.run(2)
-        scene.api.pool.clear()
+        scene.put(dict.fromkeys(scene.documents, ""))
         scene.run(4)
         write = found(scene, VIP_TARGET, "write")
         assert write.failed == 1
         assert write.longest_s <= 0.2 + 1e-6
-        assert len(scene.api.pool) == 1
+        assert len(scene.documents) == 1
 
 
 def test_one_document_a_target_and_none_is_left():
     scene = Scene(n2=N2, n3=N3)
-    scene.api.pool[900] = "somebody's"
+    scene.put({900: "somebody's"})
     scene.start()
     scene.run(3)
-    assert sorted(n.rsplit("-", 1)[1] for n in scene.api.pool.values() if n != "somebody's") == [
+    assert sorted(n.rsplit("-", 1)[1] for n in scene.documents.values() if n != "somebody's") == [
         "VIP",
         "n2",
         "n3",
     ]
     scene.clock.release()
     result = scene.probe.stop()
-    assert scene.api.pool == {900: "somebody's"}
+    assert scene.documents == {900: "somebody's"}
     assert (result.removed, result.problem) == (3, None)
     assert scene.probe.stop() is result
     assert not [t for t in threading.enumerate() if t.name.startswith("probe")]
@@ -295,26 +304,28 @@ def test_one_document_a_target_and_none_is_left():
 
 def test_leftovers_of_earlier_runs_go_and_those_of_later_ones_stay():
     scene = Scene()
-    scene.api.pool |= {
-        900: f"{PREFIX}999-abcdef-VIP",
-        901: f"{PREFIX}1001-abcdef-VIP",
-        902: f"{PREFIX}of somebody",
-        903: f"{CHECK_PREFIX}abcdef",
-    }
+    scene.put(
+        {
+            900: f"{PREFIX}999-abcdef-VIP",
+            901: f"{PREFIX}1001-abcdef-VIP",
+            902: f"{PREFIX}of somebody",
+            903: f"{CHECK_PREFIX}abcdef",
+        }
+    )
     scene.start()
     scene.run(1)
     scene.clock.release()
     assert scene.probe.stop().removed == 3
-    assert set(scene.api.pool) == {901, 902}
+    assert set(scene.documents) == {901, 902}
 
 
 def test_what_a_killed_run_left_can_be_removed_without_probing():
     scene = Scene()
-    scene.api.pool |= {900: f"{PREFIX}999-abcdef-VIP", 901: "somebody's"}
+    scene.put({900: f"{PREFIX}999-abcdef-VIP", 901: "somebody's"})
     scene.clock.release()
     result = scene.probe.stop()
     assert (result.removed, result.problem, result.gaps) == (1, None, ())
-    assert scene.api.pool == {901: "somebody's"}
+    assert scene.documents == {901: "somebody's"}
 
 
 def test_cleaning_goes_through_whoever_lets_it():
@@ -326,7 +337,7 @@ def test_cleaning_goes_through_whoever_lets_it():
     scene.clock.release()
     result = scene.probe.stop()
     assert (result.removed, result.problem) == (3, None)
-    assert scene.api.pool == {}
+    assert scene.documents == {}
 
 
 def test_what_cannot_be_cleaned_up_is_said():
@@ -346,7 +357,7 @@ def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
     monkeypatch.setattr("onebaton.zone.probe.PATIENCE_S", 0.1)
     scene = Scene()
     over = threading.Event()
-    api = three_servers()
+    api = quiet_zone().api
     api.before = lambda _method, _at: over.wait() and None
     scene.probe = Probe(
         api, scene.clock, vip_endpoint=VIP, rate_hz=10, member_write_rate_hz=2, timeout_s=0.1
@@ -361,7 +372,7 @@ def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
 
 def test_no_document_is_made_after_the_end():
     """Writes that waited for the first one's document would leave theirs behind."""
-    api, made, over = three_servers(), [], threading.Event()
+    api, made, over = quiet_zone().api, [], threading.Event()
 
     def hang(method: str, _at: str) -> None:
         if method == "create_document":
