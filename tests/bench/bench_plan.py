@@ -25,9 +25,9 @@ from pathlib import Path
 import pytest
 from tests.e2e.conftest import remove_machines, wait_whole
 from tests.e2e.lab import ROOT, Lab
-from tests.fakes.commands import commands
-from tests.fakes.simulated_tool import AtOnce, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.commands import commands
+from tests.fakes.simulated.tool import AtOnce, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton import main as onebaton_main
 from onebaton import parallel

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 import pytest
 from tests.contract import loopback
 from tests.contract.loopback import SESSION, Replay, closed, serving
-from tests.fakes.simulated import quiet_zone
-from tests.fakes.simulated_api import SimulatedApi
+from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.cluster import quiet_zone
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model import RaftState, Secret

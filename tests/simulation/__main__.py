@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from tests.fakes.simulated_tool import AtOnce
+from tests.fakes.simulated.tool import AtOnce
 from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from tests.fakes.simulated_tool import AtOnce
+from tests.fakes.simulated.tool import AtOnce
 
 from onebaton import parallel
 

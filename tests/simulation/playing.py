@@ -7,9 +7,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from tests.fakes.danger import DiedError, insist
-from tests.fakes.simulated_tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.weather import TOOL, StormyCluster
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.faults import TOOL, StormyCluster
+from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 from tests.simulation.schedules import Fault, Schedule
 
 from onebaton.errors import OnebatonError

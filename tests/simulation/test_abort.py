@@ -3,11 +3,11 @@
 import itertools
 
 import pytest
-from tests.fakes import simulated_cut
 from tests.fakes.danger import DiedError
-from tests.fakes.simulated import TRAFFIC, SimulatedCluster, let_die, nobody_looks
-from tests.fakes.simulated_tool import Tool, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated import cutover
+from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, nobody_looks
+from tests.fakes.simulated.tool import Tool, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError
 from onebaton.rollout.situation import Wanted
@@ -99,16 +99,16 @@ def test_a_roll_whose_old_servers_are_retired_is_not_given_up() -> None:
 
 @pytest.mark.parametrize("moment", ["after migrate copy z-b1", "after hold z-b1"])
 def test_a_cut_over_that_was_only_prepared_leaves_the_zone_alone(moment: str) -> None:
-    goal = simulated_cut.goal_of()
-    cluster = simulated_cut.zone(goal)
+    goal = cutover.goal_of()
+    cluster = cutover.zone(goal)
     assert let_die(cluster, Tool(cluster, goal).roll, moment)
     assert Tool(cluster, goal).abort() == ["destroy:z-b1,z-b2,z-b3"]
     assert_old(cluster, goal)
 
 
 def test_a_cut_over_that_was_carried_out_is_not_given_up() -> None:
-    goal = simulated_cut.goal_of()
-    cluster = simulated_cut.zone(goal)
+    goal = cutover.goal_of()
+    cluster = cutover.zone(goal)
     Tool(cluster, goal).roll()
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).abort()

@@ -8,16 +8,16 @@ import sys
 from functools import partial
 
 import pytest
-from tests.fakes import simulated_cut
-from tests.fakes.commands import make_folder, wired
 from tests.fakes.hypervisors import FakeHypervisors
-from tests.fakes.simulated import let_die, nobody_looks
-from tests.fakes.simulated_cut import accept_loss, assert_served_by_the_old, goal_of
-from tests.fakes.simulated_cut import zone as zone_to_cut
-from tests.fakes.simulated_tool import NEW, OLD, Tool, assert_rolled, running_zone
+from tests.fakes.simulated import cutover
+from tests.fakes.simulated.cluster import let_die, nobody_looks
+from tests.fakes.simulated.commands import make_folder, wired
+from tests.fakes.simulated.cutover import accept_loss, assert_served_by_the_old, goal_of
+from tests.fakes.simulated.cutover import zone as zone_to_cut
+from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 from tests.fakes.terminal import Terminal
-from tests.fakes.worlds import wanted
+from tests.fakes.wanted import wanted
 
 from onebaton.commands import rollout
 from onebaton.errors import StepFailedError
@@ -342,8 +342,8 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
 
 
 def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, store, capsys):
-    goal = simulated_cut.goal_of("plain")
-    cluster = simulated_cut.zone(goal)
+    goal = cutover.goal_of("plain")
+    cluster = cutover.zone(goal)
     Tool(cluster, goal).roll()
     with wired(cluster, store):
         assert main(["abort", "-c", str(make_folder(tmp_path / "z")), "--yes"]) == 0

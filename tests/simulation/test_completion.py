@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 import pytest
-from tests.fakes.commands import Commands, commands
-from tests.fakes.simulated_tool import running_zone
-from tests.fakes.worlds import image, wanted
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.tool import running_zone
+from tests.fakes.wanted import image, wanted
 
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main

@@ -7,9 +7,9 @@ the virtual IP is on two machines, and when a server leads that lacks an acknowl
 from dataclasses import replace
 
 import pytest
-from tests.fakes.simulated import PASSWORD, TRAFFIC, USER, SimulatedCluster, let_happen
-from tests.fakes.simulated_api import SimulatedApi
-from tests.fakes.simulated_cut import (
+from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.cluster import PASSWORD, TRAFFIC, USER, SimulatedCluster, let_happen
+from tests.fakes.simulated.cutover import (
     NEXT_SCHEMA,
     PAUSES_S,
     WAYS,
@@ -23,9 +23,9 @@ from tests.fakes.simulated_cut import (
     through,
     zone,
 )
-from tests.fakes.simulated_raft import ONEADMIN, SETTINGS, USERS
-from tests.fakes.simulated_tool import Tool
-from tests.fakes.worlds import SCHEMA
+from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
+from tests.fakes.simulated.tool import Tool
+from tests.fakes.wanted import SCHEMA
 
 from onebaton.errors import LockedError, OnebatonError
 from onebaton.model import RaftState, RaftStatus, Schema

@@ -2,9 +2,9 @@
 
 import pytest
 from tests.fakes.configurations import VIP, FakeConfigurations, as_written
-from tests.fakes.simulated import SimulatedCluster, let_die
-from tests.fakes.simulated_tool import OLD, Tool, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.cluster import SimulatedCluster, let_die
+from tests.fakes.simulated.tool import OLD, Tool, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.health.drift import DriftView, Sight, drift_view, look_closer
 from onebaton.rollout.progress import UnderWay, goal_of

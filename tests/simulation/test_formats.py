@@ -10,12 +10,12 @@ import re
 from pathlib import Path
 
 import pytest
-from tests.fakes.commands import Commands, commands
-from tests.fakes.simulated_cut import goal_of
-from tests.fakes.simulated_cut import zone as zone_to_cut
-from tests.fakes.simulated_tool import Tool, assert_rolled, running_zone
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.cutover import goal_of
+from tests.fakes.simulated.cutover import zone as zone_to_cut
+from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.worlds import wanted
+from tests.fakes.wanted import wanted
 
 from onebaton.rollout.progress import priors
 

@@ -7,12 +7,18 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.fakes.commands import Commands, commands
 from tests.fakes.danger import DiedError
-from tests.fakes.simulated import PASSWORD, VIP_ENDPOINT, SimulatedCluster, let_happen, nobody_looks
-from tests.fakes.simulated_cut import NEXT, assert_served_by_the_new, goal_of
-from tests.fakes.simulated_tool import NEW, OLD, assert_rolled, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.cluster import (
+    PASSWORD,
+    VIP_ENDPOINT,
+    SimulatedCluster,
+    let_happen,
+    nobody_looks,
+)
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_of
+from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.cutover.rehearse import keep_rehearsal, key_of
 from onebaton.model import Host

@@ -5,12 +5,12 @@ from copy import deepcopy
 from dataclasses import dataclass, replace
 
 import pytest
-from tests.fakes import simulated
-from tests.fakes.migrations import FakeMigrations, FakeMigrator
-from tests.fakes.simulated import TRAFFIC, SimulatedCluster, let_die
-from tests.fakes.simulated_raft import endpoint
-from tests.fakes.simulated_tool import OLD, Tool
-from tests.fakes.worlds import image, wanted
+from tests.fakes.simulated import cluster as simulated
+from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
+from tests.fakes.simulated.raft import endpoint
+from tests.fakes.simulated.tool import OLD, Tool
+from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
+from tests.fakes.wanted import image, wanted
 
 from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, forecast_plain
 from onebaton.errors import RefusedError, StepFailedError

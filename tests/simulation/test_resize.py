@@ -4,9 +4,9 @@ import itertools
 from dataclasses import replace
 
 import pytest
-from tests.fakes.simulated import let_die
-from tests.fakes.simulated_tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.cluster import let_die
+from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.rollout.situation import Wanted
 

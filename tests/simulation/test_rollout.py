@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-from tests.fakes.simulated import USER, SimulatedCluster, let_die, let_happen, nobody_looks
-from tests.fakes.simulated_raft import endpoint
-from tests.fakes.simulated_tool import NEW, OLD, Tool, assert_rolled, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.cluster import USER, SimulatedCluster, let_die, let_happen, nobody_looks
+from tests.fakes.simulated.raft import endpoint
+from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError
 from onebaton.planner import plan_roll

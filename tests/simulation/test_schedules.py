@@ -8,10 +8,10 @@ import random
 
 import pytest
 from tests.fakes.danger import DangerError
-from tests.fakes.simulated_api import SimulatedApi
-from tests.fakes.simulated_tool import Tool, assert_rolled, running_zone
-from tests.fakes.weather import StormyCluster
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.faults import StormyCluster
+from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
 

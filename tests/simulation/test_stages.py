@@ -7,13 +7,13 @@ from functools import partial
 
 import pytest
 from tests.fakes.danger import DiedError
-from tests.fakes.simulated import SimulatedCluster, let_die, nobody_looks
-from tests.fakes.simulated_cut import assert_served_by_the_new, goal_of
-from tests.fakes.simulated_cut import zone as zone_to_cut
-from tests.fakes.simulated_tool import Tool, assert_rolled, running_zone
-from tests.fakes.staging import FakeHooks, Staging
+from tests.fakes.simulated.cluster import SimulatedCluster, let_die, nobody_looks
+from tests.fakes.simulated.cutover import assert_served_by_the_new, goal_of
+from tests.fakes.simulated.cutover import zone as zone_to_cut
+from tests.fakes.simulated.stages import FakeHooks, Staging
+from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.worlds import wanted
+from tests.fakes.wanted import wanted
 
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError

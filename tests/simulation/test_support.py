@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.fakes.commands import Commands, make_folder, simulate
-from tests.fakes.simulated_tool import NEW, running_zone
+from tests.fakes.simulated.commands import Commands, make_folder, simulate
+from tests.fakes.simulated.tool import NEW, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.worlds import wanted
+from tests.fakes.wanted import wanted
 
 from onebaton import process
 from onebaton.image.catalogue import Catalogue

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.danger import DangerError, DiedError
-from tests.fakes.simulated import SimulatedCluster, let_die
-from tests.fakes.simulated_tool import NEW, OLD, Tool, assert_rolled, running_zone
-from tests.fakes.worlds import wanted
+from tests.fakes.simulated.cluster import SimulatedCluster, let_die
+from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError
 from onebaton.model import Server

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.cluster_config import write_first
+from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.reporter import ListReporter
-from tests.fakes.worlds import image, wanted, zone
+from tests.fakes.wanted import image, wanted
 
 from onebaton.cluster import Cluster, Options, list_candidates
 from onebaton.commands import rollout

@@ -1,7 +1,7 @@
 """The machines in memory keep the rules that the real adapter keeps."""
 
 import pytest
-from tests.fakes.frontends import FakeDatabase, FakeFrontEnds, FakeMachine
+from tests.fakes.simulated.machines import FakeDatabase, FakeFrontEnds, FakeMachine
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import Host, LogPosition, Schema, Server

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from tests.fakes.wanting import lost
-from tests.fakes.worlds import Lab, next_release, wanted, zone
+from tests.fakes.planned.zone import Lab, zone
+from tests.fakes.wanted import lost, next_release, wanted
 
 from onebaton.cutover.rollback import plan_finalize, plan_rollback
 from onebaton.model import PriorPhase

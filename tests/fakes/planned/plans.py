@@ -1,0 +1,89 @@
+"""Plans in the small model of a zone: carried out there, and as artefacts."""
+
+from dataclasses import replace
+
+from tests.fakes.planned.zone import Lab, zone
+from tests.fakes.wanted import next_release, wanted
+
+from onebaton.health.doctor import Diagnosis, Verdict
+from onebaton.model import Preview, RecordedChange, StateIdentity
+from onebaton.planner import plan_roll
+from onebaton.review.plan_file import Artefact, Asked, compose
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.situation import Strategy
+from onebaton.views import TableRow
+
+SETTINGS = {"rollout.strategy": "1", "zone.name": "2"}
+STATE = StateIdentity("lineage", 7)
+
+
+def ids(plan: Plan) -> list[str]:
+    """Its steps by their ids."""
+    return [step.id for step in plan.steps]
+
+
+def carry_out(lab: Lab, *, until: str | None = None) -> list[str]:
+    """Observe, plan, take the first step, and again; ids of the steps taken.
+
+    Each plan has to be the rest of the one before it.
+
+    :param until: how the id of the step begins to stop before.
+    """
+    done: list[str] = []
+    plan = plan_roll(lab.wanted, lab.observe())
+    while plan.steps and not (until and plan.steps[0].id.startswith(until)):
+        lab.do(plan.steps[0])
+        lab.write(25)
+        done.append(plan.steps[0].id)
+        rest = plan_roll(lab.wanted, lab.observe())
+        assert rest.rest_of(plan), (ids(plan), ids(rest))
+        plan = rest
+    assert until is None or plan.steps
+    return done
+
+
+def finding(number: int, verdict: Verdict = Verdict.WARNING) -> Diagnosis:
+    """One of many that a doctor has."""
+    return Diagnosis(
+        f"check-{number:04}",
+        verdict,
+        verdict is Verdict.BLOCKER,
+        f"something is wrong with <machine> *{number}*",
+        f"evidence {number} " * 10,
+        "a trap",
+        f"Do `this` about {number}.",
+    )
+
+
+def circumstances(**changes: object) -> dict[str, object]:
+    """What a plan of 6.10.5 was decided on beside the zone."""
+    given: dict[str, object] = {
+        "onebaton": "0.1.0",
+        "asked": Asked(None, None, ()),
+        "settings": SETTINGS,
+        "channel": None,
+        "platform": "podman",
+        "state": STATE,
+        "preview": Preview(("create node z-b1",), (RecordedChange("node.z-b1", ("create",), "c"),)),
+        "findings": (),
+        "created_at": 1000.0,
+        "expires_at": 4600.0,
+    }
+    return given | changes
+
+
+def planned(size: int = 3, strategy: Strategy = "surge", **changes: object) -> tuple[Lab, Artefact]:
+    """A zone of 6.10.0, and the plan to bring it onto 6.10.5."""
+    lab = zone(wanted(size, strategy))
+    world = lab.observe()
+    return lab, compose(lab.wanted, world, plan_roll(lab.wanted, world), **circumstances(**changes))
+
+
+def planned_cut(*losses: TableRow) -> tuple[Lab, Artefact]:
+    """A zone of 6.10.0, and the plan to cut it over to 7.0.2."""
+    goal = next_release(3, "surge", *losses)
+    accepted = frozenset(table.name for table in losses)
+    goal = replace(goal, cut=replace(goal.cut, accepted=accepted))
+    lab = zone(goal)
+    world = lab.observe()
+    return lab, compose(goal, world, plan_roll(goal, world), **circumstances())

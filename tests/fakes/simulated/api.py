@@ -1,0 +1,185 @@
+"""``oned``'s XML-RPC in a simulated cluster, behind :class:`onebaton.ports.ZoneApi`."""
+
+import functools
+import itertools
+import threading
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from tests.fakes.simulated.machines import Change, servers_in
+from tests.fakes.simulated.raft import (
+    AUTHENTICATION,
+    NO_EXISTS,
+    TERM_OF_OTHER_SECRETS,
+    Oned,
+    refusal,
+)
+
+from onebaton.errors import RefusedError, UnavailableError
+from onebaton.model import (
+    OnedSettings,
+    RaftState,
+    RaftStatus,
+    Server,
+    Transients,
+    Zone,
+    grpc_endpoint,
+)
+
+if TYPE_CHECKING:
+    from tests.fakes.simulated.cluster import SimulatedCluster
+
+DOCUMENTS = "document_pool"
+#: The probe calls from many threads. It is not part of the cluster, because that is copied.
+ONE_AT_A_TIME = threading.RLock()
+
+
+def call(method):
+    """A call of the API: it is recorded, a test may interfere, and then it is answered."""
+
+    @functools.wraps(method)
+    def answer(api: "SimulatedApi", endpoint: str, *args, **kwargs):
+        api.calls.append((method.__name__, endpoint))
+        if api.before is not None:
+            api.before(method.__name__, endpoint)
+        with ONE_AT_A_TIME:
+            return method(api, endpoint, *args, **kwargs)
+
+    return answer
+
+
+class SimulatedApi:
+    """Every server answers from its own memory and its own database, or forwards to its leader.
+
+    :param secrets: user and password of the caller, as in ``one_auth``.
+    :ivar before: called with the method and the endpoint before each call; what it raises is the
+        answer.
+    :ivar calls: every call made: method, endpoint.
+    """
+
+    def __init__(self, cluster: "SimulatedCluster", secrets: str) -> None:
+        self._cluster = cluster
+        self.secrets = secrets
+        self.before: Callable[[str, str], None] | None = None
+        self.calls: list[tuple[str, str]] = []
+        self._ids = itertools.count()
+
+    @call
+    def version(self, endpoint: str) -> str:
+        return self._leader(endpoint).version
+
+    @call
+    def raft_status(self, endpoint: str) -> RaftStatus:
+        return self._asked(endpoint).status
+
+    @call
+    def zone(self, endpoint: str) -> Zone:
+        servers = servers_in(self._asked(endpoint).database)
+        return Zone(
+            0, "OpenNebula", self._cluster.enabled, tuple(servers[i] for i in sorted(servers))
+        )
+
+    @call
+    def settings(self, endpoint: str) -> OnedSettings:
+        oned = self._leader(endpoint)
+        retention = self._cluster.log_retention
+        timeout_ms = round(oned.patience_s * 1000)
+        return OnedSettings("STANDALONE", 0, oned.server_id, timeout_ms, 500, 1000, retention)
+
+    @call
+    def add_server(self, endpoint: str, name: str, server_endpoint: str) -> int:
+        asked = self._asked(endpoint)
+        if asked.state not in (RaftState.LEADER, RaftState.SOLO):
+            raise RefusedError(
+                f"{endpoint} does not lead: servers are added through the leader",
+                resolution="Run the same command again: it looks for the leader anew.",
+            )
+        for server in servers_in(asked.database).values():
+            if (server.name, server.endpoint) == (name, server_endpoint):
+                return server.id
+            if server.name == name or server.endpoint == server_endpoint:
+                raise RefusedError(f"the zone has a server of the name {name} already")
+        with self._cluster.change(f"add_server {name}"):
+            leader = self._leader(endpoint)
+            number = self._cluster.next_server_id(leader)
+            grpc = grpc_endpoint(server_endpoint, leader.version)
+            server = Server(number, name, server_endpoint, grpc)
+            index = self._cluster.raft.change_servers(leader, server, added=True)
+            self._cluster.commit(leader, index)
+        return number
+
+    @call
+    def delete_server(self, endpoint: str, server_id: int) -> None:
+        with self._cluster.change(f"delete_server {server_id}"):
+            leader = self._leader(endpoint)
+            self._cluster.insist_deletable(server_id)
+            server = Server(server_id, "", "")
+            index = self._cluster.raft.change_servers(leader, server, added=False)
+            self._cluster.commit(leader, index)
+
+    @call
+    def reset_server(self, endpoint: str, server_id: int) -> None:
+        with self._cluster.change(f"reset_server {server_id}"):
+            self._leader(endpoint)
+
+    @call
+    def heartbeat(self, endpoint: str, term: int) -> None:
+        with self._cluster.change(f"heartbeat {endpoint}"):
+            self._cluster.raft.heartbeat(self._asked(endpoint), term)
+
+    @call
+    def create_document(self, endpoint: str, name: str) -> int:
+        number = next(self._ids)
+        self._write(f"create_document {number}", endpoint, (DOCUMENTS, str(number), name))
+        return number
+
+    @call
+    def update_document(self, endpoint: str, document_id: int, content: str) -> None:
+        oned = self._asked(endpoint)
+        # A follower forwards the call, so it need not have applied the document yet.
+        if document_id not in documents_of(self._cluster.leader or oned):
+            raise refusal(NO_EXISTS, f"Error getting document [{document_id}].")
+        change = ("document_content", str(document_id), content)
+        self._write(f"update_document {document_id}", endpoint, change)
+
+    @call
+    def delete_document(self, endpoint: str, document_id: int) -> None:
+        what = f"delete_document {document_id}"
+        self._write(what, endpoint, (DOCUMENTS, str(document_id), ""))
+
+    @call
+    def documents(self, endpoint: str, prefix: str) -> dict[int, str]:
+        found = documents_of(self._asked(endpoint))
+        return {number: name for number, name in found.items() if name.startswith(prefix)}
+
+    @call
+    def transients(self, endpoint: str, *, limit: int) -> Transients:  # noqa: ARG002
+        self._asked(endpoint)
+        now = self._cluster.clock.now()
+        running = tuple(one for one, ends in self._cluster.operations.items() if ends > now)
+        return Transients(running, len(running), complete=True)
+
+    def _asked(self, endpoint: str) -> Oned:
+        oned = self._cluster.asked_by_the_tool(endpoint)
+        if oned is None:
+            raise UnavailableError(f"{endpoint} did not answer: the connection was refused")
+        if oned.password != self.secrets:
+            raise refusal(AUTHENTICATION, "User couldn't be authenticated, aborting call.")
+        return oned
+
+    def _leader(self, endpoint: str) -> Oned:
+        leader = self._cluster.raft.leader_for(self._asked(endpoint))
+        if leader.term == TERM_OF_OTHER_SECRETS:
+            raise UnavailableError(f"{endpoint} did not answer in time")
+        return leader
+
+    def _write(self, what: str, endpoint: str, change: Change) -> None:
+        with self._cluster.change(what):
+            leader = self._leader(endpoint)
+            self._cluster.commit(leader, self._cluster.raft.append(leader, change))
+
+
+def documents_of(oned: Oned) -> dict[int, str]:
+    """Names of the documents in a server's database, by id."""
+    rows = oned.database.tables.get(DOCUMENTS, {})
+    return {int(key): name for key, name in rows.items() if name}

@@ -1,0 +1,166 @@
+"""Machines that are replaced, in memory: killed at any point, and nothing acknowledged is lost."""
+
+import itertools
+from functools import partial
+
+import pytest
+from tests.fakes.simulated.cluster import SimulatedCluster, let_die
+from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.wanted import wanted
+
+from onebaton.errors import OnebatonError, ZoneRefusal
+from onebaton.rollout.progress import goal_of
+from onebaton.rollout.repair import condemn
+from onebaton.rollout.situation import Condemned
+from onebaton.rollout.steps.retire import Retire
+from onebaton.rollout.steps.step import Step
+
+GOAL = wanted(3, of=OLD)
+
+
+def machine_called(cluster: SimulatedCluster, name: str) -> Condemned:
+    return condemn(Tool(cluster, GOAL).observe(), name, None)
+
+
+def assert_replaced(cluster: SimulatedCluster, one: Condemned) -> None:
+    assert_rolled(cluster, GOAL)
+    (node,) = (n for n in cluster.platform.nodes() if n.spec.name == one.name)
+    assert node.instance != one.instance
+    assert Tool(cluster, GOAL).roll() == []
+
+
+def test_a_suspect_follower_while_clients_write() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a2")
+    steps = Tool(cluster, GOAL).replace(one)
+    assert steps[:3] == ["retire:1:z-a2", "destroy:z-a2", "provision:z-a2"]
+    assert not cluster.elections
+    assert cluster.longest_gap_s < 1.0
+    assert set(cluster.servers) == {0, 2, 3}, "the leader gave a new id"
+    assert_replaced(cluster, one)
+
+
+def test_the_leader_hands_over_first() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a1")
+    assert "hand-over:0:z-a1:z-a2" in Tool(cluster, GOAL).replace(one)
+    assert cluster.elections == ["z-a2"]
+    assert cluster.longest_gap_s < 2.0
+    assert_replaced(cluster, one)
+
+
+def test_a_machine_that_was_switched_off_goes_before_its_server() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a3")
+    cluster.switch_off("z-a3")
+    cluster.clock.sleep(10.0)
+    assert Tool(cluster, GOAL).replace(one)[:2] == ["fence:2:z-a3", "provision:z-a3"]
+    assert not cluster.elections
+    assert_replaced(cluster, one)
+
+
+def test_a_machine_that_nobody_reaches_and_that_votes_on() -> None:
+    """Its oned runs: deleted while it does, it would topple the leader. Its machine goes first."""
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a3")
+    cluster.machines["z-a3"].reachable = False
+    assert "z-a3" in cluster.raft.oneds
+    assert Tool(cluster, GOAL).replace(one)[0] == "fence:2:z-a3"
+    assert not cluster.elections
+    assert_replaced(cluster, one)
+
+
+def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_roll_goes_on() -> (
+    None
+):
+    goal = wanted(3)
+    cluster = running_zone(goal)
+
+    def lose(action: Step) -> None:
+        if action.id.startswith("seed:"):
+            cluster.switch_off("z-a3")
+            cluster.clock.sleep(10.0)
+
+    with pytest.raises(OnebatonError):
+        Tool(cluster, goal, before=lose).roll()
+    with pytest.raises(OnebatonError, match="one thing stands") as refused:
+        Tool(cluster, goal).roll()
+    assert "onebaton replace z-a3" in refused.value.details[0]
+    one = condemn(Tool(cluster, GOAL).observe(), "z-a3", goal_of(goal, 0.0))
+    Tool(cluster, GOAL).replace(one)
+    Tool(cluster, goal).roll()
+    assert_rolled(cluster, goal)
+
+
+@pytest.mark.parametrize(("name", "is_off"), [("z-a2", False), ("z-a1", False), ("z-a3", True)])
+def test_it_may_die_at_each_change_and_goes_on(name: str, is_off: bool) -> None:
+    start = running_zone(GOAL)
+    one = machine_called(start, name)
+    if is_off:
+        start.switch_off(name)
+    for number in itertools.count():
+        cluster = start.copy()
+        if not let_die(cluster, partial(Tool(cluster, GOAL).replace, one), number):
+            break
+        cluster.clock.sleep((0.0, 3.0, 25.0)[number % 3])
+        Tool(cluster, GOAL).replace(one)
+        assert_replaced(cluster, one)
+        assert len(cluster.elections) == (name == "z-a1")
+    assert number > 20
+
+
+def test_a_server_that_left_the_zone_a_moment_before_is_not_deleted_again() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a2")
+    tool = Tool(cluster, GOAL)
+
+    def delete_first(step: Step) -> None:
+        if isinstance(step, Retire):
+            step.apply(tool.site, tool.observe())
+
+    tool.before = delete_first
+    tool.replace(one)
+    assert tool.chronicle is not None
+    assert [step.outcome for step in tool.chronicle.steps][:2] == ["skipped", "done"]
+    assert_replaced(cluster, one)
+
+
+def test_a_password_that_is_refused_ends_a_wait_at_once() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a2")
+
+    def change_password(what: str) -> None:
+        if what.startswith("after delete_server"):
+            cluster.api.secrets = "oneadmin:another"
+
+    cluster.at_point = change_password
+    tool = Tool(cluster, GOAL)
+    with pytest.raises(ZoneRefusal, match="authenticated"):
+        tool.replace(one)
+    assert tool.chronicle is not None
+    assert (tool.chronicle.steps[-1].duration_s or 0.0) < 10.0
+
+
+def test_with_another_server_down_nothing_is_begun() -> None:
+    cluster = running_zone(GOAL)
+    one = machine_called(cluster, "z-a2")
+    cluster.kill("z-a3")
+    cluster.clock.sleep(2.0)
+    with pytest.raises(OnebatonError):
+        Tool(cluster, GOAL).replace(one)
+    assert set(cluster.raft.oneds) == {"z-a1", "z-a2"}
+    assert len(cluster.servers) == 3
+
+
+def test_an_id_that_is_given_again_is_known_at_its_new_place() -> None:
+    """The highest id is free again once its server is deleted: z-a2 becomes what z-a4 was."""
+    cluster = running_zone(GOAL)
+    Tool(cluster, wanted(5, of=OLD)).roll()
+    Tool(cluster, GOAL).roll()
+    assert "3@10.0.0.14" in cluster.machines["z-a3"].known_servers
+    one = machine_called(cluster, "z-a2")
+    assert "restart:z-a3" in Tool(cluster, GOAL).replace(one)
+    server = cluster.servers[3]
+    assert server.name == "z-a2"
+    assert cluster.raft.oneds["z-a3"].servers[3] == server
+    assert_replaced(cluster, one)

@@ -1,0 +1,130 @@
+"""What an operator is told before a cut-over is taken back or made final."""
+
+from dataclasses import replace
+
+import pytest
+from tests.fakes.planned.seen import OLD, PRIOR, cut_over
+from tests.fakes.planned.zone import zone
+from tests.fakes.wanted import wanted
+
+from onebaton.cutover.rollback import (
+    NOTHING,
+    changed_machines,
+    find_way_back,
+    lost_writes,
+    machines_that_stay,
+)
+from onebaton.errors import RefusedError, UnavailableError
+from onebaton.model import Host, PriorPhase, VirtualMachine, World, Written
+
+SOME = Written(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
+
+
+class Log:
+    """The one question that is asked of a stand-by here; ``answer`` may be an error."""
+
+    def __init__(self, answer: Written | UnavailableError = SOME) -> None:
+        self.answer = answer
+        self.asked: list[tuple[str, int]] = []
+
+    def written_since(self, host: Host, index: int) -> Written:
+        self.asked.append((host.name, index))
+        if isinstance(self.answer, UnavailableError):
+            raise self.answer
+        return self.answer
+
+    def machines(self, host: Host) -> dict[int, VirtualMachine]:
+        if isinstance(self.answer, UnavailableError):
+            raise self.answer
+        return {7: VirtualMachine("web", "ACTIVE", host.name)}
+
+
+def test_the_leader_is_asked_what_was_written_since_the_cut():
+    log = Log()
+    assert "12 log records" in lost_writes(cut_over(leader=1), log)[0]
+    assert log.asked == [("z-b2", 1000)]
+
+
+def test_where_nobody_leads_the_node_that_took_over_is_asked():
+    world = cut_over()
+    members = tuple(replace(m, raft=None) for m in world.members)
+    log = Log()
+    lost_writes(replace(world, members=members), log)
+    assert log.asked == [("z-b1", 1000)]
+
+
+def test_before_the_cut_was_known_nothing_can_have_been_written():
+    cutting = replace(PRIOR, phase=PriorPhase.CUTTING, cut_index=None, served_at=None)
+    log = Log()
+    assert lost_writes(replace(OLD, prior=cutting), log) == (NOTHING,)
+    assert log.asked == []
+
+
+def test_a_rollback_that_was_begun_was_decided_on_already():
+    begun = replace(PRIOR, phase=PriorPhase.CUTTING)
+    log = Log()
+    assert "already" in lost_writes(replace(OLD, prior=begun), log)[0]
+    assert log.asked == []
+
+
+def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
+    told = lost_writes(cut_over(), Log(UnavailableError("no route")))
+    assert told == ("what was written since the cut cannot be told: no route",)
+
+
+def test_machines_that_cannot_be_compared_are_said_to_be_unknown():
+    log = Log(UnavailableError("no route"))
+    unknown = "which virtual machines changed cannot be told: "
+    assert changed_machines(cut_over(), log) == (f"{unknown}no route",)
+    gone = replace(cut_over(), members=(), nodes=OLD.nodes)
+    assert changed_machines(gone, log) == (f"{unknown}z-b1 is gone",)
+    # As long as an old server leads, there is nothing to compare: no database is read.
+    for served_at in (None, 102.5):
+        cutting = replace(PRIOR, phase=PriorPhase.CUTTING, served_at=served_at)
+        assert changed_machines(replace(OLD, prior=cutting), log) == ()
+
+
+def test_a_rollback_that_was_killed_before_the_new_servers_stopped_is_decided_on_again():
+    world = cut_over(prior=replace(PRIOR, phase=PriorPhase.CUTTING))
+    assert "12 log records" in lost_writes(world, Log())[0]
+    assert changed_machines(world, Log(UnavailableError("no route"))) != ()
+
+
+def test_a_rollback_that_was_begun_needs_a_majority_of_the_old_servers():
+    world = cut_over(prior=replace(PRIOR, phase=PriorPhase.CUTTING))
+
+    def without(*names: str) -> World:
+        facts = {name: one for name, one in world.node_facts.items() if name not in names}
+        return replace(world, node_facts=facts)
+
+    assert find_way_back(without("z-a3")).servers == PRIOR.zone.servers
+    with pytest.raises(RefusedError, match="2 things stand"):
+        find_way_back(without("z-a2", "z-a3"))
+    with pytest.raises(RefusedError, match="one thing stands"):
+        find_way_back(replace(without("z-a3"), prior=PRIOR))
+
+
+def test_a_log_that_was_purged_is_said_to_tell_only_a_part():
+    told = lost_writes(cut_over(), Log(replace(SOME, purged=True)))[0]
+    assert "at least 12 log records" in told
+    assert "does not go back to the cut" in told
+
+
+def test_what_will_be_lost_is_counted_by_table():
+    first, second = lost_writes(cut_over(), Log())
+    assert "12 log records, from 2023-11-14 22:13:20 to 2023-11-14 22:14:20 UTC" in first
+    assert "document_pool 5, vm_pool 2 (the probes" in second
+    _, second = lost_writes(cut_over(), Log(replace(SOME, objects={"vm_pool": 2})))
+    assert second == "changes lost, by table: vm_pool 2"
+
+
+def test_nothing_is_said_to_be_lost_where_nothing_was_written():
+    assert lost_writes(cut_over(), Log(Written(0, None, None, {}))) == (NOTHING,)
+
+
+def test_machines_of_somebody_else_are_said_to_stay():
+    elsewhere = zone(wanted(3), slot=None).observe().zone
+    stay = machines_that_stay(cut_over(prior=replace(PRIOR, zone=elsewhere)))
+    assert len(stay) == 3
+    assert "one-1 (10.0.1.1)" in stay[0]
+    assert machines_that_stay(cut_over()) == ()

@@ -1,0 +1,124 @@
+"""What ``status`` says of the zone as a whole: only what was seen."""
+
+from dataclasses import replace
+
+import pytest
+from tests.fakes.planned.seen import OLD, PRIOR, cut_over
+from tests.fakes.planned.zone import zone
+from tests.fakes.wanted import wanted
+
+from onebaton.model import Ahead, AheadStage, PriorPhase, Vip, World
+from onebaton.report.status import status_view
+
+VIP = Vip("10.0.0.100", 24, "eth0")
+
+
+def problems(world: World) -> tuple[str, ...]:
+    return status_view(world, VIP, 0.0).problems
+
+
+def unseen(world: World, *names: str) -> World:
+    """The same, but ssh does not answer on these machines."""
+    members = (replace(m, facts=None) if m.server.name in names else m for m in world.members)
+    return replace(world, members=tuple(members))
+
+
+def test_a_whole_zone_has_no_problems():
+    assert problems(zone(wanted(3)).observe()) == ()
+
+
+def test_nobody_holds_the_vip_only_where_everybody_was_looked_into():
+    world = zone(wanted(3)).observe()
+    bare = replace(
+        world,
+        members=tuple(replace(m, facts=replace(m.facts, holds_vip=False)) for m in world.members),
+    )
+    assert problems(bare) == ("the virtual IP is held by no machine",)
+
+    found = problems(unseen(bare, "z-a1", "z-a2", "z-a3"))
+    assert found[0] == (
+        "z-a1 may hold the virtual IP and cannot be looked into: no answer over ssh at 10.0.0.11"
+    )
+    assert len(found) == 3
+
+
+def test_a_machine_that_was_not_looked_into_may_be_a_second_holder():
+    (only,) = problems(unseen(zone(wanted(3)).observe(), "z-a3"))
+    assert "z-a3 may hold the virtual IP" in only
+
+
+def test_nodes_on_a_revoked_image_are_named():
+    world = zone(wanted(3)).observe()
+    digest = world.nodes[0].spec.image_digest
+    assert status_view(world, VIP, 0.0, revoked={"sha256:other": "x"}).problems == ()
+    found = status_view(world, VIP, 0.0, revoked={digest: "it has a hole"}).problems
+    assert [text.split()[0] for text in found] == ["z-a1", "z-a2", "z-a3"]
+    assert found[0].endswith("which was revoked: it has a hole")
+
+
+def roles(world: World) -> dict[str, str]:
+    return {row.name: row.role for row in status_view(world, VIP, 0.0).nodes if row.role}
+
+
+def test_a_generation_that_is_kept_says_so():
+    world = cut_over(PRIOR)
+    assert roles(world) == dict.fromkeys(("z-a1", "z-a2", "z-a3"), "kept for rollback")
+    (note,) = status_view(world, VIP, 0.0).notes
+    assert "onebaton rollback" in note
+    assert "onebaton finalize" in note
+
+
+def test_a_kept_server_that_runs_or_is_not_seen_is_a_problem():
+    world = cut_over()
+    assert problems(world) == ()
+    awake = replace(world.node_facts["z-a2"], oned_active=True)
+    facts = {"z-a1": world.node_facts["z-a1"], "z-a2": awake}
+    first, second = problems(replace(world, node_facts=facts))
+    assert first == "z-a2 should be stopped and masked until the cut-over is final: oned runs"
+    assert "z-a3 should be stopped" in second
+    assert "cannot be looked into" in second
+
+
+def test_a_virtual_ip_where_nobody_answers_is_a_problem():
+    world = replace(zone(wanted(3)).observe(), vip_problem="no route to host")
+    assert problems(world) == ("nobody answers at the virtual IP: no route to host",)
+
+
+@pytest.mark.parametrize("prior", [None, replace(PRIOR, phase=PriorPhase.FINAL)])
+def test_without_a_way_back_nothing_is_kept(prior):
+    world = cut_over(prior)
+    assert roles(world) == {}
+    assert status_view(world, VIP, 0.0).notes == ()
+
+
+def test_in_the_middle_of_a_cut_over_both_sides_are_named():
+    cutting = replace(PRIOR, phase=PriorPhase.CUTTING, served_at=None)
+    world = replace(OLD, nodes=(*OLD.nodes, *cut_over(None).nodes[3:]), prior=cutting)
+    assert roles(world) == {
+        "z-a1": "being cut over",
+        "z-a2": "being cut over",
+        "z-a3": "being cut over",
+        "z-b1": "taking over",
+    }
+    (note,) = status_view(world, VIP, 0.0).notes
+    assert "onebaton rollout" in note
+
+    (note,) = status_view(replace(world, prior=replace(cutting, served_at=9.0)), VIP, 0.0).notes
+    assert "onebaton rollback" in note
+    assert "onebaton rollout" not in note
+
+
+@pytest.mark.parametrize(
+    ("stage", "role"),
+    [
+        (AheadStage.WARM, "being migrated ahead"),
+        (AheadStage.MIGRATED, "migrated ahead"),
+        (AheadStage.HELD, "held stand-by"),
+    ],
+)
+def test_a_node_on_the_way_to_a_cut_over_says_how_far_it_is(stage, role):
+    facts = OLD.members[0].facts
+    assert facts is not None
+    node = cut_over(None).nodes[3]
+    ahead = {node.spec.name: replace(facts, ahead=Ahead(stage, None))}
+    assert roles(replace(OLD, nodes=(*OLD.nodes, node), node_facts=ahead)) == {"z-b1": role}

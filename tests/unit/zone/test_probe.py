@@ -1,0 +1,406 @@
+"""The probe against hand-made outages, on a clock that only the test moves."""
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import pytest
+from tests.fakes.shared_clock import SharedClock
+from tests.fakes.simulated.api import DOCUMENTS, documents_of
+from tests.fakes.simulated.cluster import quiet_zone
+from tests.fakes.simulated.raft import endpoint, refusal
+
+from onebaton.cluster import SystemClock
+from onebaton.cutover.cut import CutOver
+from onebaton.errors import UnavailableError
+from onebaton.model import Health, Member, RaftState, Server, World, Zone
+from onebaton.operation import ServerProbe
+from onebaton.views import GapRow
+from onebaton.zone.probe import (
+    CHECK_PREFIX,
+    MAX_UNANSWERED,
+    PREFIX,
+    VIP_TARGET,
+    Probe,
+)
+
+VIP = endpoint("10.0.0.100")
+N1, N2, N3 = (endpoint(f"10.0.0.{n}") for n in (11, 12, 13))
+BEGIN = 1000.0
+
+
+class Scene:
+    """A probe at 10/s (members 2 writes/s) of a zone of three, and its clock."""
+
+    def __init__(self, **members: str) -> None:
+        self.clock = SharedClock("probe ", BEGIN)
+        self.cluster = quiet_zone()
+        self.api, self.leader = self.cluster.api, self.cluster.leader
+        self.outages: list[tuple[str, float, float, Callable[[], None]]] = []
+        self.api.before = self._before
+        self.probe = Probe(
+            self.api,
+            self.clock,
+            vip_endpoint=VIP,
+            rate_hz=10,
+            member_write_rate_hz=2,
+            timeout_s=2.0,
+        )
+        self._members = members
+
+    @property
+    def documents(self) -> dict[int, str]:
+        return documents_of(self.leader)
+
+    def put(self, documents: dict[int, str]) -> None:
+        """Somebody else creates these documents; an empty name deletes one."""
+        for number, name in documents.items():
+            self.cluster.raft.append(self.leader, (DOCUMENTS, str(number), name))
+
+    def start(self) -> None:
+        self.probe.start()
+        self.probe.follow(self._members)
+
+    def outage(self, at: str, begin: float, end: float, what: Callable[[], None]) -> None:
+        """From begin to end (seconds after the start) calls to ``at`` meet this."""
+        self.outages.append((at, BEGIN + begin, BEGIN + end, what))
+
+    def _before(self, _method: str, at: str) -> None:
+        for where, begin, end, what in self.outages:
+            if where == at and begin <= self.clock.monotonic() < end:
+                what()
+
+    def hang(self) -> None:
+        self.clock.sleep(2.0)
+        raise UnavailableError("no whole answer within 2 s")
+
+    def run(self, seconds: float) -> None:
+        self.clock.run_until(BEGIN + seconds)
+
+
+@contextmanager
+def running(**members: str) -> Iterator[Scene]:
+    scene = Scene(**members)
+    scene.start()
+    try:
+        yield scene
+    finally:
+        scene.clock.release()
+        scene.probe.stop()
+
+
+def world_of(**members: str) -> World:
+    """A world of these servers."""
+    servers = tuple(Server(i, name, at) for i, (name, at) in enumerate(members.items()))
+    zone = Zone(0, "z", enabled=True, servers=servers)
+    listed = tuple(Member(server, Health.HEALTHY) for server in servers)
+    return World(zone, listed, nodes=(), settings=None)
+
+
+def refuse() -> None:
+    raise UnavailableError("the connection was refused")
+
+
+def no_leader() -> None:
+    raise refusal(8192, "Cannot process request, no leader found")
+
+
+def found(scene: Scene, target: str, kind: str) -> GapRow:
+    (gap,) = [g for g in scene.probe.gaps() if (g.target, g.kind) == (target, kind)]
+    return gap
+
+
+def test_without_an_outage_the_gap_is_the_schedules():
+    with running(n2=N2) as scene:
+        scene.run(5)
+        for target, kind, rate in (
+            ("VIP", "read", 10),
+            ("VIP", "write", 10),
+            ("n2", "read", 10),
+            ("n2", "write", 2),
+        ):
+            gap = found(scene, target, kind)
+            assert gap.longest_s == pytest.approx(1 / rate)
+            assert gap.failed == 0
+            assert 5 * rate - 1 <= gap.requests <= 5 * rate + 1
+
+
+def test_an_outage_is_measured_to_one_period():
+    with running() as scene:
+        scene.outage(VIP, 2.0, 3.1, refuse)
+        scene.run(6)
+        for kind in ("read", "write"):
+            gap = found(scene, VIP_TARGET, kind)
+            assert 1.1 <= gap.longest_s <= 1.1 + 0.2
+            assert BEGIN + 1.9 <= gap.began_at <= BEGIN + 2.0
+            assert BEGIN + 3.1 <= gap.ended_at <= BEGIN + 3.2
+        assert found(scene, VIP_TARGET, "read").failed == 11
+        assert found(scene, VIP_TARGET, "write").failed == 11
+
+
+def test_reads_go_on_while_writes_are_refused():
+    with running() as scene:
+        scene.run(2)
+        scene.leader.state = RaftState.CANDIDATE
+        scene.run(4)
+        scene.leader.state = RaftState.LEADER
+        scene.run(6)
+        write = found(scene, VIP_TARGET, "write")
+        assert 2.0 <= write.longest_s <= 2.2
+        assert write.failed == 20
+        assert found(scene, VIP_TARGET, "read").longest_s == pytest.approx(0.1)
+
+
+def test_a_slow_answer_hides_no_gap():
+    """One answer of 1.5 s, with good ones all along beside it: no gap of 1.5 s."""
+    with running() as scene:
+        scene.outage(VIP, 2.0, 2.05, lambda: scene.clock.sleep(1.5))
+        scene.run(6)
+        assert found(scene, VIP_TARGET, "read").longest_s <= 0.2 + 1e-6
+
+
+def test_a_hang_does_not_outlast_its_end_while_requests_are_left():
+    """Hung for 0.2 s: later requests are good long before the hung ones are given up."""
+    with running() as scene:
+        scene.outage(VIP, 2.0, 2.2, scene.hang)
+        scene.run(8)
+        gap = found(scene, VIP_TARGET, "read")
+        assert 0.2 <= gap.longest_s <= 0.4
+        assert gap.failed == 2
+
+
+def test_unanswered_requests_are_bounded():
+    unanswered = [0, 0]
+    with running() as scene:
+        lock = threading.Lock()
+
+        def hang() -> None:
+            with lock:
+                unanswered[0] += 1
+                unanswered[1] = max(unanswered)
+            try:
+                scene.hang()
+            finally:
+                with lock:
+                    unanswered[0] -= 1
+
+        scene.outage(VIP, 2.0, 20.0, hang)
+        scene.run(12)
+        assert MAX_UNANSWERED < unanswered[1] <= 2 * MAX_UNANSWERED  # reads and writes
+        gap = found(scene, VIP_TARGET, "read")
+        assert gap.longest_s >= 10.0
+        assert gap.requests < 20 + 10 * MAX_UNANSWERED
+        scene.outages.clear()
+
+
+def test_what_was_missed_is_not_made_up_for():
+    with running() as scene:
+        scene.outage(VIP, 2.0, 2.6, scene.hang)  # all six workers, until 4.0 and later
+        scene.run(8)
+        gap = found(scene, VIP_TARGET, "read")
+        assert gap.requests <= 70
+
+
+def test_targets_come_and_go():
+    with running() as scene:
+        scene.run(1)
+        scene.probe.add("n9", N2)
+        scene.probe.add("n9", N3)  # there already: nothing changes
+        scene.run(3)
+        scene.probe.remove("n9")
+        scene.outage(N2, 3.0, 99.0, refuse)
+        calls = len(scene.api.calls)
+        scene.run(6)
+        assert {at for _, at in scene.api.calls[calls:]} == {VIP}
+        gap = found(scene, "n9", "read")
+        assert gap.longest_s <= 0.2
+        assert gap.failed == 0
+        assert 19 <= gap.requests <= 21
+        assert all(at != N3 for _, at in scene.api.calls)
+
+
+def test_it_follows_the_zone():
+    with running(n1=N1, n2=N2) as scene:
+        scene.run(1)
+        scene.probe.follow({"n2": N2, "n3": N3})
+        scene.run(2)
+        calls = len(scene.api.calls)
+        scene.run(4)
+        assert {at for _, at in scene.api.calls[calls:]} == {VIP, N2, N3}
+        assert found(scene, "n1", "read").ended_at <= BEGIN + 1
+        assert 29 <= found(scene, "n3", "read").requests <= 31
+
+
+def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
+    """What ends for good is no gap of the zone; what clients go on with is watched throughout."""
+    with running(n1=N1, n2=N2) as scene:
+        watch = ServerProbe(scene.probe)
+        scene.run(2)
+        watch.before(CutOver("n3", "stand-by"))
+        for at in (VIP, N1, N2):
+            scene.outage(at, 2.0, 4.5, refuse)
+        scene.run(4)
+        watch.seen(world_of(n3=N3))
+        scene.run(8)
+        assert found(scene, "n1", "write").longest_s == pytest.approx(0.5)
+        assert found(scene, "n2", "read").longest_s == pytest.approx(0.1)
+        n3 = found(scene, "n3", "read")
+        assert n3.requests - n3.failed > 30
+        assert 2.5 <= found(scene, VIP_TARGET, "write").longest_s <= 2.7
+
+
+def test_who_was_never_asked_has_no_gap_and_who_never_answered_has():
+    with running() as scene:
+        watch = ServerProbe(scene.probe)
+        scene.run(1)
+        watch.seen(world_of(n1=N1))
+        watch.before(CutOver("n3", "stand-by"))
+        scene.outage(N2, 0.0, 9.0, refuse)
+        watch.seen(world_of(n2=N2))
+        scene.run(4)
+        scene.clock.release()
+        targets = {row.target for row in watch.gaps()}
+        assert targets == {VIP_TARGET, "n2"}
+
+
+def test_from_the_start_to_the_first_good_answer_counts():
+    with running(n2=N2) as scene:
+        scene.outage(N2, 0.0, 3.0, no_leader)
+        scene.run(5)
+        gap = found(scene, "n2", "read")
+        assert gap.began_at == BEGIN
+        assert 3.0 <= gap.longest_s <= 3.1
+
+
+def test_a_document_removed_by_somebody_is_replaced():
+    with running() as scene:
+        scene.run(2)
+        scene.put(dict.fromkeys(scene.documents, ""))
+        scene.run(4)
+        write = found(scene, VIP_TARGET, "write")
+        assert write.failed == 1
+        assert write.longest_s <= 0.2 + 1e-6
+        assert len(scene.documents) == 1
+
+
+def test_one_document_a_target_and_none_is_left():
+    scene = Scene(n2=N2, n3=N3)
+    scene.put({900: "somebody's"})
+    scene.start()
+    scene.run(3)
+    assert sorted(n.rsplit("-", 1)[1] for n in scene.documents.values() if n != "somebody's") == [
+        "VIP",
+        "n2",
+        "n3",
+    ]
+    scene.clock.release()
+    result = scene.probe.stop()
+    assert scene.documents == {900: "somebody's"}
+    assert (result.removed, result.problem) == (3, None)
+    assert scene.probe.stop() is result
+    assert not [t for t in threading.enumerate() if t.name.startswith("probe")]
+
+
+def test_leftovers_of_earlier_runs_go_and_those_of_later_ones_stay():
+    scene = Scene()
+    scene.put(
+        {
+            900: f"{PREFIX}999-abcdef-VIP",
+            901: f"{PREFIX}1001-abcdef-VIP",
+            902: f"{PREFIX}of somebody",
+            903: f"{CHECK_PREFIX}abcdef",
+        }
+    )
+    scene.start()
+    scene.run(1)
+    scene.clock.release()
+    assert scene.probe.stop().removed == 3
+    assert set(scene.documents) == {901, 902}
+
+
+def test_what_a_killed_run_left_can_be_removed_without_probing():
+    scene = Scene()
+    scene.put({900: f"{PREFIX}999-abcdef-VIP", 901: "somebody's"})
+    scene.clock.release()
+    result = scene.probe.stop()
+    assert (result.removed, result.problem, result.gaps) == (1, None, ())
+    assert scene.documents == {901: "somebody's"}
+
+
+def test_cleaning_goes_through_whoever_lets_it():
+    scene = Scene(n2=N2, n3=N3)
+    scene.start()
+    scene.run(1)
+    scene.outage(VIP, 1.0, 99.0, refuse)
+    scene.outage(N2, 1.0, 99.0, no_leader)
+    scene.clock.release()
+    result = scene.probe.stop()
+    assert (result.removed, result.problem) == (3, None)
+    assert scene.documents == {}
+
+
+def test_what_cannot_be_cleaned_up_is_said():
+    scene = Scene()
+    scene.start()
+    scene.run(1)
+    scene.outage(VIP, 1.0, 99.0, no_leader)
+    scene.clock.release()
+    result = scene.probe.stop()
+    assert result.removed == 0
+    assert result.problem is not None
+    assert "no leader found" in result.problem
+
+
+def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
+    monkeypatch.setattr("onebaton.zone.probe.CLEANING_S", 0.2)
+    monkeypatch.setattr("onebaton.zone.probe.PATIENCE_S", 0.1)
+    scene = Scene()
+    over = threading.Event()
+    api = quiet_zone().api
+    api.before = lambda _method, _at: over.wait() and None
+    scene.probe = Probe(
+        api, scene.clock, vip_endpoint=VIP, rate_hz=10, member_write_rate_hz=2, timeout_s=0.1
+    )
+    scene.clock.release()
+    scene.probe.start()
+    time.sleep(0.05)
+    result = scene.probe.stop()
+    over.set()
+    assert result.problem is not None
+
+
+def test_no_document_is_made_after_the_end():
+    """Writes that waited for the first one's document would leave theirs behind."""
+    api, made, over = quiet_zone().api, [], threading.Event()
+
+    def hang(method: str, _at: str) -> None:
+        if method == "create_document":
+            made.append(method)
+            over.wait()
+            raise UnavailableError("no whole answer within 2 s")
+
+    api.before = hang
+    probe = Probe(
+        api, SystemClock(), vip_endpoint=VIP, rate_hz=100, member_write_rate_hz=2, timeout_s=1
+    )
+    probe.start()
+    time.sleep(0.2)
+    threading.Timer(0.1, over.set).start()
+    probe.stop()
+    assert len(made) == 1
+
+
+def test_rows_for_the_report():
+    with running(n2=N2) as scene:
+        scene.outage(VIP, 1.0, 2.0, refuse)
+        scene.run(3)
+        rows = scene.probe.gaps()
+    assert [(r.target, r.kind) for r in rows] == [
+        ("VIP", "read"),
+        ("VIP", "write"),
+        ("n2", "read"),
+        ("n2", "write"),
+    ]
+    assert [r.failed for r in rows] == [10, 10, 0, 0]
+    assert 1.0 <= rows[0].longest_s <= 1.2
