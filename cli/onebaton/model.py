@@ -283,7 +283,7 @@ def machine_of(server: Server, nodes: Sequence[Node]) -> Host:
 
 @dataclass(frozen=True, slots=True)
 class LogPosition:
-    """Where a database stands in Raft's log.
+    """A database's position in Raft's log.
 
     :param last_index: highest record stored; ``EMPTY_LOG_INDEX`` if there is none.
     :param last_applied: highest record below which everything is applied. Shipping begins
@@ -521,7 +521,7 @@ class PriorPhase(Enum):
 
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
     CUTTING = "cutting"
-    #: The new generation serves; the old one stands by, stopped and masked.
+    #: The new generation serves; the old one is kept, stopped and masked.
     SERVED = "served"
     #: The old generation is given up.
     FINAL = "final"
@@ -575,7 +575,7 @@ class Batch:
 
     :param records: log records shipped into the warm database.
     :param rows: changed rows put in place, by table; deleted ones count too.
-    :param reached: where both databases stand now.
+    :param reached: the log position of both databases now.
     :param migrator_s: seconds of ``onedb upgrade``; 0 if nothing changed.
     """
 

@@ -193,7 +193,7 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         yield f"the plain way is taken, as the rehearsal did not prove the stand-by: {doubts}"
     if situation.wanted.size > 1:
         yield (
-            "after the cut the zone is one server until the second has joined: it bears no "
+            "after the cut the zone is one server until the second has joined: it survives no "
             "failure meanwhile"
         )
 

@@ -34,7 +34,7 @@ from onebaton.model import (
     Zone,
 )
 
-#: Where a database stands in Raft's log, and ``CHECKSUM TABLE`` of each of its tables there.
+#: A database's position in Raft's log, and ``CHECKSUM TABLE`` of each of its tables there.
 Checksums = tuple[LogPosition, dict[str, int | None]]
 
 # Every run
@@ -383,7 +383,7 @@ class Hypervisors(Protocol):
 class StandBy(Protocol):
     """The next generation before and during a cut-over: migrated copies, and ``oned`` held on one.
 
-    Two databases stand on a new node. The *warm* one has the zone's own schema and is kept current
+    A new node has two databases. The *warm* one has the zone's own schema and is kept current
     by shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it
     in the end. Every call may be repeated after a crash. Sources are only read.
     """

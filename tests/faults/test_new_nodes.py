@@ -81,7 +81,7 @@ def test_a_new_node_with_another_secret(zone: Trial):
 
 
 def test_a_new_node_that_the_leader_does_not_reach(zone: Trial):
-    """Started all the same, it would stand for election and topple the leader."""
+    """Started all the same, it would stand for election and depose the leader."""
     leader = zone.leader()
     with zone.writes() as writes:
         with contextlib.ExitStack() as fault, zone.rollout() as command:

@@ -69,7 +69,7 @@ class AMomentAgo(SimulatedApi):
         return now
 
 
-def test_a_server_that_was_just_elected_is_not_toppled() -> None:
+def test_a_server_that_was_just_elected_is_not_deposed() -> None:
     goal = goal_of("stand-by")
     cluster = zone(goal)
     cluster.api = AMomentAgo(cluster, f"{USER}:{PASSWORD}")

@@ -475,13 +475,13 @@ def test_a_leader_by_somebody_else_is_not_taken_for_progress(zone: Commands):
     zone.planned()
     cluster = zone.cluster
 
-    def topple() -> None:
+    def depose() -> None:
         cluster.kill("z-a2")
         cluster.clock.sleep(15.0)
         cluster.bring_back("z-a2")
         cluster.clock.sleep(25.0)
 
-    let_happen(cluster, "after note_known z-b3", topple)
+    let_happen(cluster, "after note_known z-b3", depose)
     zone.refused(*carry_out(zone), naming="leader: planned z-a2; now z-")
     zone.refused(*carry_out(zone), naming="leader: planned z-a2; now z-b1")
     assert Host("z-b1", "").name == cluster.leader.machine

@@ -60,7 +60,7 @@ def test_a_machine_that_was_switched_off_goes_before_its_server() -> None:
 
 
 def test_a_machine_that_nobody_reaches_and_that_votes_on() -> None:
-    """Its oned runs: deleted while it does, it would topple the leader. Its machine goes first."""
+    """Its oned runs: deleted while it does, it would depose the leader. Its machine goes first."""
     cluster = running_zone(GOAL)
     one = machine_called(cluster, "z-a3")
     cluster.machines["z-a3"].reachable = False

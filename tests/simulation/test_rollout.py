@@ -200,7 +200,7 @@ def test_a_node_whose_secrets_are_others(strategy: Strategy) -> None:
 
 
 def test_secrets_that_change_at_the_last_moment() -> None:
-    """A server with other secrets topples the leader as soon as it is listed and runs."""
+    """A server with other secrets deposes the leader as soon as it is listed and runs."""
     goal = wanted(3)
     cluster = running_zone(goal)
 

@@ -194,7 +194,7 @@ def test_a_member_is_not_learnt_by_running_followers(three: Zone) -> None:
         wait_for(lambda: followers[0].write("again")[0], "a write through the restarted one")
 
 
-def test_a_removed_server_that_runs_topples_the_leader(three: Zone) -> None:
+def test_a_removed_server_that_runs_deposes_the_leader(three: Zone) -> None:
     leader = three.wait_for_leader()
     removed = three.followers()[0]
     term = leader.raft_status()["TERM"]
@@ -207,7 +207,7 @@ def test_a_removed_server_that_runs_topples_the_leader(three: Zone) -> None:
     )
 
 
-def test_another_secret_topples_the_leader(three: Zone) -> None:
+def test_another_secret_deposes_the_leader(three: Zone) -> None:
     member = _new_member(three, secret="oneadmin:another", server_id=3)
     three.database.sql(
         "UPDATE user_pool SET body = REPLACE(body, (SELECT * FROM (SELECT "

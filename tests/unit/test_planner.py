@@ -79,8 +79,8 @@ def test_a_cut_over_with_the_held_stand_by_line_by_line():
     )
     assert (view.from_version, view.to_version) == ("6.10.0", "7.0.2")
     assert view.warnings == (
-        "after the cut the zone is one server until the second has joined: it bears no failure "
-        "meanwhile",
+        "after the cut the zone is one server until the second has joined: it survives no "
+        "failure meanwhile",
     )
     assert [f"{row.number} {row.what} ({row.quorum})" for row in view.steps[2:6]] == [
         "3 migrate copies ahead on z-b1, z-b2, z-b3 "

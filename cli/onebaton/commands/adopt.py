@@ -1,7 +1,7 @@
 """Command ``adopt``: write the ``cluster.yaml`` of a living zone that somebody else built.
 
 The zone and its machines are only read. What is not certain is marked in the file as a guess, and
-what a rollout cannot take over is told.
+it warns of what a rollout cannot take over.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ def adopt(
     show_line(f"wrote {out}: {draft.title}")
     guesses = text.count("GUESS:")
     if guesses:
-        show_line(f"{guesses} of its settings are guesses: read what stands above them (GUESS:)")
+        show_line(f"{guesses} of its settings are guesses: read the comments above them (GUESS:)")
     for loss in draft.losses:
         show_line(f"not taken over: {loss}")
     show_line("then, in this order:")
@@ -252,7 +252,7 @@ def _own_address(machine: Foreign, address: str) -> IPv4Interface:
 class Draft:
     """What a ``cluster.yaml`` is written from.
 
-    :ivar remarks: comments by the dotted key that they stand above.
+    :ivar remarks: comments to write above settings, by their dotted keys.
     :ivar losses: what cannot be taken over, a sentence each.
     :ivar missing: commands that make files which the configuration names.
     :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.

@@ -224,7 +224,8 @@ def revoke(
     image: Name,
     *,
     reason: Annotated[
-        str | None, typer.Option("--reason", help="What is wrong with it; everybody is told.")
+        str | None,
+        typer.Option("--reason", help="What is wrong with it; shown where it is refused."),
     ] = None,
     undo: Annotated[bool, typer.Option("--undo", help="It was revoked by mistake.")] = False,
 ) -> ImageView:

@@ -147,7 +147,7 @@ def _plan_roll(cluster: Cluster, world: World) -> Plan:
 
 
 def _ask_doctor(cluster: Cluster, world: World) -> Checkup | None:
-    """Examine the zone, but ignore what an interrupted step left: that step will put it right.
+    """Examine the zone, but ignore what an interrupted step left: that step will repair it.
 
     :raises RefusedError: if there is a blocker.
     """

@@ -137,7 +137,7 @@ def _condemned(cluster: Cluster, world: World, node: str) -> Condemned:
 def _plan_replacement(cluster: Cluster, one: Condemned, world: World) -> Plan:
     """What is left of a replacement. The zone keeps the image that the machine was made from.
 
-    :raises RefusedError: if that image is gone, or the zone could not bear the replacement.
+    :raises RefusedError: if that image is gone, or the zone would not survive the replacement.
     """
     from onebaton.rollout.repair import plan_replace, size_of
 

@@ -1,4 +1,4 @@
-"""What happened on the machines: to read (``logs``), or to send to who helps (``support``)."""
+"""``logs`` shows what happened on the machines; ``support`` packs it for a bug report."""
 
 from __future__ import annotations
 

@@ -204,7 +204,7 @@ def ask_destroy(options: Options) -> Agreement | Answer:
 def destroy(options: Options) -> str:
     """Destroy all nodes of the cluster, and the zone with them.
 
-    The zone's name has to be typed; in a pipeline, --yes stands for that.
+    The zone's name has to be typed; in a pipeline, give --yes instead.
     """
     from onebaton.backup.backup import latest
     from onebaton.backup.restore import restorings

@@ -200,7 +200,7 @@ def render_short(
     """The text of a short ``cluster.yaml``.
 
     :param settings: the whole file as plain values.
-    :param remarks: comments by the dotted key that they stand above.
+    :param remarks: comments to write above settings, by their dotted keys.
     :param missing: commands that make files which it names.
     """
     lines: list[str] = []

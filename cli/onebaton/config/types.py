@@ -1,6 +1,6 @@
 """The kinds of values in a configuration: addresses, paths, names, durations, secrets' places.
 
-A wrong value is refused with words that can stand behind ``FILE:LINE: KEY:``.
+A wrong value is refused with words that can follow ``FILE:LINE: KEY:``.
 """
 
 import ast

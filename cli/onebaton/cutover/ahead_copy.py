@@ -43,7 +43,7 @@ NEVER_WHOLE = frozenset({"logdb"})
 #: Further tables beside the notes; ``create_notes.sql`` says what they hold.
 WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
 #: The row of ``onebaton_ready`` that is there while the next batch's database exists.
-BATCH_STANDS = 1
+BATCH_EXISTS = 1
 #: Column of a note: 0 open, 1 used by the last batch.
 USED = "onebaton_used"
 
@@ -329,8 +329,8 @@ class AheadCopy:
     def make_ready(self) -> None:
         """Create the next batch's database if it does not exist."""
         names = self.names
-        stands, whole = self._progress()
-        if stands:
+        exists, whole = self._progress()
+        if exists:
             return
         (tables,) = read_tables(self.session, names.warm)
         what = "making a database for the next batch"
@@ -347,7 +347,7 @@ class AheadCopy:
                     f"INSERT INTO `{names.batch}`.`{name}` ({columns}) "
                     f"SELECT {columns} FROM `{names.warm}`.`{name}`"
                 )
-        statements.append(f"REPLACE INTO `{names.notes}`.{READY} VALUES ({BATCH_STANDS})")
+        statements.append(f"REPLACE INTO `{names.notes}`.{READY} VALUES ({BATCH_EXISTS})")
         self.session.rows(";\n".join(statements), what=what)
 
     def bring(self) -> tuple[dict[str, int], float]:
@@ -501,7 +501,7 @@ class AheadCopy:
     def _progress(self) -> tuple[bool, set[str]]:
         """Whether the next batch's database exists, and which tables it holds whole."""
         rows = self.session.rows(
-            f"SELECT 'r', '' FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_STANDS};\n"
+            f"SELECT 'r', '' FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS};\n"
             f"SELECT 'w', name FROM `{self.names.notes}`.{TABLES} WHERE is_whole",
             what="seeing how far the copy is",
         )
@@ -538,7 +538,7 @@ class AheadCopy:
 
     @property
     def _not_ready_sql(self) -> str:
-        return f"DELETE FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_STANDS}"
+        return f"DELETE FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS}"
 
     def _use_batch(self) -> None:
         """Note that the batch's database has to be made anew: it goes through the migrator once."""

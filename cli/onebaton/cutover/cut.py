@@ -589,7 +589,7 @@ class Crossing:
             f"the cut-over failed and was taken back; the old generation serves: {error.message}",
             details=error.details,
             resolution=error.resolution
-            or "When that is put right, run the same command again: it prepares the node anew.",
+            or "When that is repaired, run the same command again: it prepares the node anew.",
         ) from error
 
     def _new_leads(self) -> bool:
@@ -636,7 +636,7 @@ class Crossing:
 def _require_reached(host: Host, reached: int, index: int | None) -> None:
     if reached != index:
         raise StepFailedError(
-            f"{host.name} stands at log index {reached} and should be at {index}",
+            f"{host.name} is at log index {reached} and should be at {index}",
             resolution="Run the same command again.",
         )
 

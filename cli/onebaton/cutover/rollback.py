@@ -308,7 +308,7 @@ def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
     try:
         since = standby.written_since(_new_leader(world, prior), prior.cut_index)
     except OnebatonError as error:
-        return (f"what was written since the cut cannot be told: {error.message}",)
+        return (f"what was written since the cut is unknown: {error.message}",)
     if not since.records:
         return (NOTHING,)
     count = f"at least {since.records}" if since.purged else str(since.records)
@@ -373,7 +373,7 @@ def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
         new = standby.machines(_new_leader(world, prior))
         old = standby.machines(machine_of(leader, world.nodes))
     except OnebatonError as error:
-        return (f"which virtual machines changed cannot be told: {error.message}",)
+        return (f"which virtual machines changed is unknown: {error.message}",)
     return tuple(
         f"VM {oid} ({(new.get(oid) or old[oid]).name}) {change}"
         for oid in sorted(old.keys() | new.keys())
@@ -631,7 +631,7 @@ class Reinstate(Step):
         for host in lost:
             site.reporter.warn(
                 f"{host.name} cannot be reached; when it comes back, stop and mask "
-                "opennebula.service there: it would topple the old leader"
+                "opennebula.service there: it would depose the old leader"
             )
         return tuple(host for host in new if host not in lost)
 

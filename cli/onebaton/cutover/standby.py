@@ -144,7 +144,7 @@ class SshStandBy:
         migrated = raft_log.position_of(rows[0])
         if migrated != reached:
             raise StepFailedError(
-                f"the migrated copy on {host.name} stands elsewhere in the log than the warm one",
+                f"the migrated copy on {host.name} is at another log position than the warm one",
                 details=[
                     f"{name}: record {at.last_index} (applied {at.last_applied}, term {at.term})"
                     for name, at in (("migrated", migrated), ("warm", reached))

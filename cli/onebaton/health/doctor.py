@@ -1,4 +1,4 @@
-"""Checks a zone before a rollout: what must be true, why it matters, and how to put it right.
+"""Checks a zone before a rollout: what must be true, why it matters, and how to repair it.
 
 A check is a function with ``@check``. Its docstring says what has to be true, and ``because`` says
 why; users see both. It yields a result for each thing that is wrong or unknown, and at the end what
@@ -59,7 +59,7 @@ T = TypeVar("T")
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 
 
-#: Stands between the names of what could not be looked at, and what is not known for that reason.
+#: In a finding, these words follow the names of the machines that could not be checked.
 UNKNOWN_WHETHER = "it is unknown whether"
 
 
@@ -367,7 +367,7 @@ def views(case: Case) -> Iterator[Result]:
             yield blocker(
                 f"{member.server.name} does not list the same servers as the leader",
                 f"it lists the servers {_joined(later.servers)}, the leader {_joined(right)}",
-                "If it stays so, restart opennebula.service there while the others are healthy.",
+                "If this persists, restart opennebula.service there while the others are healthy.",
             )
     silent = [m.server.name for m in case.answering if m.server.id not in readings]
     yield from unknown(silent, "it did not answer when it was asked again")
@@ -887,7 +887,7 @@ def own_configuration(case: Case) -> Iterator[Result]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
     if isinstance(changes, str):
-        way_out = "Put it in order, then look again: such a change could be lost."
+        way_out = "Repair that, then look again: such a change could be lost."
         yield warning("it is unknown whether changed files fit the new image", changes, way_out)
         return
     accepted = case.situation.wanted.cut.accepted

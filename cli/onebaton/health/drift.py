@@ -361,7 +361,7 @@ def _secrets(sight: Sight) -> Iterator[Deviation]:
                 "the leader's secrets",
                 "others" if digest is not None else "none",
                 f"Copy the leader's there, or `onebaton replace {node.spec.name}`: a server with "
-                "other secrets topples leaders.",
+                "other secrets deposes leaders.",
             )
 
 

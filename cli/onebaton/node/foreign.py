@@ -105,7 +105,7 @@ def parse_sources(text: str) -> Iterator[Repository]:
         if "URIs" in fields and "deb" in fields.get("Types", "").split():
             suite = fields.get("Suites", "./").split()[0]
             components = tuple(fields.get("Components", "").split())
-            # In a key that stands here, a dot is an empty line.
+            # In a key that is written out here, a dot is an empty line.
             key = re.sub(r"^ \.?", "", fields.get("Signed-By", "").strip("\n"), flags=re.M)
             yield Repository(fields["URIs"].split()[0], suite, components, key)
             continue

@@ -125,7 +125,7 @@ def parse(text: str, *, file: str) -> tuple[Statement, ...]:
 
 
 def last(statements: Sequence[Statement], name: str) -> Statement | None:
-    """The statement that ``oned`` uses if a name stands several times."""
+    """The statement that ``oned`` uses if a name appears several times."""
     return next((found for found in reversed(statements) if found.name == name), None)
 
 
@@ -218,7 +218,7 @@ def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOv
 def _key(statement: Statement, repeated: Collection[str]) -> _Key:
     """What a statement is recognised by in another file: its NAME, or one of several by its value.
 
-    ``VM_MAD`` stands there once for each driver, ``VM_RESTRICTED_ATTR`` once for each attribute.
+    ``VM_MAD`` appears once for each driver, ``VM_RESTRICTED_ATTR`` once for each attribute.
     """
     name = statement.attribute("NAME")
     if name is None and statement.name in repeated:

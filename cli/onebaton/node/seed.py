@@ -162,7 +162,7 @@ def reason(error: ProgramError) -> str:
     status, said = error.completed.status, error.completed.stderr
     if status == NOT_PASSED:
         words = [line for line in said.splitlines() if "curl: " in line]
-        return f"the object store was asked in vain: {(words or ['nothing was said'])[-1]}"
+        return f"the request to the object store failed: {(words or ['nothing was said'])[-1]}"
     return _REASONS.get(status) or "; ".join(harmless(said)) or f"status {status}"
 
 

@@ -180,7 +180,7 @@ class Ssh:
             return RefusedError(
                 f"{host.name} ({host.address}) shows another ssh host key than the one known",
                 details=[
-                    f"its known key stands in {self._known_hosts} under {_alias(host)}",
+                    f"its known key is in {self._known_hosts} under {_alias(host)}",
                     *(line for line in reasons if "SHA256:" in line),
                 ],
                 resolution="Find out which machine answers at this address. If its key was really "

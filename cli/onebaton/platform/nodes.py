@@ -169,7 +169,7 @@ class Difference:
     def lines(self) -> tuple[str, ...]:
         """Describe each change in a line; empty if there is nothing to do."""
         return (
-            *(f"take over node {name}: it lives, but was not recorded" for name in self.adopt),
+            *(f"take over node {name}: it exists, but was not recorded" for name in self.adopt),
             *(f"replace node {name}: {why}" for name, why in self.replace.items()),
             *(
                 f"create node {spec.name} ({spec.address}, {short_name(spec.image)})"
@@ -283,7 +283,7 @@ def require_as_announced(
                 for name in sorted({*planned, *announced})
                 if planned.get(name) != announced.get(name)
             ],
-            resolution="Nothing was changed. Make a new plan; if it stays so, this is a bug.",
+            resolution="Nothing was changed. Make a new plan; if this persists, it is a bug.",
         )
 
 

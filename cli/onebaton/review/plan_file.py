@@ -559,7 +559,7 @@ def read(path: Path) -> "PlanFile":
 def _without_twins(pairs: list[tuple[str, object]]) -> dict[str, object]:
     """Refuse a key that occurs twice: a reviewer's program might show the other value."""
     if len({key for key, _ in pairs}) != len(pairs):
-        raise ValueError("a key stands twice")
+        raise ValueError("a key appears twice")
     return dict(pairs)
 
 

@@ -1,7 +1,7 @@
 """After a rollout, the hypervisors get the drivers of the zone's release, in waves.
 
-This is no step of the plan: the zone is complete without it, and a hypervisor that does not answer
-must not make a rollout fail. So nothing here raises an error: the report says what is left.
+This is not a step of the plan: the zone is complete without it, and a hypervisor that does not
+answer must not make a rollout fail. So nothing here raises an error: the report says what is left.
 """
 
 from collections.abc import Sequence

@@ -174,7 +174,7 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
             f"the leader lacks the virtual IP {', '.join(situation.world.missing_vips)}",
             f"{holders[0]} leads and holds another one",
             "The vendor's hook takes one address after the other, 10 s apart: look "
-            "again. If it stays so, compare RAFT_LEADER_HOOK in its oned.conf with zone.vip "
+            "again. If this persists, compare RAFT_LEADER_HOOK in its oned.conf with zone.vip "
             "and zone.more_vips, and put the address there (`ip address add …`).",
         )
     elif situation.world.vip_problem and not changing:
@@ -210,7 +210,7 @@ def steering(situation: Situation) -> Iterator[Finding]:
     steered = wanted.steered_timeout_ms
     if steered < 2 * settings.broadcast_timeout_ms:
         yield Finding(
-            "the steered election timeout would topple healthy leaders",
+            "the steered election timeout would depose healthy leaders",
             f"{steered} ms, and heartbeats come every {settings.broadcast_timeout_ms} ms",
             f"Set rollout.steered_election_timeout_ms to {2 * settings.broadcast_timeout_ms} "
             "or more.",

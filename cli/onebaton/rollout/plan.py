@@ -304,7 +304,7 @@ def retire_follower(situation: Situation) -> Choice | None:
     """Retire the next old server that does not lead."""
     for member in situation.old:
         if not member.is_leader:
-            why = "stopped and masked first: a removed server that runs topples the leader"
+            why = "stopped and masked first: a removed server that runs deposes the leader"
             return Retire(member.server), why
     return None
 

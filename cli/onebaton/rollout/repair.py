@@ -98,7 +98,7 @@ def member_called(world: World, name: str) -> Member:
             return member
     names = ", ".join(member.host.name for member in world.members)
     raise UsageError(
-        f"{name} is no server of the zone {world.zone.name!r}",
+        f"{name} is not a server of the zone {world.zone.name!r}",
         resolution=f"Its servers are {names or 'none'}.",
     )
 
@@ -172,7 +172,7 @@ def next_in_abort(situation: Situation) -> Choice | None:
     if member.facts is None:
         why = "it cannot be asked to stop: its machine goes first, and can then not vote"
         return Fence(member.server, member.host.name), why
-    why = "the rollout is given up; stopped and masked first, so that it topples nobody"
+    why = "the rollout is given up; stopped and masked first, so that it forces no election"
     return Retire(member.server), why
 
 
@@ -443,7 +443,7 @@ def take_out(situation: Situation) -> Choice | None:
         return Fence(member.server, member.host.name), why
     if put_away(member):
         return Retire(member.server), "it is stopped and masked, and still a voter"
-    return Retire(member.server), "stopped and masked first, so that it topples nobody"
+    return Retire(member.server), "stopped and masked first, so that it forces no election"
 
 
 def lead_elsewhere(situation: Situation) -> Choice | None:

@@ -505,7 +505,7 @@ class Boundaries:
         return StepFailedError(
             f"the zone was not healthy {watched_s:.0f} s after the stage {soak.stage}",
             details=[problem, "nothing more was done"],
-            resolution="Look at it with `onebaton status`. When it is put right, it is watched "
+            resolution="Look at it with `onebaton status`. When it is repaired, it is watched "
             f"anew by: {self.run.again}",
         )
 

@@ -233,7 +233,7 @@ _SECRET_WORDS = {
         ConfigError,
     ),
     "unusable": Words(
-        "it cannot be read as it stands",
+        "it cannot be read in its present form",
         "Correct the name; a secret that is marked for deletion can be restored.",
         ConfigError,
     ),

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Calls GitHub's API: api METHOD PATH [curl's arguments…]. To be sourced.
 #
-# GITHUB_TOKEN never stands in an argument, where every process of the machine could read it.
+# GITHUB_TOKEN is never in an argument, where every process of the machine could read it.
 api() {
   local method=$1 path=$2 retry=(--retry 3)
   shift 2

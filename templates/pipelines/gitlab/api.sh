@@ -2,7 +2,7 @@
 # Calls GitLab's API: api METHOD PATH [curl's arguments…]. To be sourced.
 #
 # With ONEBATON_GITLAB_TOKEN if there is one, else with the job's own token, which may do less.
-# Neither stands in an argument, where every process of the machine could read it.
+# Neither is in an argument, where every process of the machine could read it.
 api() {
   local method=$1 path=$2 header retry=(--retry 3)
   shift 2

@@ -13,7 +13,7 @@ case $status in
   0 | 3) exit 0 ;;
 esac
 rm -f plan.json
-# A refusal writes its own comment; what failed before it could is told here.
+# A refusal writes its own comment; an earlier failure is reported here.
 if [ -s plan.md ]; then
   exit "$status"
 fi

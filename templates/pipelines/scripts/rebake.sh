@@ -2,7 +2,7 @@
 # Bakes an image. If a package in it is newer than on the nodes, a pull request proposes the rollout:
 # it lists these packages, and shows the plan.
 #
-# All packages stand in a file beside the configuration. That is what the pull request changes.
+# All packages are listed in a file beside the configuration. That is what the pull request changes.
 #
 # ONEBATON_CONFIG  the cluster's configuration
 # ONEBATON_ZONE    name of the zone

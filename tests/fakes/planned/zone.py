@@ -268,7 +268,7 @@ class Lab:
         for machine in self.machines.values():
             insist(
                 machine.address in listed or not machine.oned or cutover.harmless(machine),
-                f"{machine.name} runs outside of the zone, and topples the leader",
+                f"{machine.name} runs outside of the zone, and deposes the leader",
             )
 
     def _create(self, spec: NodeSpec) -> None:

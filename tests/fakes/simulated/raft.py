@@ -1,10 +1,10 @@
 """Raft among the machines in memory, as far as a rollout can tell.
 
-What the facts call measured or read in the source is kept: one heartbeat every 0.5 s, the
+It does what docs/opennebula.md says of the real one: one heartbeat every 0.5 s, the
 warm-up of 15 s, a first timeout that is not randomised, votes that look at terms and logs and
 never at membership, servers read from the database at the start and by a candidate and by
 nobody else, a follower that applies a record only when it hears that it was committed, and a
-leader that is toppled by a server with other secrets.
+leader that is deposed by a server with other secrets.
 """
 
 from collections.abc import Callable, Sequence

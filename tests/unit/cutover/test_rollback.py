@@ -69,12 +69,12 @@ def test_a_rollback_that_was_begun_was_decided_on_already():
 
 def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
     told = lost_writes(cut_over(), Log(UnavailableError("no route")))
-    assert told == ("what was written since the cut cannot be told: no route",)
+    assert told == ("what was written since the cut is unknown: no route",)
 
 
 def test_machines_that_cannot_be_compared_are_said_to_be_unknown():
     log = Log(UnavailableError("no route"))
-    unknown = "which virtual machines changed cannot be told: "
+    unknown = "which virtual machines changed is unknown: "
     assert changed_machines(cut_over(), log) == (f"{unknown}no route",)
     gone = replace(cut_over(), members=(), nodes=OLD.nodes)
     assert changed_machines(gone, log) == (f"{unknown}z-b1 is gone",)

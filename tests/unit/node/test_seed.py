@@ -126,7 +126,7 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
         (
             seed.NOT_PASSED,
             "curl: (22) The requested URL returned error: 403\nerror reading input file\nzstd: x\n",
-            "in vain: curl: (22) The requested URL returned error: 403",
+            "failed: curl: (22) The requested URL returned error: 403",
         ),
         (1, "a\nERROR 1050 (42S01) at line 3: Table 'secret' already exists\n", "ERROR 1050"),
         (7, "", "status 7"),

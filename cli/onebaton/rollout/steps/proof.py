@@ -297,7 +297,7 @@ def require_parity_brought(
         reached, theirs = read()
         if reached.last_applied != position.last_applied:
             raise StepFailedError(
-                f"{target} stands at log index {reached.last_applied} and should be at "
+                f"{target} is at log index {reached.last_applied} and should be at "
                 f"{position.last_applied}",
                 resolution="Run the same command again.",
             )

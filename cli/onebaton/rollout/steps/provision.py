@@ -124,7 +124,7 @@ class Seed(Step):
         site.frontends.seed(source, targets, timeout_s=site.seed_s(source))
 
     def verify(self, site: Site, world: World) -> None:
-        """Compare the digests of the secrets (one-deploy#160 left other secrets)."""
+        """Compare the digests of the secrets: a server with other ones deposes the leader."""
         for name in self.targets:
             require_same_secrets(site, host_named(world, self.source), host_named(world, name))
 
