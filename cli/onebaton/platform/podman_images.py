@@ -9,7 +9,6 @@ a containers.conf written by us.
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 import re
 import resource
@@ -19,6 +18,8 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+import tomli_w
 
 from onebaton import process
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
@@ -125,7 +126,8 @@ class Podman:
         for path in _system_files():
             merge(merged, _toml(path))
         merge(merged, settings)
-        kept, name, text = FolderStore(self._folder), "containers.conf", to_toml(merged).encode()
+        kept, name = FolderStore(self._folder), "containers.conf"
+        text = tomli_w.dumps(merged).encode()
         if kept.read(name) != text:
             kept.write(name, text)
         return {"CONTAINERS_CONF": str((self._folder / name).absolute())}
@@ -213,20 +215,6 @@ def merge(into: dict[str, Any], other: Mapping[str, Any]) -> None:
             merge(into[key], value)
         else:
             into[key] = dict(value) if isinstance(value, Mapping) else value
-
-
-def to_toml(tree: Mapping[str, Any], prefix: str = "") -> str:
-    """Write settings as TOML (tables, strings, numbers, booleans and lists of them)."""
-    own = [
-        f"{key} = {json.dumps(value, ensure_ascii=False)}"
-        for key, value in tree.items()
-        if not isinstance(value, Mapping)
-    ]
-    parts = ["\n".join([f"[{prefix}]", *own, ""])] if prefix and own else []
-    for key, value in tree.items():
-        if isinstance(value, Mapping):
-            parts.append(to_toml(value, f"{prefix}.{key}" if prefix else key))
-    return "\n".join(part for part in parts if part)
 
 
 def _system_files() -> list[Path]:

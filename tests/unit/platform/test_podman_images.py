@@ -73,14 +73,19 @@ def test_memory_is_limited_where_a_controller_is(
     assert Podman(tmp_path).can_limit_memory is can
 
 
-def test_settings_are_laid_over_the_systems_own():
-    tree = {"containers": {"dns_servers": ["10.0.0.1"], "pids_limit": 5}, "engine": {"a": {"b": 1}}}
-    podman_images.merge(
-        tree, {"containers": {"pids_limit": 6, "tz": 'x"y'}, "engine": {"runtime": "runc"}}
+def test_settings_are_laid_over_the_systems_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    (tmp_path / "containers.conf").write_text(
+        '[containers]\ndns_servers = ["10.0.0.1"]\ndefault_ulimits = ["nofile=1:1"]\n'
+        '[network]\ndefault_subnet_pools = [{base = "10.89.0.0/16", size = 24}]\n'
     )
-    assert tomllib.loads(podman_images.to_toml(tree)) == {
-        "containers": {"dns_servers": ["10.0.0.1"], "pids_limit": 6, "tz": 'x"y'},
-        "engine": {"a": {"b": 1}, "runtime": "runc"},
+    monkeypatch.delenv("CONTAINERS_CONF", raising=False)
+    monkeypatch.setattr(podman_images, "SYSTEM_FILES", (tmp_path / "none", tmp_path))
+    monkeypatch.setattr(podman_images, "CGROUPS", tmp_path)
+    monkeypatch.setattr(podman_images, "read_capped_limits", lambda: {"nofile": 9})
+    written = Path(Podman(tmp_path / "ours").env["CONTAINERS_CONF"])
+    assert tomllib.loads(written.read_text()) == {
+        "containers": {"dns_servers": ["10.0.0.1"], "default_ulimits": ["nofile=9:9"]},
+        "network": {"default_subnet_pools": [{"base": "10.89.0.0/16", "size": 24}]},
     }
 
 
