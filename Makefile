@@ -4,6 +4,9 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
+# Many CI images set this. Each of the hundreds of commands that the tests start would then compile
+# the whole package again.
+unexport PYTHONDONTWRITEBYTECODE
 
 CONFIG ?= cluster.yaml
 VERSION ?=
@@ -100,9 +103,10 @@ SEEDS ?= 0:20000
 test-schedules: setup ## Simulated rollouts with faults falling on them (SEEDS=first:last)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
 
-# The longest first, and two at a time: on two cores a third zone makes all of them slow. Those of
-# tests/contract mostly wait (for Terraform's AWS provider), so others run beside them.
-ZONES = tests/e2e tests/contract tests/integration tests/standin
+# Whole zones run two at a time: on two cores a third makes all of them slow. The other tests with
+# real programs wait for half of their time, so three run at once.
+REAL = tests/contract tests/integration tests/standin
+USUAL = -m "not long" --no-loadscope-reorder --durations 10 --durations-min 20
 # Judges what the other tests asked of AWS, so it comes after them.
 RIGHTS = tests/integration/test_rights.py
 PARTS = .cache/test-parts
@@ -117,15 +121,15 @@ tell = awk '$(TOLD)' $(PARTS)/*; test ! -e $(PARTS)/failed
 test: lint ## Lint, then all tests: unit, simulated, contract, integration, end to end
 	@rm -rf .cache/aws-calls $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,unit,tests/unit tests/simulation -n 2 --no-loadscope-reorder)
-	@$(call part,zones,$(ZONES) --ignore $(RIGHTS) -m "not long" -n 2 --no-loadscope-reorder \
-	    --durations 15 --durations-min 20)
+	@$(call part,zones,tests/e2e -n 2 $(USUAL))
+	@$(call part,real,$(REAL) --ignore $(RIGHTS) -n 3 $(USUAL))
 	@$(call part,rights,$(RIGHTS))
 	@$(tell)
 
 test-faults: setup ## Real faults in two zones of this machine, then the tests that are too long for `make test`
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)
-	@$(call part,long,$(ZONES) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
+	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
 	@$(tell)
 
 bench: setup ## Ratios measured in one run

@@ -1,4 +1,4 @@
-"""What all tests share: two processes run them, and each keeps what shares one place."""
+"""What all tests share: several processes run them, and tests of one zone stay in one process."""
 
 import os
 import shutil

@@ -13,16 +13,21 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
-from tests.e2e.lab import FOLLOWER, LEADER, ROOT, Lab
+from tests.e2e.lab import FOLLOWER, LEADER, ROOT, Lab, one_at_a_time
 from tests.e2e.running import PATIENCE_S, run, wait_until
 
 OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
 #: Run at the end of a bake: shortens what the stand-in does slowly because the real one does.
 #: Only the stand-in reads this file. Raft's own times stay as they are.
+#: It also spares sshd an RSA key at each boot and its costliest key exchange at each login, which
+#: together took 6 % of these tests' processor time.
 SHORTER = """\
 #!/bin/sh
 set -eu
 printf 'START_DELAY_S=1\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' > /etc/one/standin.conf
+echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/sshd_config.d/tests.conf
+sed -i 's|ssh-keygen -A|ssh-keygen -q -t ed25519 -N "" -f /etc/ssh/ssh_host_ed25519_key|' \\
+  /etc/systemd/system/onebaton-host-keys.service
 """
 
 
@@ -82,10 +87,7 @@ def alone(path: Path) -> Iterator[None]:
 def bake(lab: Lab, release: str) -> None:
     """Bake a release, unless another lab of this checkout has baked the same recipe before."""
     shared, own = ROOT / ".cache" / "baked", lab.folder / "state"
-    shared.mkdir(parents=True, exist_ok=True)
-    # Two labs at a time would bake the same twice.
-    with (shared / f"{release}-in-use").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with one_at_a_time(f"bake-{release}"):
         # Where an image is gone, or its recipe is another one now, it is baked anew.
         for entry in of_release(shared / "images", release):
             copy_entry(entry, own)

@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 import xmlrpc.client
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -59,16 +59,22 @@ state: state
 """
 
 
+@contextlib.contextmanager
+def one_at_a_time(name: str) -> Iterator[None]:
+    """Wait until no other process of the tests builds this; the second one then finds it built."""
+    (ROOT / ".cache").mkdir(exist_ok=True)
+    with (ROOT / ".cache" / f"{name}-in-use").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
 def standin_repository() -> Path:
     """The package repository: ``ONEBATON_REPO``, or stand-in packages built here."""
     named = os.environ.get("ONEBATON_REPO")
     if named:
         return Path(named).resolve()
     target = ROOT / ".cache" / "standin"
-    target.parent.mkdir(exist_ok=True)
-    # Two labs begin at a time: the second one finds it up to date.
-    with (target.parent / "standin-in-use").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with one_at_a_time("standin"):
         subprocess.run(
             [sys.executable, str(ROOT / "tests/standin/build.py"), str(target)],
             check=True,

@@ -5,7 +5,6 @@ import hashlib
 import os
 import re
 import subprocess
-import sys
 import time
 import xmlrpc.client
 from collections.abc import Callable, Iterator, Sequence
@@ -15,6 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from tests.e2e.containers import run_in
+from tests.e2e.lab import ROOT, one_at_a_time, standin_repository
 from tests.e2e.running import PATIENCE_S
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
@@ -27,7 +27,6 @@ from onebaton.node.seed import SeedByPipes
 from onebaton.node.ssh import Ssh
 from onebaton.platform.podman_images import Podman, PodmanBuild
 
-ROOT = Path(__file__).parents[2]
 CACHE = ROOT / ".cache"
 IMAGE = "localhost/onebaton-test-front-end"
 VERSION = "6.10.0"
@@ -163,7 +162,8 @@ def front_ends(
             podman.run(
                 [
                     *("exec", "--interactive", host.name, "sh", "-c"),
-                    "mkdir -p -m 700 /root/.ssh; cat > /root/.ssh/authorized_keys; ssh-keygen -A; "
+                    "mkdir -p -m 700 /root/.ssh; cat > /root/.ssh/authorized_keys; "
+                    "ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key; "
                     f"printf '{DELAYS}' > /etc/one/standin.conf; "
                     # systemd may not listen yet.
                     "for i in $(seq 50); do systemctl restart ssh && exit; sleep 0.2; done; exit 1",
@@ -208,6 +208,7 @@ def found_zone(lab: Lab, host: Host) -> None:
     wait_for(lambda: lab.raft(host)["STATE"] == 3, "the server to lead")
 
 
+@one_at_a_time("front-end-image")
 def front_end_image(podman: Podman, version: str) -> str:
     """An image with the packages of a version, made once for each state of them."""
     name = IMAGE if version == VERSION else f"{IMAGE}-{version}"
@@ -215,10 +216,7 @@ def front_end_image(podman: Podman, version: str) -> str:
     build = PodmanBuild("mmdebstrap:bookworm", podman, CACHE, ListReporter())
     build.prepare()
     base = build.reference
-    repository = Path(os.environ.get("ONEBATON_REPO") or CACHE / "standin")
-    if "ONEBATON_REPO" not in os.environ:
-        builder = ROOT / "tests" / "standin" / "build.py"
-        subprocess.run([sys.executable, builder, repository], check=True, timeout=300)
+    repository = standin_repository()
     content = [base, install, (repository / "Packages").read_text()]
     image = f"{name}:{hashlib.sha256(repr(content).encode()).hexdigest()[:12]}"
     if podman.run(["image", "exists", image], timeout_s=30, check=False).status == 0:
