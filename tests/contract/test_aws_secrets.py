@@ -114,7 +114,7 @@ def test_region_and_address_come_from_the_aws_settings_too(kept, monkeypatch):
         ({"ssm": "plain:9"}, "is not there", "secrets.region"),
         ({"ssm": "/cloud/list"}, "is a list", "SecureString"),
         ({"secretsmanager": "cloud/none"}, "secret cloud/none: it is not there", "secrets.region"),
-        ({"secretsmanager": "cloud/gone"}, "as it stands", "marked for deletion"),
+        ({"secretsmanager": "cloud/gone"}, "in its present form", "marked for deletion"),
         ({"secretsmanager": "cloud/bytes"}, "holds bytes", "as text"),
         ({"secretsmanager": "cloud/fields"}, "is a JSON object", "cloud/fields#KEY"),
         ({"secretsmanager": "cloud/fields#pass"}, "has no key 'pass'", "#"),
