@@ -18,6 +18,7 @@ from tests.fakes.store import MemoryStore
 from tests.fakes.wanted import wanted
 
 from onebaton.rollout.progress import priors
+from onebaton.state import lock
 
 RECORDED = Path(__file__).parent / "recorded"
 #: Texts for people, which may be worded better at any time.
@@ -69,6 +70,13 @@ def require_recorded(name: str, found: object) -> None:
     assert json.loads(text) == json.loads(file.read_text())
 
 
+def put_back(zone: Commands, file: Path) -> None:
+    """Replace the plan and the state by recorded ones."""
+    before = json.loads(file.read_text().replace("FOLDER", str(zone.folder)))
+    zone.plan.write_text(before["plan"])
+    zone.store.content = {key: content.encode() for key, content in before["state"].items()}
+
+
 def test_the_json_of_commands_and_plans(zone: Commands) -> None:
     zone.planned()
     require_recorded("plan-file.json", without_sentences(json.loads(zone.plan.read_text())))
@@ -92,11 +100,26 @@ def test_a_rollout_goes_on_from_the_state_and_plan_of_the_version_before(zone: C
         kept.pop("lock.json", None)
         text = json.dumps({"plan": zone.plan.read_text(), "state": kept}, indent=1)
         file.write_text(text.replace(here, "FOLDER") + "\n")
-    before = json.loads(file.read_text().replace("FOLDER", here))
-    zone.plan.write_text(before["plan"])
-    zone.store.content = {key: content.encode() for key, content in before["state"].items()}
+    put_back(zone, file)
     assert zone.run("status", "--json") == 0, zone.err
     require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+    assert_rolled(zone.cluster, wanted(3))
+
+
+def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> None:
+    """These are never recorded again. Nobody reviewed the later settings, so the plan is stale."""
+    zone.planned()
+    zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
+    put_back(zone, RECORDED / "half-done-oldest.json")
+    assert zone.run("status", "--json") == 0, zone.err
+    require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
+    (run,) = lock.runs(zone.store)
+    assert list(lock.read(zone.store, run))[-1].step == "join:z-b2"
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 4
+    assert "the plan is stale" in zone.err
+    assert "rollout.hypervisors.sync" in zone.err
+    zone.planned()
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
     assert_rolled(zone.cluster, wanted(3))
 
