@@ -247,7 +247,7 @@ def test_ntp_gets_through_and_other_datagrams_do_not(lab, old, new):
     assert heard == {123: True, 124: False}
 
 
-def test_whoever_holds_it_may_die(lab, standby, new):
+def test_it_stays_held_when_the_run_that_holds_it_dies(lab, standby, new):
     before = pid(lab, new)
     # Every connection of ours at once, without a word.
     lab.sh(new, "pkill -KILL -x sshd; systemctl reset-failed ssh; systemctl restart ssh")

@@ -49,8 +49,7 @@ def test_a_machine_that_is_switched_off_and_on_again() -> None:
 def test_a_machine_that_vanished_and_was_replaced() -> None:
     cluster = running_zone(REST)
     node = next(n for n in cluster.platform.nodes() if n.spec.name == "z-a2")
-    cluster.switch_off("z-a2")
-    cluster.platform.lose("z-a2")
+    cluster.vanish("z-a2")
     # Terraform would make it anew, and says so.
     assert told(cluster) == {("nodes", "z-a2"), ("terraform", "nodes as they are")}
     Tool(cluster, REST).replace(Condemned("z-a2", node.spec.address, "", OLD.digest))

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
-from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError, ZoneRefusal
@@ -90,6 +90,20 @@ def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_ro
     Tool(cluster, GOAL).replace(one)
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
+
+
+@pytest.mark.parametrize("is_off", [False, True])
+def test_another_node_that_vanished_is_not_made_again(is_off: bool) -> None:
+    """Its image is gone too: an attempt would fail, and leave the zone with two servers."""
+    cluster = running_zone(GOAL)
+    assert let_die(cluster, Tool(cluster, wanted(3)).roll, "after create z-b1")
+    cluster.vanish("z-b1")
+    del cluster.platform.images[NEW.name]
+    one = machine_called(cluster, "z-a2")
+    if is_off:
+        cluster.switch_off("z-a2")
+    Tool(cluster, GOAL).replace(one)
+    assert_replaced(cluster, one)
 
 
 @pytest.mark.parametrize(("name", "is_off"), [("z-a2", False), ("z-a1", False), ("z-a3", True)])

@@ -17,6 +17,7 @@ from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model import PriorPhase
+from onebaton.rollout.repair import condemn
 
 
 def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:
@@ -99,6 +100,16 @@ def test_a_new_generation_that_does_not_run_any_more_is_taken_back() -> None:
     cluster.traffic = True
     cluster.clock.sleep(2.0)
     assert_served_by_the_old(cluster)
+
+
+def test_an_old_machine_that_vanished_is_not_made_again_and_does_not_block_finalize() -> None:
+    goal = goal_of()
+    cluster = zone(goal)
+    Tool(cluster, goal).roll()
+    cluster.vanish("z-a3")
+    Tool(cluster, goal).replace(condemn(Tool(cluster, goal).observe(), "z-b2", None))
+    assert Tool(cluster, goal).finalize() == ["give-up:0,1,2", "destroy:z-a1,z-a2"]
+    assert not old_names(cluster)
 
 
 def test_a_rollback_in_the_middle_of_a_cut_loses_nothing() -> None:

@@ -168,6 +168,16 @@ def assert_stops(cluster: SimulatedCluster, goal: Wanted, text: str) -> None:
     cluster.clock.sleep(8.0)
 
 
+def test_a_node_outside_the_zone_that_vanished_does_not_stop_a_roll() -> None:
+    goal = wanted(3)
+    cluster = running_zone(goal)
+    Tool(cluster, wanted(5, of=OLD)).roll()
+    assert let_die(cluster, Tool(cluster, wanted(3, of=OLD)).roll, "before destroy z-a4")
+    cluster.vanish("z-a5")
+    assert Tool(cluster, goal).roll()[-1] == "destroy:z-a1,z-a2,z-a3,z-a4"
+    assert_rolled(cluster, goal)
+
+
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_node_that_never_boots(strategy: Strategy) -> None:
     goal = wanted(3, strategy)

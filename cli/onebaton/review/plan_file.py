@@ -46,7 +46,6 @@ from onebaton.errors import (
 from onebaton.health.doctor import Diagnosis, Verdict
 from onebaton.model import (
     NodeSpec,
-    NodeState,
     Preview,
     Quorum,
     RecordedChange,
@@ -61,6 +60,7 @@ from onebaton.rollout.situation import CutWay, Situation, Wanted, schema_of
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap
+from onebaton.rollout.steps.step import nodes_wanted
 from onebaton.state.store import canonical, digest_of, read_json
 from onebaton.templates import render_template
 
@@ -425,22 +425,14 @@ def first_nodes(world: World, plan: Plan) -> tuple[NodeSpec, ...] | None:
 
     :returns: ``None`` if there is no such step.
     """
-    there = {node.spec.name: node.spec for node in world.nodes}
     for step in plan.steps:
         match step:
             case Provision(nodes=nodes):
-                # Nodes that vanished are left out, unless this step makes them again.
-                for node in world.nodes:
-                    if node.state is NodeState.VANISHED:
-                        there.pop(node.spec.name, None)
-                there |= {spec.name: spec for spec in nodes}
+                return nodes_wanted(world.nodes, made=nodes)
             case Destroy(names=names):
-                there = {name: spec for name, spec in there.items() if name not in names}
+                return nodes_wanted(world.nodes, gone=names)
             case Swap(node=spec):
-                there[spec.name] = spec
-            case _:
-                continue
-        return tuple(there[name] for name in sorted(there))
+                return nodes_wanted(world.nodes, made=[spec])
     return None
 
 

@@ -396,6 +396,11 @@ class SimulatedCluster:
         self.raft.oneds.pop(name, None)
         self.machines[name].reachable = False
 
+    def vanish(self, name: str) -> None:
+        """A machine is deleted on the platform, and onebaton is not told."""
+        self.switch_off(name)
+        self.platform.lose(name)
+
     def throw_out(self, name: str) -> None:
         """An operator takes a server out of the zone, and its database away."""
         machine = self.machines[name]

@@ -12,7 +12,15 @@ from onebaton.model import (
 )
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
-from onebaton.rollout.steps.step import Site, Step, host_named, with_facts, with_nodes_made
+from onebaton.rollout.steps.step import (
+    Site,
+    Step,
+    host_named,
+    nodes_wanted,
+    with_facts,
+    with_nodes_made,
+    without_nodes,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,21 +52,13 @@ class Provision(Step):
         """Give the platform one list of the nodes that are there and those that are wanted.
 
         The platform replaces nodes that vanished, but not those that are only switched off, so
-        these are destroyed first. Nodes that vanished and are not wanted are left out of the list:
-        otherwise they would be created again from their old image.
+        these are destroyed first.
         """
-        wanted = {spec.name: spec for spec in self.nodes}
         nodes = site.platform.nodes()
-        specs = {
-            node.spec.name: node.spec
-            for node in nodes
-            if node.state is not NodeState.VANISHED or node.spec.name in wanted
-        }
-        off = {n.spec.name for n in nodes if n.state is NodeState.STOPPED} & wanted.keys()
-        if off:
-            site.platform.apply([specs[name] for name in sorted(specs.keys() - off)])
-        specs |= wanted
-        site.platform.apply([specs[name] for name in sorted(specs)])
+        stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
+        if off := stopped & {spec.name for spec in self.nodes}:
+            site.platform.apply(nodes_wanted(nodes, made=self.nodes, gone=off))
+        site.platform.apply(nodes_wanted(nodes, made=self.nodes))
 
     def verify(self, site: Site, world: World) -> None:
         """Wait until every node has booted, answers over ssh, and runs its database."""
@@ -143,12 +143,7 @@ class Destroy(Step):
         return f"destroy {', '.join(self.names)}"
 
     def world_after(self, situation: Situation) -> World:
-        world = situation.world
-        return replace(
-            world,
-            nodes=tuple(n for n in world.nodes if n.spec.name not in self.names),
-            node_facts={n: f for n, f in world.node_facts.items() if n not in self.names},
-        )
+        return without_nodes(situation.world, self.names)
 
     def check(self, site: Site, world: World) -> bool:
         """Refuse if one of them is a member: it may hold data that others lack."""
@@ -163,7 +158,7 @@ class Destroy(Step):
 
         The list may be empty only if the zone runs on machines that are not ours.
         """
-        kept = [n.spec for n in site.platform.nodes() if n.spec.name not in self.names]
+        kept = nodes_wanted(site.platform.nodes(), gone=self.names)
         if not kept and not site.observe().members:
             raise RefusedError(
                 "this would destroy every node of the cluster",
@@ -172,7 +167,6 @@ class Destroy(Step):
         site.platform.apply(kept)
 
     def verify(self, site: Site, world: World) -> None:
-
         def look() -> bool | str:
             left = self._left(site)
             return f"{', '.join(left)} still there" if left else True

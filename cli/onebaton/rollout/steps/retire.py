@@ -6,7 +6,6 @@ from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model import (
     Member,
     NodeSpec,
-    NodeState,
     RaftState,
     Server,
     World,
@@ -21,12 +20,14 @@ from onebaton.rollout.steps.step import (
     Site,
     host_of,
     leader_of,
+    nodes_wanted,
     put_down,
     require_leads,
     stopped,
     with_member,
     with_members,
     with_nodes_made,
+    without_nodes,
 )
 
 
@@ -94,10 +95,8 @@ class Fence(FollowerStep):
         return f"destroy {self.node}, which does not answer, and retire server {self.server.id}"
 
     def world_after(self, situation: Situation) -> World:
-        world = situation.world
-        nodes = tuple(n for n in world.nodes if n.spec.name != self.node)
-        left = (m for m in world.members if m.server.id != self.server.id)
-        return with_members(replace(world, nodes=nodes), left)
+        world = without_nodes(situation.world, {self.node})
+        return with_members(world, (m for m in world.members if m.server.id != self.server.id))
 
     def check(self, site: Site, world: World) -> bool:
         is_allowed = FollowerStep.check(self, site, world)
@@ -106,7 +105,7 @@ class Fence(FollowerStep):
     def apply(self, site: Site, world: World) -> None:
         if self._is_there(site):
             _wait_held_by_others(site, leader_of(world).server, self.server)
-            site.platform.apply([n.spec for n in site.platform.nodes() if n.spec.name != self.node])
+            site.platform.apply(nodes_wanted(site.platform.nodes(), gone={self.node}))
         if self._is_there(site):
             raise RefusedError(
                 f"{self.node} is not seen gone: {self.server.name} stays in the zone",
@@ -220,9 +219,7 @@ class Swap(FollowerStep):
                 raise
         _wait_held_by_others(site, leader_of(world).server, self.server)
         # If another machine vanished meanwhile, it is replaced later.
-        there = [node for node in site.platform.nodes() if node.state is not NodeState.VANISHED]
-        wanted = {node.spec.name: node.spec for node in there} | {self.node.name: self.node}
-        site.platform.apply([wanted[name] for name in sorted(wanted)])
+        site.platform.apply(nodes_wanted(site.platform.nodes(), made=[self.node]))
 
     def verify(self, site: Site, world: World) -> None:
         for node in site.platform.nodes():

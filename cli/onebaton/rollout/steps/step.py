@@ -9,7 +9,7 @@ machine.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, TypeVar
 
@@ -356,11 +356,32 @@ def with_facts(
     return replace(world, members=members, node_facts=outside)
 
 
+def nodes_wanted(
+    nodes: Iterable[Node], *, made: Iterable[NodeSpec] = (), gone: Container[str] = ()
+) -> tuple[NodeSpec, ...]:
+    """The list to give to the platform, so that it makes and destroys these nodes and no others.
+
+    Nodes that vanished are left out, and the platform forgets them. If they were listed, it would
+    create them again from their old image, with an empty disk.
+    """
+    specs = {n.spec.name: n.spec for n in nodes if n.state is not NodeState.VANISHED}
+    specs |= {spec.name: spec for spec in made}
+    return tuple(specs[name] for name in sorted(specs) if name not in gone)
+
+
+def without_nodes(world: World, names: Container[str] = ()) -> World:
+    """The world without these nodes, and without those that vanished: see :func:`nodes_wanted`."""
+    staying = nodes_wanted(world.nodes, gone=names)
+    nodes = tuple(node for node in world.nodes if node.spec in staying)
+    members = tuple(m if m.node in (None, *nodes) else replace(m, node=None) for m in world.members)
+    facts = {name: seen for name, seen in world.node_facts.items() if name not in names}
+    return replace(world, nodes=nodes, members=members, node_facts=facts)
+
+
 def with_nodes_made(situation: Situation, world: World, specs: Sequence[NodeSpec]) -> World:
     """The world with new machines for these nodes, members or not."""
+    world = without_nodes(world, {spec.name for spec in specs})
     made = {spec.address: Node(spec, NodeState.RUNNING, SOME_MACHINE) for spec in specs}
-    names = {spec.name for spec in specs}
-    nodes = [*made.values(), *(node for node in world.nodes if node.spec.name not in names)]
     members = tuple(
         replace(m, node=made[m.server.address], facts=booted(situation))
         if m.server.address in made
@@ -368,10 +389,9 @@ def with_nodes_made(situation: Situation, world: World, specs: Sequence[NodeSpec
         for m in world.members
     )
     listed = {m.server.address for m in members}
-    facts = {name: seen for name, seen in world.node_facts.items() if name not in names}
-    facts |= {spec.name: booted(situation) for spec in specs if spec.address not in listed}
-    ordered = tuple(sorted(nodes, key=lambda node: node.spec.name))
-    return replace(world, nodes=ordered, members=members, node_facts=facts)
+    facts = {spec.name: booted(situation) for spec in specs if spec.address not in listed}
+    nodes = tuple(sorted([*made.values(), *world.nodes], key=lambda node: node.spec.name))
+    return replace(world, nodes=nodes, members=members, node_facts=world.node_facts | facts)
 
 
 def booted(situation: Situation) -> FrontEndFacts:
