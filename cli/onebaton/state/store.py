@@ -112,7 +112,9 @@ class FolderStore:
                 os.fsync(file.fileno())
             yield temporary
         finally:
-            temporary.unlink(missing_ok=True)
+            # After a rename it is gone. If it cannot be removed, that says nothing about the write.
+            with contextlib.suppress(OSError):
+                temporary.unlink()
 
 
 def _sync_folder(folder: Path) -> None:

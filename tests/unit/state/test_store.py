@@ -26,6 +26,19 @@ def test_a_write_that_breaks_off_leaves_the_old_content_and_no_rest(
     assert [path.name for path in (tmp_path / "images").iterdir()] == ["a.json"]
 
 
+def test_a_write_that_is_complete_when_the_folder_becomes_read_only_has_not_failed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    def read_only(*_: object, **__: object) -> None:
+        # Linux answers so even for a file that is not there.
+        raise OSError(30, "Read-only file system")
+
+    monkeypatch.setattr(Path, "unlink", read_only)
+    store = FolderStore(tmp_path)
+    store.write("images/a.json", b"new")
+    assert store.read("images/a.json") == b"new"
+
+
 def test_files_being_written_are_no_keys(tmp_path: Path):
     store = FolderStore(tmp_path)
     store.write("images/a.json", b"")
