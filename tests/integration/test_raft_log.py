@@ -105,6 +105,24 @@ def _documents(database: LocalDatabase) -> list[int]:
     return [int(row[0]) for row in rows]
 
 
+def test_the_position_is_found_without_reading_the_whole_log(pair):
+    """Every observation asks every server for it, and a real log has 250,000 records."""
+    source, _ = pair
+    source.change(
+        "INSERT INTO logdb SELECT seq, 1, '', 0, 0, seq < 4998 FROM seq_1_to_5000;"
+        f"INSERT INTO logdb VALUES ({raft_log.NO_INDEX}, 9, '', 0, 0, 1)",
+        what="filling the log",
+        timeout_s=10,
+    )
+    assert raft_log.position(source) == LogPosition(5000, 4997, 1)
+    _, *reads = source.rows(
+        f"FLUSH STATUS; {raft_log.POSITION_SQL}; SHOW SESSION STATUS LIKE 'Handler_read%'",
+        what="counting the rows read",
+        timeout_s=10,
+    )
+    assert sum(int(number) for _, number in reads) < 50
+
+
 def test_a_record_that_the_dump_held_unapplied_is_not_lost(pair):
     source, target = pair
     _write(source, range(1, 6))

@@ -1,7 +1,8 @@
 -- How far a database is in Raft's log, in one row.
 --
 -- -1 is the index before the first record, so indexes are cast to signed numbers. oned writes "no
--- index" as 18446744073709551615, the largest 64-bit number; such a row is no record.
+-- index" as 18446744073709551615, the largest 64-bit number; such a row is no record. It is left out
+-- with "<", because with "<>" MariaDB reads the whole log to find its end.
 SELECT COALESCE(last, -1) AS last_index,
        -- All records up to this one are applied.
        COALESCE(CAST(pending AS SIGNED) - 1, last, -1) AS last_applied,
@@ -9,11 +10,11 @@ SELECT COALESCE(last, -1) AS last_index,
        -- The first record that was passed over, or 0. A server goes on after its newest applied
        -- record, and never applies an earlier one.
        IF(pending < (SELECT MAX(log_index) FROM logdb
-                     WHERE applied = 1 AND log_index <> 18446744073709551615),
+                     WHERE applied = 1 AND log_index < 18446744073709551615),
           pending, 0) AS passed_over
 FROM (SELECT (SELECT CAST(MAX(log_index) AS SIGNED) FROM logdb
-              WHERE log_index <> 18446744073709551615) AS last,
+              WHERE log_index < 18446744073709551615) AS last,
              (SELECT MIN(log_index) FROM logdb
               WHERE (applied = 0 OR applied IS NULL)
-                AND log_index <> 18446744073709551615) AS pending
+                AND log_index < 18446744073709551615) AS pending
      ) AS bounds
