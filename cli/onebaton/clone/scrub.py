@@ -422,11 +422,11 @@ class Copy:
                     name = _name(new) if renames and new != body else None
                 if new == body:
                     continue
-                named = f", name = 0x{name.hex()}" if name else ""
+                named = f", name = {literal(name)}" if name else ""
                 key = zip(self._keys[table], ids, strict=True)
                 found = " AND ".join(f"`{part}` = {value}" for part, value in key)
                 statements.append(
-                    f"UPDATE {table} SET `{column}` = 0x{new.hex()}{named} WHERE {found}"  # noqa: S608
+                    f"UPDATE {table} SET `{column}` = {literal(new)}{named} WHERE {found}"  # noqa: S608
                 )
             if statements:
                 self.change(";\n".join(["START TRANSACTION", *statements, "COMMIT"]))
@@ -577,7 +577,7 @@ def _change_zone(copy: Copy, identity: Identity) -> int:
         # Other zones, left from a federation, are production's too.
         copy.change(f"DELETE FROM zone_pool WHERE oid <> {oid}")  # noqa: S608
         copy.change(
-            f"UPDATE zone_pool SET body = 0x{new.hex()}, name = {literal(identity.zone)} "  # noqa: S608
+            f"UPDATE zone_pool SET body = {literal(new)}, name = {literal(identity.zone)} "  # noqa: S608
             f"WHERE oid = {oid}"
         )
         return 1

@@ -29,7 +29,7 @@ from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Names, NodeDatabase, Rows, Session, identifiers, sql
+from onebaton.node.mariadb import Names, NodeDatabase, Rows, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.zone.api import DOCUMENT_TYPE
 
@@ -447,7 +447,7 @@ class AheadCopy:
             except ValueError as error:
                 raise self._misfit(f"row {oid} of {_ZONES}: {error}") from None
             statements.append(
-                f"UPDATE `{self.names.migrated}`.{_ZONES} SET body = 0x{body.hex()} "
+                f"UPDATE `{self.names.migrated}`.{_ZONES} SET body = {literal(body)} "
                 f"WHERE oid = {int(oid)}"
             )
         return statements

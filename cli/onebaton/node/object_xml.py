@@ -12,7 +12,7 @@ from xml.parsers import expat
 
 from onebaton.errors import StepFailedError
 from onebaton.model import Server
-from onebaton.node.mariadb import Database
+from onebaton.node.mariadb import Database, literal
 
 #: One or two slashes, then a name or a star for any name; repeated.
 _PATTERN = re.compile(r"(?://?(?:\*|[A-Za-z_][A-Za-z0-9_.-]*))+")
@@ -139,7 +139,7 @@ def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -
             details=[f"zone_pool has {len(rows)} rows: {error}"],
             resolution="A zone of its own has one row there; federations are not handled.",
         ) from None
-    return f"UPDATE zone_pool SET body = 0x{body.hex()} WHERE oid = {int(oid)}"  # noqa: S608
+    return f"UPDATE zone_pool SET body = {literal(body)} WHERE oid = {int(oid)}"  # noqa: S608
 
 
 def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> bytes:
