@@ -94,7 +94,7 @@ class InOnePiece(WSGIRequestHandler):
         return go_on
 
     def finish(self) -> None:
-        with contextlib.suppress(ConnectionError):  # whoever asked may be gone
+        with contextlib.suppress(ConnectionError):  # the client may be gone
             super().finish()
 
 

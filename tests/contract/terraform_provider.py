@@ -38,7 +38,7 @@ class Provider:
 
 
 def own_settings() -> Path | None:
-    """Terraform's settings file of whoever runs the tests, if there is one."""
+    """Terraform's settings file of the user who runs the tests, if there is one."""
     named = os.environ.get("TF_CLI_CONFIG_FILE")
     path = Path(named) if named else Path.home() / ".terraformrc"
     return path if path.is_file() else None

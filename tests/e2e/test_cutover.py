@@ -240,7 +240,7 @@ def test_it_is_taken_back_and_what_is_lost_is_listed(cut: Lab):
 
 
 def killed_while_held(lab: Lab) -> None:
-    """SIGKILL of the tool once the stand-by is held: it harms nobody, whoever is dead."""
+    """Kill the tool once the stand-by is held: the stand-by must not disturb the zone."""
     node = lab.addresses("b")[0]
     with running(lab.command("rollout", *ACCEPTED)) as command:
         command.wait_for_line(r"\] start the next release[\s\S]*\] done")

@@ -275,7 +275,7 @@ class Trial:
         wait_until("the zone to be at rest", look, interval_s=0.5)
 
     def served(self) -> None:
-        """Wait until there is one leader and clients reach it, whoever else is down.
+        """Wait until there is one leader and clients reach it, even if other servers are down.
 
         A zone that is being founded may not have come so far, and is not waited for.
         """

@@ -16,7 +16,7 @@ from onebaton.templates import part
 pytestmark = pytest.mark.integration
 
 POLICY = Path(__file__).parents[2] / "docs" / "aws-policy.json"
-#: Parts of the tests that ask AWS for something as whoever runs the command does.
+#: Parts of the tests that call AWS with the rights of the user who runs the command.
 PARTS = ("bake", "images", "platform", "state")
 #: What a node asks for, by its own role.
 NODE = "address-of-a-node"

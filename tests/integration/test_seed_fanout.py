@@ -72,7 +72,7 @@ def test_nothing_is_read_for_nobody():
     assert all(target.problem is not None for target in targets)
 
 
-def test_whoever_is_told_may_end_it():
+def test_an_error_in_the_progress_callback_ends_it():
     def late(_: int) -> None:
         raise DeadlineError("too late")
 

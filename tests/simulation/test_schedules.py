@@ -88,10 +88,10 @@ def found_out(words: str) -> bool:
 
 
 def test_a_leader_that_is_retired_before_the_hand_over_is_found_out(monkeypatch) -> None:
-    def retire_whoever(situation: Situation) -> Choice | None:
+    def retire_unchecked(situation: Situation) -> Choice | None:
         return (Retire(situation.old[0].server), "it is old") if situation.old else None
 
-    rules = {retire_follower: retire_whoever}
+    rules = {retire_follower: retire_unchecked}
     broken = tuple(rules.get(rule, rule) for rule in RUNBOOK)
     monkeypatch.setattr("onebaton.rollout.plan.RUNBOOK", broken)
     monkeypatch.setattr(Retire, "check", lambda _step, _site, _world: True)
@@ -123,12 +123,12 @@ def test_a_server_that_is_deleted_before_it_is_stopped_is_found_out(monkeypatch)
 
 
 def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
-    def swap_whoever(situation: Situation) -> Choice | None:
+    def swap_unchecked(situation: Situation) -> Choice | None:
         left = [m for m in situation.old if not m.is_leader]
         spec = situation.place_of(left[0]) if left else None
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
-    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_whoever, *SWAP_RUNBOOK))
+    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_unchecked, *SWAP_RUNBOOK))
     monkeypatch.setattr(planner, "require_bearable", lambda *_: None)
     assert found_out("more than one server is down by the tool's doing")
 

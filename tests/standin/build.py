@@ -207,7 +207,7 @@ def _build(package: Package, outdir: Path) -> Path:
             env={**os.environ, "SOURCE_DATE_EPOCH": str(_EPOCH)},
         )
         shutil.copyfile(Path(scratch) / package.file_name, fresh)
-    # Whoever installs from the repository meanwhile finds the old package or the new one.
+    # An installation that runs meanwhile finds the old package or the new one.
     fresh.replace(target)
     return target
 

@@ -1,4 +1,4 @@
-"""A repository of restic, in which a zone's backups are.
+"""Stores and reads a zone's backups in a restic repository.
 
 restic encrypts and authenticates what it stores, keeps equal parts once, and knows folders, S3,
 sftp and more. So a backup can be read without onebaton, too (docs/backups.md).
@@ -28,16 +28,16 @@ PACKAGE = "the Debian package restic"
 SHORT_TIMEOUT_S = 120.0
 #: For reading or tidying up the whole repository.
 LONG_TIMEOUT_S = 6 * 3600.0
-#: How long another run may have the repository for itself, to tidy it up or to read all of it, and
-#: the pause between two looks.
+#: How long to wait while another run has locked the repository (to prune or check it), and the
+#: pause between two attempts.
 LOCKED_S, PAUSE_S = 3600.0, 5.0
-#: What restic says then.
+#: restic's message for a locked repository.
 LOCKED = "already locked"
 STORING = "storing a backup"
 CHUNK_BYTES = 1 << 20
 #: The last line of a dump by mariadb-dump.
 DUMP_END = b"-- Dump completed"
-#: Starts a program that prints a dump; again, if another run had the repository for itself.
+#: Starts a program that prints a dump. It is called again if the repository was locked.
 Source = Callable[[], AbstractContextManager[Pipe]]
 
 
@@ -45,7 +45,7 @@ Source = Callable[[], AbstractContextManager[Pipe]]
 class Snapshot:
     """One file in the repository.
 
-    :param at: up to when it holds everything, in seconds since 1970.
+    :param at: it holds every write up to this time, in seconds since 1970.
     :param path: its name there, with a slash before it.
     """
 
@@ -74,7 +74,7 @@ class Restic:
         try:
             self._look("cat", "config", what="opening the repository of the backups")
         except UnavailableError:
-            # restic never makes one where one is already.
+            # This is safe: restic never overwrites a repository that exists.
             made = self._try("init", timeout_s=SHORT_TIMEOUT_S)
             if made.status != 0:
                 raise
@@ -89,13 +89,13 @@ class Restic:
     ) -> None:
         """Store a file: these bytes, or a dump, which is collected in memory first.
 
-        So it is stored as a whole, whatever becomes of this run.
+        So a run that is killed never stores a part of it.
 
         :raises StepFailedError: if the dump is not complete. Nothing is stored then.
         """
 
         def store() -> None:
-            # There are secrets in it, which must not come onto a disk of this machine.
+            # It contains secrets, so it is kept off this machine's disks.
             with os.fdopen(os.memfd_create("onebaton-backup"), "w+b") as file:
                 if isinstance(source, bytes):
                     file.write(source)
@@ -106,7 +106,7 @@ class Restic:
                 with self._storing(path, at, tags, stdin=file) as restic:
                     restic.finish(timeout_s=LONG_TIMEOUT_S, what=STORING)
 
-        self._once_free(STORING, store)
+        self._when_unlocked(STORING, store)
 
     def save_large(self, path: str, source: Source, *, at: float, tags: Mapping[str, str]) -> None:
         """As :meth:`save`, without a copy on this machine.
@@ -125,7 +125,7 @@ class Restic:
                     raise
                 restic.finish(timeout_s=LONG_TIMEOUT_S, what=STORING)
 
-        self._once_free(STORING, store)
+        self._when_unlocked(STORING, store)
 
     def _copy_dump(self, path: str, source: Pipe, target: IO[bytes]) -> None:
         """Copy what a program dumps; StepFailedError unless it has its last line."""
@@ -157,7 +157,7 @@ class Restic:
         return process.pipe(argv, stdin=False, env=self._environment())
 
     def read_whole(self, snapshot: Snapshot) -> bytes:
-        """A small file."""
+        """Read a small file into memory."""
         parts: list[bytes] = []
         self.check(snapshot, parts.append)
         return b"".join(parts)
@@ -172,7 +172,7 @@ class Restic:
             restic.finish(timeout_s=SHORT_TIMEOUT_S, what=f"reading {snapshot.path}")
 
     def outdated(self, path: str, keep: Mapping[str, int]) -> frozenset[str]:
-        """Ids of the files of this name that restic's rules for keeping them give up.
+        """Ids of the files of this name that are too old to keep, by restic's retention rules.
 
         :param keep: how many to keep, by ``daily``, ``weekly`` and so on.
         """
@@ -194,7 +194,7 @@ class Restic:
         self._change("check", "--read-data", what="checking all backups")
 
     def _look(self, *words: str, what: str) -> str:
-        """Ask restic, whatever other runs do; also where one that died left a lock."""
+        """Run a restic command that only reads, and ignore the locks of other runs."""
         with self._explained(what):
             done = self._try("--no-lock", *words, timeout_s=SHORT_TIMEOUT_S)
             if done.status != 0:
@@ -202,17 +202,17 @@ class Restic:
             return done.stdout
 
     def _change(self, *words: str, what: str) -> None:
-        """Run restic with the repository for itself."""
+        """Run a restic command that needs an exclusive lock on the repository."""
 
         def change() -> None:
             done = self._try(*words, timeout_s=LONG_TIMEOUT_S)
             if done.status != 0:
                 raise ProgramError(done, what=what)
 
-        self._once_free(what, change)
+        self._when_unlocked(what, change)
 
-    def _once_free(self, what: str, work: Callable[[], None]) -> None:
-        """Do it once no other run keeps the repository for itself, or keeps others from that."""
+    def _when_unlocked(self, what: str, work: Callable[[], None]) -> None:
+        """Call ``work``, and try again for as long as another run has locked the repository."""
         until = time.monotonic() + LOCKED_S
         with self._explained(what):
             while True:
@@ -239,13 +239,13 @@ class Restic:
             "RESTIC_REPOSITORY": self.place,
             "RESTIC_PASSWORD": self.password.reveal(),
             "RESTIC_CACHE_DIR": str(self.cache),
-            # In which --time is given.
+            # The time zone of --time.
             "TZ": "UTC",
         }
 
     @contextlib.contextmanager
     def _explained(self, what: str) -> Iterator[None]:
-        """Say of a failed program what an operator can do about it."""
+        """Turn restic's usual failures into errors that say what to do."""
         try:
             yield
         except ProgramError as error:
@@ -266,7 +266,7 @@ class Restic:
 
 
 def _read_snapshot(said: Mapping[str, object]) -> Snapshot:
-    # Python takes no nanoseconds.
+    # restic prints nanoseconds; Python reads microseconds at most.
     moment = re.sub(r"(\.\d{6})\d+", r"\1", str(said["time"])).replace("Z", "+00:00")
     tags = said.get("tags")
     (path,) = said["paths"] if isinstance(said["paths"], list) else ("",)

@@ -172,9 +172,9 @@ def _unfit_to_return(world: World, prior: Prior) -> Iterator[Finding]:
             continue
         yield from _old_database(server, facts, prior)
         if serving and (facts.oned_active or not facts.oned_masked):
-            standing = "runs" if facts.oned_active else "is not masked"
+            wrong = "runs" if facts.oned_active else "is not masked"
             yield Finding(
-                f"the old server {server.name} {standing}, and {serving[0]} serves",
+                f"the old server {server.name} {wrong}, and {serving[0]} serves",
                 "both generations may have taken writes: neither holds all of them",
                 f"Stop and mask opennebula.service on {server.name}; look at what was written "
                 "there before the cut-over is taken back.",
@@ -211,7 +211,7 @@ def _unstoppable(world: World, prior: Prior) -> Iterator[Finding]:
         name, is_gone = node.spec.name, node.state is NodeState.VANISHED
         if name not in leading or node.spec.address in prior.addresses or is_gone:
             continue
-        # One that runs may lack its MariaDB alone: the step sees whether it can be reached.
+        # A running machine without facts may only lack MariaDB. The step tries to reach it.
         if new.get(name) is None and node.state is not NodeState.RUNNING:
             yield Finding(
                 f"the new server {name} cannot be stopped",
@@ -339,7 +339,7 @@ def _new_leads(world: World, prior: Prior) -> bool:
 
 
 def _new_leader(world: World, prior: Prior) -> Host:
-    """The machine of the new leader; without one, that with the newest log.
+    """The machine of the new leader; if no server leads, the one with the newest log.
 
     :raises UnavailableError: if there is none.
     """
@@ -383,15 +383,15 @@ def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
 
 def _change(old: VirtualMachine | None, new: VirtualMachine | None) -> str:
     if old is None and new is not None:
-        return f"was created since the cut: {_standing(new)}"
+        return f"was created since the cut: {_state_of(new)}"
     if old is not None and new is None:
-        return f"was deleted since the cut: {_standing(old)} before"
+        return f"was deleted since the cut: {_state_of(old)} before"
     if old is None or new is None or (old.state, old.host) == (new.state, new.host):
         return ""
-    return f"changed since the cut: {_standing(new)}, {_standing(old)} before"
+    return f"changed since the cut: {_state_of(new)}, {_state_of(old)} before"
 
 
-def _standing(machine: VirtualMachine) -> str:
+def _state_of(machine: VirtualMachine) -> str:
     return f"{machine.state} on {machine.host}" if machine.host else machine.state
 
 
@@ -410,7 +410,7 @@ def machines_that_stay(world: World) -> tuple[str, ...]:
 
 #: The old servers with their machines.
 OldServers = Mapping[Server, Host]
-#: Errors by which a machine cannot be looked into.
+#: Errors that mean that a machine does not answer.
 UNSEEN = (UnavailableError, DeadlineError)
 #: Seconds between two looks at a zone that does not serve.
 LOOK_S = 0.1
@@ -429,8 +429,8 @@ def stop_for_good(site: Site, hosts: Sequence[Host]) -> None:
     :raises StepFailedError: if one of them still runs or holds the virtual IP.
     :raises UnavailableError: if one of them cannot be reached: it may still serve.
     """
-    # This sees oned and the virtual IP gone by itself. The facts need MariaDB too, which may be
-    # what has failed.
+    # cut_off_leader itself checks that oned and the virtual IP are gone. The facts are only a
+    # second check, because they need MariaDB, which may be what has failed.
     on_all(hosts, lambda host: site.frontends.cut_off_leader(host, drain_s=0.0))
     for host, facts in on_each(hosts, site.frontends.facts).items():
         if isinstance(facts, FrontEndFacts):
@@ -502,7 +502,7 @@ def _start(site: Site, old: OldServers) -> OldServers:
     )
     problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
     started = {server: host for server, host in old.items() if host not in problems}
-    if 2 * len(started) <= len(old):
+    if len(started) < majority(len(old)):
         raise StepFailedError(
             f"the old generation cannot be brought back: {len(started)} of {len(old)} of its "
             "servers run, and the zone is down",
@@ -595,7 +595,7 @@ class Reinstate(Step):
         stop_for_good(site, running)
         site.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
         bring_back(site, old_servers(record, world), record.leader_id)
-        # Clients wrote until the new servers stopped, after the list was made that was shown.
+        # Clients went on writing after the operator saw the list of losses, so it is shown again.
         for line in (*lost_writes(world, site.standby), *changed_machines(world, site.standby)):
             site.reporter.warn(line)
         forget(site, running)

@@ -27,7 +27,7 @@ from onebaton.zone.api import FailedCallError, decode, encode
 #: For dropping large databases, and for reading a whole pool.
 LONG_TIMEOUT_S = 1800.0
 
-#: Rows of a table that are left out at first, and as many that are brought over without a change.
+#: How many rows of a table are left out at first. As many others are brought over unchanged.
 SAMPLE = 200
 #: Rows of a table in the last batch, whose time is measured: about as many as in a cut-over.
 LAST_SAMPLE = 5

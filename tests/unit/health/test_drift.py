@@ -433,7 +433,7 @@ def test_only_machines_that_answer_are_read_and_nothing_is_changed():
     assert told.notes == ()
 
 
-def test_whoever_answers_at_a_free_address_is_a_stranger():
+def test_a_machine_that_answers_at_a_free_address_is_a_stranger():
     there = quiet_zone(theirs="10.0.0.22")
     told, _ = view(at_rest(), there)
     assert [(row.place, row.found) for row in told.rows] == [("10.0.0.22", "an oned (leader)")]

@@ -411,12 +411,12 @@ def test_a_harmed_zone_is_refused_or_swapped_safely(lab, before, harm):
 def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
     """The next one is stopped before the last one is back, and no gate stands in the way."""
 
-    def swap_whoever(situation: Situation) -> Choice | None:
+    def swap_unchecked(situation: Situation) -> Choice | None:
         left = [m for m in situation.old if not m.is_leader]
         spec = situation.place_of(left[0]) if left else None
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
-    broken = (swap_whoever, *SWAP_RUNBOOK)
+    broken = (swap_unchecked, *SWAP_RUNBOOK)
     monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", broken)
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):

@@ -328,7 +328,7 @@ def test_what_a_killed_run_left_can_be_removed_without_probing():
     assert scene.documents == {901: "somebody's"}
 
 
-def test_cleaning_goes_through_whoever_lets_it():
+def test_cleaning_goes_through_any_server_that_accepts_it():
     scene = Scene(n2=N2, n3=N3)
     scene.start()
     scene.run(1)
