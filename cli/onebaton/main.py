@@ -56,8 +56,8 @@ def run() -> NoReturn:
     # "finally" is carried out, so that no program that we started is left behind.
     for sign in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(sign, signal.default_int_handler)
-    # Nearly all objects of a short command are made by imports, and stay to its end. To look for
-    # garbage among them, now and then and once more at the end, took a sixth of its time.
+    # Nearly all objects of a short command are made by imports, and stay to its end. Collecting
+    # garbage among them, during the run and at exit, took a sixth of its time.
     gc.set_threshold(100_000)
     status = main(sys.argv[1:])
     gc.freeze()
@@ -76,7 +76,7 @@ def main(argv: Sequence[str]) -> int:
     except KeyboardInterrupt:
         return _interrupted()
     except BrokenPipeError:
-        # Who read the output has seen enough (`| head`). Python would try once more at its end.
+        # The reader of the output has ended (`| head`). Python would flush to it again at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Status.OK
     except Exception as error:  # noqa: BLE001 - the last place that can report it

@@ -86,7 +86,7 @@ def warn_of_operations(cluster: Cluster, world: World, plan: Plan) -> None:
 
 
 def tell_old_drivers(cluster: Cluster) -> tuple[str, ...]:
-    """Say what updates hypervisors whose drivers are of another release than the zone."""
+    """Say how to update hypervisors whose drivers are of another release than the zone."""
     from onebaton.rollout.drivers import tell_outdated
 
     if cluster.config.clone is not None:

@@ -501,10 +501,10 @@ class StandBy(Protocol):
         """Undo :meth:`safeguard`: the old server will not start by itself."""
 
     def give_up(self, host: Host) -> None:
-        """Decide that the old servers may start, as this new node's is stopped for good."""
+        """Decide that the old servers may start, because this node's server is stopped for good."""
 
     def is_given_up(self, host: Host) -> bool:
-        """Whether the old servers were told to start again instead of this new node's."""
+        """Whether the old servers were told to start again, in place of this node's server."""
 
     # The node's own database: the one with the configured name, migrated or not.
 

@@ -1,8 +1,8 @@
 """Backups of a zone: a dump of its database, the log from then on, and the front-ends' files.
 
 The dump takes a while, and the zone goes on meanwhile. So the log records of that time are stored
-too, and those of later whenever somebody asks for it (``--log``). A restored database is the dump
-with these records replayed, which is the zone as it was at one moment.
+too; ``onebaton backup --log`` adds later ones. A restored database is the dump with these records
+replayed, which is the zone as it was at one moment.
 """
 
 import json
@@ -37,8 +37,7 @@ from onebaton.state.store import Note
 DATABASE, FILES, LOG = "/database.sql", "/files.tar", "/log-{first:012d}-{last:012d}.sql"
 #: Names in the archive of the files.
 SECRETS_FILE, CONFIGURATION_FILE, CLUSTER_FILE = "secrets.tar", "configuration.tar", "cluster.yaml"
-#: The zone's servers, as :func:`list_servers` has them; and where their machines are, as
-#: :func:`place_of` says.
+#: Further files in it, with the results of :func:`list_servers` and :func:`place_of`.
 SERVERS_FILE, PLACE_FILE = "servers.json", "place"
 #: Tags of the stored files: the backup that each belongs to, the schema of the database, and the
 #: term of the last record of a part of the log.
@@ -58,7 +57,7 @@ class LogPart:
 
     @property
     def term(self) -> int:
-        """Of its last record."""
+        """The Raft term of its last record."""
         return int(self.snapshot.tags[TERM])
 
 
@@ -76,7 +75,7 @@ class Backup:
 
     @property
     def holds_until(self) -> float:
-        """It has every write that was acknowledged before, in seconds since 1970."""
+        """It has every write that was acknowledged before this time, in seconds since 1970."""
         return self.log[-1].snapshot.at
 
     @property
@@ -115,7 +114,7 @@ def choose_outdated(
 ) -> frozenset[str]:
     """Names of the backups to remove: outdated ones, and what is left of those that broke off.
 
-    :param outdated: ids of files of whole backups that the rules for keeping them give up.
+    :param outdated: ids of files of whole backups that are too old to keep.
     """
     names = {backup.name for backup in whole}
     if not names:
@@ -145,11 +144,11 @@ def _continuous(parts: Iterable[LogPart]) -> Iterator[LogPart]:
 
 @dataclass(frozen=True, slots=True)
 class Latest:
-    """What the zone's state notes of its newest backup, so that `status` need not ask for it.
+    """The state's note of the newest backup, so that `status` need not open the repository.
 
     :param name: of the backup.
-    :param own: the one that the zone made last, as it is now. After a restore there is none: the
-        log of a restored zone goes on otherwise than the backups say.
+    :param own: name of the last backup that this zone made. Empty after a restore: the log of a
+        restored zone no longer continues that of any backup.
     :param drilled_at: when it, or an earlier one, was last restored to try it; 0 if never.
     :param drill: how that ended, in words.
     """
@@ -188,10 +187,10 @@ class BackupTaker:
         return self.frontends.config.database.name
 
     def take(self, world: World, cluster_yaml: bytes, place: str) -> Backup:
-        """Store a whole backup. Its files come last: with them it counts as one.
+        """Store a whole backup. The files come last: without them it counts as broken off.
 
         :param cluster_yaml: the zone's configuration file.
-        :param place: of :func:`place_of`.
+        :param place: the result of :func:`place_of`.
         """
         member = choose_source(world)
         source, begin = member.host, self.site.clock.now()
@@ -285,7 +284,7 @@ def list_servers(world: World) -> list[tuple[str, str, bool]]:
 
 
 def place_of(platform: PlatformConfig) -> str:
-    """Where a platform's machines are. From another place nobody sees whether they run."""
+    """Where a platform's machines are. A restore at another place cannot see whether they run."""
     here = machine_digest() or socket.gethostname()
     match platform:
         case AwsConfig(region=region, vpc_id=vpc):

@@ -26,8 +26,8 @@ from onebaton.state.store import Note
 
 #: ``SERVER_ID`` of a zone's first server.
 FIRST_ID = 0
-#: How many ids are passed over in a restored zone. What was created after the backup is lost to
-#: OpenNebula, but it still runs, and its disks and bridges are named after its id.
+#: How many ids a restored zone skips. What was created after the backup is lost to OpenNebula, but
+#: it still runs, and its disks and bridges are named after its id.
 LOST_IDS = 10_000
 SKIP_IDS_SQL = (
     f"UPDATE pool_control SET last_oid = last_oid + {LOST_IDS} WHERE tablename IN "  # noqa: S608
@@ -53,12 +53,12 @@ class Restoring:
     strays: tuple[str, ...] = ()
 
     def owns(self, nodes: Sequence[Node]) -> bool:
-        """Whether its machines run, and no others: otherwise the note is of an earlier time."""
+        """Whether exactly its machines run; otherwise the note was left by an earlier restore."""
         running = [node.instance for node in nodes if node.state is NodeState.RUNNING]
         return sorted(running) == sorted(self.machines)
 
     def is_loading(self, nodes: Sequence[Node]) -> bool:
-        """Whether these machines are its own, and the first one has not all of the backup yet."""
+        """Whether these machines are its own, and the backup is not fully loaded yet."""
         return self.phase == "loading" and self.owns(nodes)
 
 
@@ -75,9 +75,9 @@ def restorings(store: Store) -> Note[Restoring]:
 def find_unused(
     frontends: SshFrontEnds, nodes: Sequence[Node], *, timeout_s: float
 ) -> frozenset[str]:
-    """Names of running machines that were never in a zone: made by a restore that was killed then.
+    """Names of running machines that were never in a zone: a killed restore left them.
 
-    One that does not answer in time is not among them: nobody can tell.
+    A machine that does not answer in time is left out, because it may have been in one.
     """
 
     def look(host: Host) -> bool:
@@ -122,7 +122,7 @@ class StoredDatabase(Dump):
             way.fill(name, log, [target], insert, timeout_s=timeout_s)
         raft_log.ship(records, own, warn=self.warn, timeout_s=timeout_s)
         own.administer(f"DROP DATABASE {records.name}", what=what)
-        # It may be more, where two runs stored the same records.
+        # It may be further, if two runs stored parts of the log at the same time.
         if (reached := raft_log.position(own).last_applied) < self.backup.log_index:
             raise StepFailedError(
                 f"the backup {name} is not whole: its log ends at {reached}, not at "
@@ -135,8 +135,7 @@ def require_gone(zone: str, nodes: Sequence[Node], unseen: Sequence[str], *, is_
     """Refuse a restore unless all machines of the old zone are known to be gone or switched off.
 
     :param nodes: as the platform sees them now, without those that were never used.
-    :param unseen: servers of the zone when the backup was made whose machines the platform would
-        not show.
+    :param unseen: servers that the backup lists, and whose machines the platform cannot show.
     :param is_sure: the operator says that these are gone.
     """
     running = [node.spec.name for node in nodes if node.state is NodeState.RUNNING]
@@ -164,8 +163,8 @@ def fill(
 
     The server is not started; this may be repeated.
 
-    :returns: which virtual machines are elsewhere than the backup says. Once the server runs, it
-        notes as switched off what it does not find.
+    :returns: which virtual machines are elsewhere than the backup says. This must be asked before
+        the server starts: it marks those that it does not find as switched off.
     """
     ssh, name = frontends.ssh, frontends.config.database.name
     host = next(node.host for node in site.platform.nodes() if node.spec == spec)

@@ -106,7 +106,7 @@ def _let_in(copy: Copy) -> Iterator[str]:
 def _documents(copy: Copy, rules: Sequence[ScrubRule]) -> Iterator[str]:
     """Documents with content that are neither OneFlow's nor kept by a rule.
 
-    The change went by the column ``type``; this goes by the type within the document.
+    The change chose them by the column ``type``; this check reads the type within the document.
     """
     allowed = {"100", "101", *(str(rule.type) for rule in rules if rule.action == "keep")}
     for oid, found in copy.objects("document_pool"):

@@ -31,7 +31,7 @@ app = new_app()
 #: Other packages need these, or the image always has them.
 _BROUGHT_ALONG = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")
 
-#: By what `systemd-detect-virt` says of a machine.
+#: The platform to suggest, by what `systemd-detect-virt` says of a machine.
 _PLATFORMS: Mapping[str, PlatformName] = {
     "amazon": "aws",
     "kvm": "kvm",
@@ -114,7 +114,7 @@ def adopt(
 
 
 def endpoint_of(text: str) -> str:
-    """The address of the API on a host, or as it is."""
+    """The URL of the API on a host; a text that is a URL already stays as it is."""
     if "://" in text:
         return text
     return f"http://{text if ':' in text else f'{text}:2633'}/RPC2"
@@ -224,7 +224,7 @@ def _leads(api: ZoneApi, server: Server) -> bool:
 
 
 def _address(host: Host) -> IPv4Address | None:
-    """The address of a server that is not listed by name."""
+    """A server's IPv4 address; ``None`` if the zone lists it by a host name."""
     with contextlib.suppress(ValueError):
         return IPv4Address(host.address)
     return None
@@ -349,7 +349,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict
     vips = _vips(machine)
     at = urlsplit(access.endpoint).hostname
     subnet = _own_address(machine, found.host.address).network
-    # The one that onebaton is told to use, or else one that the servers' subnet has.
+    # First the virtual IP that was given on the command line, then those in the servers' subnet.
     vips.sort(key=lambda vip: (str(vip[1].ip) != at, vip[1].ip not in subnet))
     settings: dict[str, object] = {"name": name, "size": found.size}
     if found.zone.id:
@@ -471,7 +471,7 @@ def _raft(machine: Foreign) -> Iterator[tuple[str, object]]:
 
 
 def _losses(found: ForeignZone) -> Iterator[str]:
-    """What a rollout could not take over, or not go on with."""
+    """What new nodes would not take over, and what would stop a rollout."""
     settings = found.machine.settings
     mode = settings.get("FEDERATION/MODE", "STANDALONE")
     if mode.upper() != "STANDALONE":

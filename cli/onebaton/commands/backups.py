@@ -64,7 +64,7 @@ def create(
     """Back the zone up, from a follower and without locks; clients do not notice."""
     from onebaton.backup.backup import BackupTaker, latest, place_of, read_backups
 
-    # A backup has time, and the machines that it reads serve clients.
+    # Lowest priority: a backup is not urgent, and the machines that it reads serve clients.
     os.nice(19)
     with open_cluster(options) as cluster:
         cluster.require_no_clone("backups")
@@ -105,7 +105,7 @@ def prune(options: Options) -> str:
     with open_cluster(options) as cluster:
         restic, keep = cluster.backups, cluster.backup_settings.keep
         stored = restic.snapshots()
-        # Whole backups alone have files.
+        # Only whole backups have this file, so broken ones do not count towards `backup.keep`.
         outdated = restic.outdated(FILES, keep.model_dump())
         names = choose_outdated(read_backups(stored), stored, outdated)
         if names:
@@ -153,7 +153,7 @@ def _row(one: Backup) -> BackupRow:
 def _note(cluster: Cluster, backup: Backup, *, own: str = "", drill: str = "") -> None:
     """Note for `status` up to when the zone can be restored, and how the last drill went.
 
-    :param own: of :class:`Latest`, if the zone made a backup.
+    :param own: name of the backup, if the zone has just made it.
     """
     from onebaton.backup.backup import Latest, latest
 
@@ -168,7 +168,7 @@ def _note(cluster: Cluster, backup: Backup, *, own: str = "", drill: str = "") -
 
 
 def ask_restore(options: Options, backup: str | None, gone: str | None) -> str:  # noqa: ARG001 - as the command
-    """Say which backup would be restored, and which stopped machines would go for it."""
+    """Say which backup would be restored, and which stopped machines would be destroyed."""
     with open_cluster(options) as cluster:
         _, chosen = _choose(cluster, backup)
         nodes = cluster.platform.nodes()
@@ -328,9 +328,9 @@ def _require_whole(cluster: Cluster, backup: Backup) -> None:
 
 
 def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
-    """Make new machines in place of all old ones; returns what they are.
+    """Make new machines in place of all old ones; returns their instance ids.
 
-    :param anew: none of those that run is a new one.
+    :param anew: no restore is under way, so all machines that exist are old ones.
     """
     from onebaton.backup.backup import latest
     from onebaton.model import World
@@ -352,7 +352,7 @@ def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
 
 
 def _load(cluster: Cluster, backup: Backup) -> tuple[str, ...]:
-    """Put everything of the backup on the first machine; returns what ``fill`` says."""
+    """Load the backup on the first machine; says which virtual machines run elsewhere now."""
     from onebaton.backup.restore import StoredDatabase, fill
 
     specs = cluster.wanted.specs("a")
@@ -387,7 +387,7 @@ def _missing(cluster: Cluster, backup: Backup, strays: tuple[str, ...]) -> tuple
     )
 
 
-# Trying it
+# The drill: a restore into a clone
 
 
 @command(app, "break_lock")
@@ -470,7 +470,8 @@ def _read_pools(options: Options) -> int:
     with open_cluster(replace(options, clone=DRILL)) as copy:
         host = copy.platform.nodes()[0].host
         database = NodeDatabase(copy.ssh, host, copy.config.database.name)
-        # Documents are listed by type, and counted where the migrator's trials have them.
+        # Documents are left out: read_pools looks up their types in a rehearsal's copy, and there
+        # is none here.
         rows = {t: n for t, n in contents_of(database).rows.items() if t != "document_pool"}
         session = session_of(copy.config.zone.credentials.user, copy.password)
         pools = copy.migrations.read_pools(host, session, rows)

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from onebaton.node import seed
     from onebaton.report.status import ClonesView, CloneView
 
-    #: Is given production, the clone, how it is made, and production's servers.
+    #: A check of a fresh copy. It is given production, the clone, how it is made, and production's
+    #: servers.
     Examine = Callable[[Cluster, Cluster, Making, World | None], None]
 
 app = new_app()

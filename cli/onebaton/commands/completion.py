@@ -1,7 +1,7 @@
 """``completion``: what a shell offers when somebody presses the tab key.
 
-The shell starts onebaton for each press, so that this may take no longer than a blink: it reads the
-commands' own signatures and a few small files, and asks neither the zone nor the network.
+The shell starts onebaton for each press, so this has to be fast: it only reads the commands' own
+signatures and a few small files, and asks neither the zone nor the network.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def completion(
 
 
 def complete(shell: str, words: Sequence[str], commands: Mapping[str, tuple[str, str]]) -> str:
-    """What the script of a shell reads: an offer a line.
+    """The completions for the shell's script, one a line.
 
     :param words: what follows ``onebaton``; the last one is still being typed.
     :param commands: as in ``main``.
@@ -92,7 +92,7 @@ def _offers(
                 continue
             if not rest:
                 yield from ((name, _first_sentence(one.help)) for name, one in inner.items())
-            # The command that is meant if none is named.
+            # If no subcommand is named, the group's default command is meant.
             found = inner.get(getattr(found.info.cls, "default_command", ""))
         if found is not None:
             yield from _offers_of(found.callback, before, rest, typed)

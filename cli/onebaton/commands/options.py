@@ -120,7 +120,7 @@ def open_options(
 
 @contextmanager
 def telling_which_zone(**given: Any) -> "Iterator[Options]":  # noqa: ANN401 - of open_options
-    """The same. An error that names commands also says which options lead them to this zone."""
+    """Open the options; if an error suggests commands, add which options select this zone."""
     with open_options(**given) as options:
         try:
             yield options
@@ -156,7 +156,7 @@ class Answer:
 
 
 class Agreement(NamedTuple):
-    """A question that is answered by typing ``word``, because a slip of the finger must not do."""
+    """A question that is answered by typing ``word``, so that a stray "y" is not enough."""
 
     what: str
     word: str

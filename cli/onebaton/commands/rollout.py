@@ -449,7 +449,7 @@ def _agree_on(
 
 
 def _follow_up(cluster: Cluster, chronicle: Chronicle) -> tuple[Outcome, tuple[str, ...]]:
-    """Update the drivers of the hypervisors if configured; otherwise say what would."""
+    """Update the drivers of the hypervisors if configured; otherwise say how to do that."""
     from onebaton.rollout.drivers import update_drivers
 
     if not cluster.wanted.syncs_hypervisors:

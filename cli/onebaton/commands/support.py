@@ -158,7 +158,7 @@ def support(
 
 
 def _secrets(cluster: Cluster) -> Iterator[Secret]:
-    """All secrets that a command may have in its hands."""
+    """All secrets that a command may have read."""
     from onebaton.clone.clone import PASSWORD_FILE
     from onebaton.config.types import secrets_in
     from onebaton.state.secrets import resolve
@@ -170,7 +170,7 @@ def _secrets(cluster: Cluster) -> Iterator[Secret]:
     config = cluster.config
     for key, source in secrets_in(config):
         secret = resolve(source, key=key, reporter=cluster.reporter, aws=config.secrets)
-        # The zone's also goes over the network as a login.
+        # The zone's password is also sent as user:password.
         yield from (secret, Secret(f"{config.zone.credentials.user}:{secret.reveal()}"))
 
 

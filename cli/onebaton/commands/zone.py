@@ -151,7 +151,7 @@ def schema() -> None:
 
 @command(app, "version", "break_lock", "json")
 def bootstrap(options: Options) -> ReportView:
-    """Found a new zone of the configured size from an image."""
+    """Create a new zone of the configured size from an image."""
     from onebaton.backup.restore import restorings
 
     with begin_change(options, "bootstrap") as change:

@@ -550,7 +550,7 @@ def _is_free(place: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[
 
 
 def _examples(config: ClusterConfig) -> Iterator[Conflict]:
-    """The addresses of a new file were replaced: nobody has those that it comes with (RFC 5737)."""
+    """The example addresses of a new file (RFC 5737) were replaced by real ones."""
     if config.network.subnet.overlaps(EXAMPLES):
         yield "network.subnet", f"{config.network.subnet} is an example: put the nodes' own subnet"
     if config.zone.vip.address.ip in EXAMPLES:
@@ -644,7 +644,7 @@ def _clones_apart(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _clones_fenced(config: ClusterConfig) -> Iterator[Conflict]:
-    """Somebody keeps each clone's network apart."""
+    """Either the platform or the operator fences each clone's network."""
     platform, clones = config.platform, config.clones
     is_fenced = isinstance(platform, PodmanConfig | AwsConfig)
     if not is_fenced and clones is not None and clones.fence != "own":

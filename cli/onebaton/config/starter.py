@@ -30,7 +30,7 @@ from onebaton.templates import part, render_template
 
 #: Texts that need no quotes in YAML, except for a few words.
 _PLAIN = re.compile(r"[a-z][a-z0-9_-]*")
-#: The same with a dot or a slash, which no number and no other word of YAML looks like.
+#: Addresses and paths need no quotes either: YAML cannot take them for a number or a keyword.
 _ADDRESS_OR_PATH = re.compile(
     r"\d+\.\d+\.\d+[\d./]*|(https?://|file:/|[a-z~.]*/)[\w./-]+|[a-z][a-z0-9-]*\.[a-z]+"
 )
@@ -215,7 +215,7 @@ def render_short(
 def _write_setting(
     name: str, value: object, remarks: Mapping[str, str], place: str, indent: str
 ) -> Iterator[str]:
-    """Lines of YAML; a short section without remarks gets one line, unless it is a whole one."""
+    """Lines of YAML; a short section without remarks gets one line, except at the top level."""
     if place in remarks:
         width = LINE - len(indent) - 2
         yield from (

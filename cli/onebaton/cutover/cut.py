@@ -744,7 +744,8 @@ class CutReport:
         if size < SMALLEST_REDUNDANT:
             notes.append(f"redundancy: a zone of {size} server{'s' * (size > 1)} survives no loss")
         elif self._redundant_at is not None:
-            # The end of the step counts that made it redundant, not the observation after it.
+            # The zone is redundant from the end of the step that made it so, not from the
+            # observation after it.
             ends = [step.started_at + (step.duration_s or 0.0) for step in taken]
             at = max((end for end in ends if end <= self._redundant_at), default=self._redundant_at)
             notes.append(f"time without redundancy: {at - prior.served_at:.0f} s")

@@ -26,9 +26,9 @@ WAY_OUT = (
     "Make the change in a script of image.scripts and bake again; or let it be lost, by "
     "`--accept-loss` with the file's path."
 )
-#: The file of changes that are mounts.
+#: The path under which changed mounts are reported.
 MOUNTS = "/etc/fstab"
-#: The folder whose changes are lost together if they cannot be read.
+#: The path that is reported if the changes on a machine cannot be read at all.
 _FOLDER = "/etc/one"
 #: Files in the grammar of ``oned.conf``.
 _STATEMENTS = ("etc/one/oned.conf", "etc/one/monitord.conf")
@@ -148,7 +148,7 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
         if present == new or (present and new and present.content == new.content):
             continue  # the image has this change already
         if name in _FOR_MIGRATORS and present is not None and name not in edited.digests:
-            # Nobody changed it; it is in the archive in any case.
+            # It was not changed: this file is always in the archive.
             files |= {name: present} if new is None else {}
             continue
         original = edited.originals.get(name)

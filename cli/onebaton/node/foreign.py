@@ -1,4 +1,4 @@
-"""Reads from front-ends that somebody else built what a first ``cluster.yaml`` has to say.
+"""Reads the settings for a first ``cluster.yaml`` from front-ends that onebaton did not build.
 
 Nothing is changed there, and passwords stay on the machine.
 """
@@ -118,7 +118,7 @@ def parse_sources(text: str) -> Iterator[Repository]:
 
 
 def read_key(ssh: Ssh, host: Host, path: str) -> bytes:
-    """A file of the machine that everybody there may read."""
+    """Read a repository's public key from a file on the machine."""
     script = f"base64 -w 0 {shlex.quote(path)}"
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="reading the repository's key")
     return base64.b64decode(done.stdout)
@@ -143,7 +143,7 @@ def _taken(output: str, addresses: Iterable[IPv4Address]) -> Iterator[IPv4Addres
 
 
 def candidates(subnet: IPv4Network, after: IPv4Address) -> list[IPv4Address]:
-    """At most 250 addresses of a subnet that a machine may have: those after one of them first."""
+    """At most 250 addresses of a subnet that a machine may have, beginning behind ``after``."""
     first = subnet.network_address + 2  # the one before is mostly the gateway's
     size = max(0, subnet.num_addresses - 3)
     start = int(after) + 1 - int(first)

@@ -566,7 +566,7 @@ echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
 
 
 def _inheritance(edited: bytes, source: str, image: bytes) -> configuration.Inheritance:
-    """What new nodes take over of the changes in an archive.
+    """Which of the changes in an archive new nodes take over.
 
     :param source: where it is from, for messages.
     :param image: archive of the new nodes' own files.

@@ -19,7 +19,7 @@ from onebaton.ports import Hypervisors
 LOOK_TIMEOUT_S = 30.0
 #: For the answer of one hypervisor, and of all.
 ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S = 15, 600.0
-#: State of a virtual machine that runs, among those of an active one.
+#: LCM_STATE of an active virtual machine that runs.
 RUNNING = "3"
 
 
@@ -65,7 +65,7 @@ class SshHypervisors(Hypervisors):
 def find_strays(ssh: Ssh, frontend: Host, database: str) -> tuple[str, ...]:
     """Say which virtual machines are elsewhere than a front-end's database says, a sentence each.
 
-    Asks the hypervisors of libvirt. What cannot be found out is a sentence too, and no error.
+    Asks the hypervisors of libvirt. If one cannot be asked, a sentence says so; no error is raised.
     """
     script = shell.script(
         "node/running_machines.sh", database=database, patience_s=ANSWER_TIMEOUT_S
@@ -120,7 +120,7 @@ def compare_places(output: str) -> Iterator[str]:
         elif machine.runs and machine.host in asked and machine.host not in found[domain]:
             yield f"{machine.name} does not run on {machine.host}, where OpenNebula says it does"
     for domain in sorted(found.keys() - known.keys()):
-        # Others are not OpenNebula's.
+        # OpenNebula names its virtual machines one-ID.
         if domain.startswith("one-"):
             hosts = " and ".join(sorted(found[domain]))
             yield f"{domain} runs on {hosts}, a virtual machine that OpenNebula does not know"

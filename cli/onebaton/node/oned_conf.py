@@ -303,8 +303,7 @@ AWS_COMMAND = "/usr/local/lib/onebaton/leader-address"
 
 
 def hook_of(config: ClusterConfig, role: str) -> RaftHook:
-    """The hook by which a new ``leader`` takes the virtual IPs, or a new ``follower`` gives them
-    up."""
+    """The hook that takes the virtual IPs (role ``leader``) or releases them (``follower``)."""
     platform, hook = config.platform, list(config.zone.hook)
     if isinstance(platform, AwsConfig):
         hook = [AWS_COMMAND]

@@ -16,7 +16,7 @@ from onebaton.node.ssh import Ssh
 
 #: Lines that are read of each machine if no time is given.
 LINES = 100
-#: Lines that are followed are sorted within this time, in seconds.
+#: With --follow, lines are collected for this many seconds, and then sorted.
 TOGETHER_S = 1.0
 READ_S = 300.0
 FOLLOW_S = 7 * 86400.0
@@ -53,7 +53,7 @@ def read_logs(
 
     :param lines: how many of each machine, if no time is given.
     :param follow: go on with what is written from now on, without an end.
-    :param warn: told a sentence for each machine whose log cannot be read.
+    :param warn: is called with a sentence for each machine whose log cannot be read.
     """
     script = shell.script(
         "node/read_log.sh",
@@ -62,7 +62,7 @@ def read_logs(
         pattern=ERROR if errors else "",
         follow="yes" if follow else "no",
     )
-    #: ``None`` for a machine that has no more to say.
+    #: ``None`` marks the end of one machine's log.
     said: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
 
     def listen(host: Host) -> None:

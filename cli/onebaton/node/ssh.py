@@ -203,7 +203,7 @@ class Ssh:
     def _argv(self, host: Host, script: str, timeout_s: float) -> list[str]:
         """The command that runs a script, through the host's master connection."""
         self._connect(host)
-        # What has a low priority here has it there too.
+        # The script runs with the same low priority as this process, if that has one.
         words = [*self._sudo, "nice", "-n", f"{max(0, os.nice(0))}"]
         # timeout(1) ends the script on the node if this machine has given it up.
         words += ["timeout", "-k", "5", f"{timeout_s + REMOTE_GRACE_S:.0f}"]

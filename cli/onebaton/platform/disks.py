@@ -13,7 +13,7 @@ from onebaton.platform.podman_images import Podman, PodmanBuild
 from onebaton.ports import Reporter
 from onebaton.shell import script
 
-#: Folder of the disks below ``local``; ``images`` may be the catalogue's.
+#: Folder of the disks below ``local``. Not ``images``, which the catalogue may use there.
 FOLDER = "disks"
 #: It takes half a minute with two cores.
 DISK_TIMEOUT_S = 1800.0

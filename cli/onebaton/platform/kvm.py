@@ -18,7 +18,7 @@ from onebaton.parallel import on_each
 from onebaton.platform.module import ModulePlatform, Seen
 from onebaton.templates import part
 
-#: A host that is down is asked again at every step.
+#: Short, because a host that is down is asked again at every step.
 VIRSH_TIMEOUT_S = 15.0
 #: What ``create-node.sh`` writes into a machine's metadata; libvirt chooses the quotes.
 LABELS = "urn:onebaton:node"
@@ -27,7 +27,7 @@ HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def as_module(settings: schema.KvmConfig) -> schema.ModuleConfig:
-    """Describe our own module as an operator would describe his."""
+    """Describe our KVM module with the settings of the platform ``module``."""
     return schema.ModuleConfig(
         kind="module",
         module=part("terraform", "kvm"),
@@ -88,7 +88,7 @@ class KvmPlatform(ModulePlatform):
             virsh(host, "uri")
 
     def host_key(self, machine: str) -> str:
-        """Read the key through the machine's guest agent, past the network."""
+        """Read the key through the machine's guest agent, not over the network."""
         told = self._terraform.outputs().get("nodes") or {}
         host = next((node["host"] for node in told.values() if node["instance"] == machine), None)
         if host is None:
@@ -112,8 +112,8 @@ class KvmPlatform(ModulePlatform):
     def _see(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
         """Ask all hosts, also those that are not configured any more and have nodes.
 
-        Nodes on a host that does not answer count as they were, unless the host was taken off the
-        configuration: then it is gone for good.
+        Nodes on a host that does not answer keep their recorded state. If that host was removed
+        from the configuration, they count as gone.
         """
         told = self._terraform.outputs().get("nodes") or {}
         places = {name: told[name]["host"] for name in nodes}

@@ -1,4 +1,4 @@
-"""The platform ``module``: a Terraform module that onebaton knows nothing of makes the nodes.
+"""The platform ``module``: the operator's own Terraform module makes the nodes.
 
 It keeps the contract in docs/platforms.md, whose rules are :data:`RULES`. Which machines exist is
 told by a program of the operator, or else by Terraform's provider.
@@ -53,7 +53,7 @@ RULES = {
 VARIABLES = frozenset({"cluster", "settings", "nodes"})
 #: What the output ``nodes`` has to repeat of each node.
 REPEATED = ("address", "image", "image_digest", "generation")
-#: How long the answer of Terraform's provider counts: it takes seconds, and is wanted at each step.
+#: How long the answer of Terraform's provider is reused: it takes seconds, and each step needs it.
 LOOK_AGAIN_S = 120.0
 #: How long a machine may take to answer at an address that should be free.
 KNOCK_TIMEOUT_S = 1.0
@@ -61,7 +61,7 @@ KNOCK_TIMEOUT_S = 1.0
 NO_IMAGE = "/dev/null"
 
 
-#: How the digest of an image begins that its owner made and named. Its content is not known here.
+#: Prefix of the digest of an image that the operator made: only its name is known, not its content.
 NAMED = "name:"
 
 
@@ -129,7 +129,7 @@ def find_actions(changes: Iterable[RecordedChange]) -> Mapping[str, frozenset[st
 
 
 def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name: str) -> None:
-    """Check the plan of a new node against the rules that it can show.
+    """Check Terraform's plan for a new node against those rules that can be seen in a plan.
 
     :param shown: the plan, as ``terraform show -json`` prints it.
     :param node: the node as the variable ``nodes`` describes it.

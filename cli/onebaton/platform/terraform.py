@@ -207,7 +207,7 @@ class Terraform:
     def _copy_module(self) -> None:
         self._folder.mkdir(parents=True, exist_ok=True)
         delivered = _files_below(self._module)
-        # Another run may be using the copy: what is the same is not touched.
+        # Another run may be using the copy: files that have not changed are left alone.
         kept = {Path(BACKEND)} if self._backend is not None else set()
         for name in _files_below(self._folder) - delivered - kept:
             (self._folder / name).unlink(missing_ok=True)

@@ -91,7 +91,7 @@ class LiveReporter:
         self._display.console.print(f"warning: {text}", style="yellow")
 
     def progress(self, text: str) -> None:
-        """Replace the text of the live line; without a text there is none, and one can type."""
+        """Replace the text of the live line; an empty text removes the line, for a question."""
         if self._verbose and text and text != self._waiting_for:
             self._display.console.print(text, style="dim")
         self._waiting_for = text
@@ -157,7 +157,7 @@ def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterat
 def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
     """Print a command's result: tables for people, or JSON for programs and nothing else.
 
-    :param verbose: also what is as it should be.
+    :param verbose: also show what is in order.
     """
     if as_json:
         show_json(asdict(what) if is_dataclass(what) else [asdict(row) for row in what])
@@ -188,7 +188,7 @@ def show_again(look: Callable[[], Shown], *, every_s: float) -> None:
             try:
                 shown = tables.as_one(look(), console.width)
             except OnebatonError as error:
-                # An answer may come yet.
+                # Keep watching: the zone may answer next time.
                 shown = Text(error_block(error))
             display.update(shown, refresh=True)
             time.sleep(max(0.0, begin + every_s - time.monotonic()))
@@ -238,7 +238,7 @@ def error_block(error: OnebatonError, width: int | None = None) -> str:
       - a detail
     → what to do next
 
-    That a run was stopped, as somebody asked, is no error.
+    A run that the operator stopped is not called an error.
     """
     head = "" if error.status is Status.INTERRUPTED else "error: "
     lines = [wrap(f"{head}{error.message}", width, further="  ")]

@@ -24,7 +24,7 @@ FORMATS = ("html", "md", "json")
 #: How long before and after the step that restarts it a server may be silent, in seconds: the
 #: probe writes through each server only now and then.
 RESTART_S = 2.0
-#: How far back it is looked how long steps take.
+#: How many of the last runs are read to estimate how long steps take.
 LAST_RUNS = 10
 _RUN = re.compile(r"\d{8}T\d{6}-[a-z]+(-[a-z]+)*")
 

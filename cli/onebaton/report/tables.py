@@ -68,7 +68,7 @@ _STYLES = {
 
 
 class Line(NamedTuple):
-    """A line of text; ``first`` and ``further`` indent it and what has to go on below."""
+    """A line of text; ``first`` and ``further`` indent its first and further lines."""
 
     text: str
     style: str = ""
@@ -82,7 +82,7 @@ class Columns(NamedTuple):
     A column whose cells are all ``""`` is not shown; other empty cells become a dash.
 
     :param right: heads of the columns that are aligned to the right.
-    :param less: heads of the columns that a narrow screen does without, in this order.
+    :param less: heads of the columns that are left out on a narrow screen, in this order.
     """
 
     heads: Sequence[str]
@@ -122,7 +122,7 @@ Parts = Iterator[str | Line | Columns]
 def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
     """Print a view as tables and lines of text.
 
-    :param verbose: also what is as it should be.
+    :param verbose: also show what is in order.
     """
     is_screen = stream.isatty() or "COLUMNS" in os.environ
     width = None if is_screen else LOG_WIDTH

@@ -451,7 +451,7 @@ def settings_of(config: ClusterConfig, folder: Path) -> dict[str, str]:
 
 
 def changed_settings(planned: Mapping[str, str], now: Mapping[str, str]) -> tuple[str, ...]:
-    """Keys with other values; one that a later onebaton brought counts once it is set."""
+    """Keys whose values differ. A setting that is newer than the plan counts only if it is set."""
     unset = _digest(None)
     keys = sorted({*planned, *now})
     return tuple(key for key in keys if planned.get(key, unset) != now.get(key, unset))

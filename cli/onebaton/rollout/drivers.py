@@ -16,7 +16,7 @@ from onebaton.views import StepRow
 
 
 def tell_outdated(site: Site, hypervisors: Hypervisors) -> tuple[str, ...]:
-    """Say what updates hypervisors with drivers of another release; nothing if there are none."""
+    """Say how to update hypervisors that have drivers of another release, if there are any."""
     try:
         leader = leader_of(site.observe()).host
         count = len(hypervisors.outdated(leader))
@@ -74,7 +74,7 @@ def update_drivers(
 
 
 def _describe_update(count: int, left: Sequence[Hypervisor], leader: Host) -> tuple[str, ...]:
-    """Say that all are updated; or which still have other drivers, and what tries these again."""
+    """Say that all are updated; or which still have other drivers, and how to try them again."""
     if not left:
         return (f"hypervisors with new drivers: {count}",)
     ids = ",".join(str(one.id) for one in left)

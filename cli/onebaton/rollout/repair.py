@@ -119,7 +119,7 @@ def plan_abort(given_up: Wanted, world: World) -> Plan:
 
     :param given_up: what the rollout was to reach.
     """
-    # It needs no virtual IP, and may be what frees it.
+    # An abort does not need the virtual IP, and may be the way to repair it.
     situation = Situation(given_up, replace(world, vip_problem=""))
     if next_in_abort(situation) is None:
         return Plan()

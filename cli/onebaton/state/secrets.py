@@ -25,8 +25,9 @@ from onebaton.ports import Reporter
 HIDDEN = "***"
 _NAMED = r"(?:passw(?:or)?d|passphrase|secret|token|signature|credential|api[_-]?key|authorization)"
 _PLAIN = r"""(?:'[^'\n]*'|(?:(?:basic|bearer)[ ]+)?[^\s,&"'\]]+)"""
-#: What looks like a secret; the first group stays. Logins in addresses, keys, options of programs,
-#: and values behind a name, unless that is a section which says where a secret is.
+#: Patterns of texts that look like secrets; their first group is not hidden. They find logins in
+#: URLs, keys, options of programs, and values of settings, but not settings that only say where a
+#: secret is.
 _LOOKS_SECRET = tuple(
     re.compile(pattern, re.IGNORECASE | re.DOTALL)
     for pattern in (
@@ -192,7 +193,7 @@ def _read_secret(name: str, key: str, config: SecretsConfig) -> str:
 
 
 def hide(text: str, secrets: Iterable[Secret]) -> str:
-    """A text without these secrets, in whatever way they are written there, and without others.
+    """Remove these secrets from a text, in whatever way they are written there.
 
     What only looks like a secret is hidden too.
     """

@@ -150,7 +150,7 @@ class Observer:
         return world
 
     def _why_silent(self, endpoint: str) -> str:
-        """Why nobody answers for the zone at an endpoint; empty if somebody does."""
+        """Why the zone does not answer at an endpoint; empty if it does."""
         answer = self._at_once({endpoint: partial(self.api.zone, endpoint)}).get(endpoint)
         if isinstance(answer, Zone):
             return ""

@@ -110,8 +110,8 @@ class HandOver(Step):
             raise RefusedError(
                 f"{self.to_server} is in term {own.term}, the leader in {ahead.term}"
             )
-        # Not waited for: meanwhile the maintenance window may close, and operations may begin that
-        # the hand-over would kill.
+        # Refuse instead of waiting: meanwhile the maintenance window may close, and operations may
+        # begin that the hand-over would kill.
         if ahead.log_index - own.log_index > site.gates.max_lag_records:
             raise RefusedError(
                 f"{self.to_server} is {ahead.log_index - own.log_index} records behind"

@@ -186,7 +186,7 @@ class Step(ABC):
         return situation.world
 
     def compare(self, site: Site, world: World) -> bool:
-        """Look at what may take minutes, before a good moment for the step is waited for.
+        """Make checks that take minutes, before the run waits for a maintenance window or the like.
 
         :returns: whether that was done, so that the zone has to be observed again.
         """
