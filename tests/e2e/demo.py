@@ -74,19 +74,18 @@ def demo() -> int:
         traffic.stop()
     LAB.onebaton("status")
     found = LAB.problems(traffic, generation="b", version=NEW)
-    table, too_long = gaps(
+    table, too_slow = gaps(
         traffic, {LAB.endpoint(address): LAB.started_at(address) for address in LAB.addresses("b")}
     )
     console.print(table)
-    found += too_long
-    if traffic.rate() < MIN_WRITES_HZ:
-        found.append(f"{traffic.rate():.1f} acknowledged writes a second, wanted {MIN_WRITES_HZ:g}")
+    if (rate := traffic.rate()) < MIN_WRITES_HZ:
+        too_slow.append(f"{rate:.1f} acknowledged writes a second, wanted {MIN_WRITES_HZ:g}")
     total = time.monotonic() - begin
     console.print(
-        f"{len(traffic.acknowledged)} acknowledged writes, {traffic.rate():.1f} a second; "
+        f"{len(traffic.acknowledged)} acknowledged writes, {rate:.1f} a second; "
         f"{total:.0f} s in all"
     )
-    for problem in found:
+    for problem in (*found, *too_slow):
         console.print(f"FAILED: {problem}", style="bold red")
     if not found:
         console.print(
@@ -94,8 +93,13 @@ def demo() -> int:
             "virtual IP, no old machine left.",
             style="bold green",
         )
+        if too_slow:
+            console.print(
+                "Only limits of speed were missed. Up to six servers and their clients share this "
+                "machine: if it was busy with other work, run 'make demo' again."
+            )
         console.print("The zone still runs: 'make clean' removes it.")
-    return 1 if found else 0
+    return 1 if found or too_slow else 0
 
 
 def main() -> int:
