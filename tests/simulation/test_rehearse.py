@@ -313,8 +313,7 @@ def test_a_member_that_vanishes_meanwhile_is_not_replaced():
 
     def vanish(what: str) -> None:
         if what == "after start_fenced z-b1":
-            there.cluster.switch_off("z-a3")
-            there.cluster.platform.lose("z-a3")
+            there.cluster.vanish("z-a3")
 
     there.cluster.at_point = vanish
     there.rehearse()

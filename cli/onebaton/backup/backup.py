@@ -114,7 +114,7 @@ def choose_outdated(
 ) -> frozenset[str]:
     """Names of the backups to remove: outdated ones, and what is left of those that broke off.
 
-    :param outdated: ids of files of whole backups that are too old to keep.
+    :param outdated: ids of files of whole backups that the retention rules do not keep.
     """
     names = {backup.name for backup in whole}
     if not names:

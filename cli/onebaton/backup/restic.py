@@ -172,7 +172,7 @@ class Restic:
             restic.finish(timeout_s=SHORT_TIMEOUT_S, what=f"reading {snapshot.path}")
 
     def outdated(self, path: str, keep: Mapping[str, int]) -> frozenset[str]:
-        """Ids of the files of this name that are too old to keep, by restic's retention rules.
+        """Ids of the files of this name that restic's retention rules do not keep.
 
         :param keep: how many to keep, by ``daily``, ``weekly`` and so on.
         """
@@ -212,7 +212,7 @@ class Restic:
         self._when_unlocked(what, change)
 
     def _when_unlocked(self, what: str, work: Callable[[], None]) -> None:
-        """Call ``work``, and try again for as long as another run has locked the repository."""
+        """Call ``work``, and try again for up to ``LOCKED_S`` while the repository is locked."""
         until = time.monotonic() + LOCKED_S
         with self._explained(what):
             while True:

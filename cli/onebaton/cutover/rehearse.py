@@ -30,7 +30,15 @@ from onebaton.rollout.gates import large_enough, require_open, same_schema
 from onebaton.rollout.situation import CutWay, CutWish, Situation, Wanted, allowed_outage_s
 from onebaton.rollout.steps.proof import ship_until_level
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import SOLO_ID, Site, Step, Stopwatch, host_named, is_needed
+from onebaton.rollout.steps.step import (
+    SOLO_ID,
+    Site,
+    Step,
+    Stopwatch,
+    host_named,
+    is_needed,
+    nodes_wanted,
+)
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
 from onebaton.zone.api import session_of
@@ -218,7 +226,7 @@ class Rehearsal:
         # A platform may replace machines that do not run, and one of them may be a member.
         down = [node.spec.name for node in others if node.state is not NodeState.RUNNING]
         if not keep and not down:
-            self.site.platform.apply([node.spec for node in others])
+            self.site.platform.apply(nodes_wanted(others))
             self.site.reporter.note(f"{spec.name} is destroyed")
             return
         if not keep:

@@ -618,7 +618,7 @@ class Reinstate(Step):
         leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
         answers = on_each(new, site.frontends.facts)
         lost = [host for host, answer in answers.items() if isinstance(answer, UNSEEN)]
-        if any(host.name in leading for host in lost) or 2 * len(lost) > len(new):
+        if any(host.name in leading for host in lost) or len(lost) >= majority(len(new)):
             names = ", ".join(host.name for host in lost)
             raise RefusedError(
                 f"{names} cannot be reached and may serve the new zone: nothing was changed",
