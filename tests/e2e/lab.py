@@ -350,7 +350,7 @@ class Lab:
         One that was passed over never will be, and is not waited for.
         """
         last = "(SELECT MAX(log_index) FROM logdb WHERE applied = 1)"
-        count = f"SELECT COUNT(*) FROM logdb WHERE applied = 0 AND log_index > {last}"  # noqa: S608
+        count = f"SELECT COUNT(*) FROM logdb WHERE applied = 0 AND log_index > {last}"  # noqa: S608 - a statement of the test's own
         return int(self.sh(address, f'mariadb -N opennebula -e "{count}"'))
 
     def lost(self, address: str, traffic: Traffic) -> dict[int, tuple[str, str | None]]:

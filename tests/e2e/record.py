@@ -55,7 +55,7 @@ def record(argv: Sequence[str]) -> list[list[str]]:
     if not child:
         os.environ |= {"TERM": "xterm-256color", "COLUMNS": str(COLUMNS), "LINES": str(ROWS)}
         os.chdir(LAB.folder)
-        os.execvp(argv[0], argv)  # noqa: S606
+        os.execvp(argv[0], argv)  # noqa: S606 - the command to record, without a shell
     frames = [draw(screen)]
     answered = False
     due = time.monotonic()

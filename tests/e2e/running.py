@@ -25,7 +25,7 @@ class Outcome:
 
     def show(self, title: str) -> None:
         """Print what an operator saw, for a human to judge (``pytest -rP``)."""
-        print(f"--- {title}: status {self.status}\n{self.out}{self.err}", end="")  # noqa: T201
+        print(f"--- {title}: status {self.status}\n{self.out}{self.err}", end="")  # noqa: T201 - for a human to read
 
 
 def run(argv: list[str], *, env: dict[str, str] | None = None) -> Outcome:

@@ -342,7 +342,7 @@ def test_a_copy_of_a_dump_that_is_still_productions_is_refused_before_its_start(
     changed_and_killed(lab, "--from", str(dump))
     server = f"http://{lab.addresses('a')[0]}:2633/RPC2"
     in_copy(
-        "CREATE TABLE kept SELECT * FROM zone_pool; UPDATE zone_pool SET body = REPLACE(body, "  # noqa: S608
+        "CREATE TABLE kept SELECT * FROM zone_pool; UPDATE zone_pool SET body = REPLACE(body, "  # noqa: S608 - a statement of the test's own
         f"'</SERVER_POOL>', '<SERVER><ENDPOINT>{server}</ENDPOINT><ID>1</ID><NAME>x</NAME>"
         "</SERVER></SERVER_POOL>')"
     )
@@ -351,7 +351,7 @@ def test_a_copy_of_a_dump_that_is_still_productions_is_refused_before_its_start(
 
     stored = hashlib.sha256(lab.session.partition(":")[2].encode()).hexdigest()
     in_copy(
-        "UPDATE zone_pool z, kept k SET z.body = k.body WHERE z.oid = k.oid; DROP TABLE kept; "  # noqa: S608
+        "UPDATE zone_pool z, kept k SET z.body = k.body WHERE z.oid = k.oid; DROP TABLE kept; "  # noqa: S608 - a statement of the test's own
         f"UPDATE user_pool SET body = REPLACE(body, '</TEMPLATE>', '<NOTE>{stored}</NOTE>"
         "</TEMPLATE>') WHERE oid = 0"
     )
@@ -360,7 +360,7 @@ def test_a_copy_of_a_dump_that_is_still_productions_is_refused_before_its_start(
     assert stored not in outcome.err
 
     note = f"<NOTE>{stored}</NOTE>"
-    in_copy(f"UPDATE user_pool SET body = REPLACE(body, '{note}', '') WHERE oid = 0")  # noqa: S608
+    in_copy(f"UPDATE user_pool SET body = REPLACE(body, '{note}', '') WHERE oid = 0")  # noqa: S608 - a statement of the test's own
     whole = run(lab.command("clone", "create", "bent", "--json"))
     whole.show("the same, put right")
     assert whole.status == 0, whole.err

@@ -151,4 +151,4 @@ def require_told(lab: Lab, told: dict, documents: int, leader: object) -> None:
     parts = {part["what"]: part["seconds"] for part in told["forecast"]}
     assert parts["start of the next oned"] > 0.5
     assert told["forecast_s"] == pytest.approx(sum(parts.values()), abs=0.1)
-    assert told["log_index"] == int(leader[2])  # type: ignore[index]
+    assert told["log_index"] == int(leader[2])

@@ -174,7 +174,7 @@ class Traffic(Clients):
     def show(self) -> None:
         """Print what clients noticed, for a human to judge; the demo and the benches judge it."""
         gap_s, begin, _ = self.writes["vip"].longest_gap()
-        print(  # noqa: T201
+        print(  # noqa: T201 - for a human to read
             f"{len(self.acknowledged)} acknowledged writes, {self.rate():.1f} a second; longest "
             f"gap of writes through the VIP {gap_s:.2f} s at +{begin - self.began:.0f} s of "
             f"{self.ended - self.began:.0f} s"

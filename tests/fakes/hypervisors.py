@@ -21,10 +21,10 @@ class FakeHypervisors:
     waves: list[tuple[int, ...]] = field(default_factory=list)
     meanwhile: Callable[[], None] = lambda: None
 
-    def outdated(self, leader: Host) -> tuple[Hypervisor, ...]:  # noqa: ARG002
+    def outdated(self, leader: Host) -> tuple[Hypervisor, ...]:  # noqa: ARG002 - part of the interface
         return tuple(self.old)
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> None:  # noqa: ARG002
+    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> None:  # noqa: ARG002 - part of the interface
         ids = tuple(one.id for one in chosen)
         self.waves.append(ids)
         self.meanwhile()

@@ -27,7 +27,7 @@ class FakeTrial:
 
     answers: dict[str, tuple[int, str]]
 
-    def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:  # noqa: ARG002
+    def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:  # noqa: ARG002 - part of the interface
         """The answer to the first part found in the script; 0 and nothing if none is."""
         return next((a for part, a in self.answers.items() if part in script), (0, ""))
 

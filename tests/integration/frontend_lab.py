@@ -99,7 +99,7 @@ class Lab:
 
 
 class _Transport(xmlrpc.client.Transport):
-    def make_connection(self, host):  # type: ignore[no-untyped-def]
+    def make_connection(self, host):
         connection = super().make_connection(host)
         connection.timeout = 10
         return connection

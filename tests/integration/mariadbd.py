@@ -49,14 +49,14 @@ class LocalDatabase:
     name: str
     place: str
 
-    def rows(self, statements: str | bytes, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002
+    def rows(self, statements: str | bytes, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002 - part of the interface
         return self._run(statements, what, private=False)
 
-    def change(self, statements: str, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002
+    def change(self, statements: str, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002 - part of the interface
         return self._run(statements, what, private=True)
 
     @contextmanager
-    def session(self, *, timeout_s: float) -> Iterator[Session]:  # noqa: ARG002
+    def session(self, *, timeout_s: float) -> Iterator[Session]:  # noqa: ARG002 - part of the interface
         argv = [*self._argv(), "--unbuffered", self.name]
         with process.pipe(argv, stdin=True) as pipe:
             yield Session(pipe, self.place)

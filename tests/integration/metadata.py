@@ -42,7 +42,7 @@ class MetadataServer:
         """
         server = ThreadingHTTPServer((listen, 0), _Handler)
         made = cls(f"http://{seen_at}:{server.server_port}", tokens=tokens, answers=answers)
-        server.metadata = made  # type: ignore[attr-defined]
+        server.metadata = made
         thread = threading.Thread(target=server.serve_forever, args=(0.02,))
         thread.start()
         try:
@@ -56,7 +56,7 @@ class MetadataServer:
 
 class _Handler(BaseHTTPRequestHandler):
     def do_PUT(self) -> None:
-        service: MetadataServer = self.server.metadata  # type: ignore[attr-defined]
+        service: MetadataServer = self.server.metadata
         if not service.answers:
             service.over.wait(30)
         good = self.path == "/latest/api/token"
@@ -64,7 +64,7 @@ class _Handler(BaseHTTPRequestHandler):
         self._answer(200 if good else 400, "the-token")
 
     def do_GET(self) -> None:
-        service: MetadataServer = self.server.metadata  # type: ignore[attr-defined]
+        service: MetadataServer = self.server.metadata
         if service.tokens and self.headers.get("X-aws-ec2-metadata-token") != "the-token":
             self._answer(401, "")
             return

@@ -28,7 +28,7 @@ class Migrator(NewNodes):
 
     socket: Path
 
-    def upgrade(self, host: Host, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002
+    def upgrade(self, host: Host, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         there = LocalDatabase(self.socket, database, "node")
         if there.rows("SELECT 1 FROM vm_import LIMIT 1", what="migrating", timeout_s=10):
             there.change("DROP TABLE vm_import", what="migrating", timeout_s=10)

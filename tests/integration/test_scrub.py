@@ -242,14 +242,14 @@ def test_the_token_that_oneks_gives_a_machine_is_taken_out(copied):
     spec = "<ONEAPP_ONEKS_CLUSTER_SPEC><![CDATA[YWxpY2U6dG9rZW4=]]></ONEAPP_ONEKS_CLUSTER_SPEC>"
     for column in ("body", "short_body"):
         copied.change(
-            f"UPDATE vm_pool SET {column} = REPLACE({column}, '<CONTEXT>', '<CONTEXT>{spec}'), "  # noqa: S608
+            f"UPDATE vm_pool SET {column} = REPLACE({column}, '<CONTEXT>', '<CONTEXT>{spec}'), "  # noqa: S608 - a statement of the test's own
             'body_json = \'{"SPEC": "YWxpY2U6dG9rZW4="}\' WHERE oid = 9',
             what="adding",
             timeout_s=10,
         )
     # A record of its history repeats the machine.
     copied.change(
-        f"UPDATE history SET body = '<HISTORY><VM>{spec}</VM></HISTORY>' WHERE vid = 9",  # noqa: S608
+        f"UPDATE history SET body = '<HISTORY><VM>{spec}</VM></HISTORY>' WHERE vid = 9",  # noqa: S608 - a statement of the test's own
         what="adding",
         timeout_s=10,
     )
@@ -277,7 +277,7 @@ def test_rules_reach_every_row_and_the_columns_beside_the_body(copied):
     for column in ("body", "short_body"):
         left = ask(
             copied,
-            f"SELECT COUNT(*) FROM vm_pool WHERE {column} LIKE '%alice%' "  # noqa: S608
+            f"SELECT COUNT(*) FROM vm_pool WHERE {column} LIKE '%alice%' "  # noqa: S608 - a statement of the test's own
             f"OR {column} LIKE '%<PASSWORD>%'",
         )
         assert left == [("0",)]
@@ -298,7 +298,7 @@ def test_rules_reach_every_row_and_the_columns_beside_the_body(copied):
             "zone_pool names production's 10.0.0.11 (zone 0)",
         ),
         (
-            "UPDATE user_pool SET body = REPLACE(body, '<NOTE>', "  # noqa: S608
+            "UPDATE user_pool SET body = REPLACE(body, '<NOTE>', "  # noqa: S608 - a statement of the test's own
             f"'<X>{ALICE}</X><NOTE>') WHERE oid = 1",
             "user 1 still has a secret of production (/USER/TEMPLATE/X)",
         ),

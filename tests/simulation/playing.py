@@ -211,7 +211,7 @@ class Play:
         if over is not None:
             self._later(fault.lasts_s, over)
 
-    def _fell(self, fault: Fault, victim: str) -> Callable[[], None] | None:  # noqa: PLR0911, PLR0912
+    def _fell(self, fault: Fault, victim: str) -> Callable[[], None] | None:  # noqa: PLR0911, PLR0912 - one case for each kind of fault
         cluster, network = self.cluster, self.cluster.network
         others = [name for name in cluster.machines if name != victim]
         match fault.kind:

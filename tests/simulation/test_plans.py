@@ -337,7 +337,7 @@ def test_a_leader_that_changes_between_two_joins(zone: Commands):
 
 def test_an_image_that_is_revoked_between_two_stages(zone: Commands):
     zone.planned()
-    revoke = lambda: zone.catalogue.revoke(replace(NEW, platform="fake"), "it leaks", 5.0)  # noqa: E731
+    revoke = lambda: zone.catalogue.revoke(replace(NEW, platform="fake"), "it leaks", 5.0)  # noqa: E731 - a short helper of this test
     let_happen(zone.cluster, "after load z-b3", revoke)
     zone.refused(*carry_out(zone), naming="revoked: it leaks")
     assert set(zone.cluster.raft.oneds) == {"z-a1", "z-a2", "z-a3"}

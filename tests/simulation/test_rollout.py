@@ -288,11 +288,11 @@ def test_the_leader_dies_before_a_step(strategy: Strategy) -> None:
             nonlocal left, killed
             left -= 1
             if left == -1 and cluster.leader is not None:  # noqa: B023 - used in this round
-                killed = cluster.leader.machine  # noqa: B023
-                cluster.kill(killed)  # noqa: B023
+                killed = cluster.leader.machine  # noqa: B023 - used in this round
+                cluster.kill(killed)  # noqa: B023 - used in this round
                 # Between the hand-over and the end of the old leader's membership a zone of
                 # three survives no further failure, as its plan says.
-                cluster.guarded = "retire:0" not in action.id  # noqa: B023
+                cluster.guarded = "retire:0" not in action.id  # noqa: B023 - used in this round
 
         with pytest.raises(OnebatonError):
             Tool(cluster, goal, before=kill).roll()

@@ -35,7 +35,7 @@ def test_whatever_falls_on_it_no_rollout_endangers_its_zone(first: int) -> None:
     for seed in range(first, first + BATCH):
         try:
             play(drawn(seed))
-        except Exception as error:
+        except Exception as error:  # any error, to add the seed; it is raised again
             error.add_note(f"to see it: python -m tests.simulation --seed {seed}\n{drawn(seed)}")
             raise
 

@@ -248,10 +248,10 @@ def test_the_wait_for_operations_can_be_stopped_and_cut_short() -> None:
         if "VM 12" in str(tool.reporter.waits[-1:]):
             tool.stop.set()
 
-    cluster.clock.sleep = stopped  # type: ignore[method-assign]
+    cluster.clock.sleep = stopped
     with pytest.raises(InterruptedRunError) as error:
         tool.roll()
-    cluster.clock.sleep = sleep  # type: ignore[method-assign]
+    cluster.clock.sleep = sleep
     assert "VM 12 (web) MIGRATE" in error.value.message
     assert "onebaton continue" in str(error.value.resolution)
     assert cluster.elections == []
@@ -303,12 +303,12 @@ def test_one_unhealthy_sighting_stops_it_and_it_is_watched_anew() -> None:
         if noted is not None and noted.soak is not None and next(broken) == 20:
             cluster.kill("z-b2")
 
-    cluster.clock.sleep = sleep  # type: ignore[method-assign]
+    cluster.clock.sleep = sleep
     with pytest.raises(StepFailedError) as error:
         run(cluster, goal, staging)
     assert "after the stage joined" in error.value.message
     assert "z-b2" in error.value.details[0]
-    cluster.clock.sleep = look  # type: ignore[method-assign]
+    cluster.clock.sleep = look
     assert cluster.elections == []
     cluster.bring_back("z-b2")
     cluster.clock.sleep(30.0)
@@ -336,10 +336,10 @@ def test_a_soak_that_was_killed_goes_on_unless_an_election_took_place() -> None:
 
         return die
 
-    cluster.clock.sleep = killed_after(60)  # type: ignore[method-assign]
+    cluster.clock.sleep = killed_after(60)
     with pytest.raises(DiedError):
         run(cluster, goal, staging)
-    cluster.clock.sleep = sleep  # type: ignore[method-assign]
+    cluster.clock.sleep = sleep
     noted = progress_of(staging.store).load()
     assert noted is not None
     assert noted.soak is not None

@@ -88,7 +88,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
 def unpack(archive: Path) -> dict[str, str]:
     with tarfile.open(archive) as files:
         return {
-            Path(member.name).name: files.extractfile(member).read().decode()  # type: ignore[union-attr]
+            Path(member.name).name: files.extractfile(member).read().decode()
             for member in files.getmembers()
         }
 

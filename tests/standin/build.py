@@ -23,7 +23,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE))
 
-from onecore.release import RELEASES  # noqa: E402
+from onecore.release import RELEASES  # noqa: E402 - needs the path above
 
 _EPOCH = 1767225600
 _TIMEOUT_S = 120
@@ -35,7 +35,7 @@ import sys
 
 sys.path.insert(0, "/usr/lib/one")
 
-from {module} import main  # noqa: E402
+from {module} import main
 
 sys.exit(main(sys.argv[1:]))
 """

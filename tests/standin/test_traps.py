@@ -423,7 +423,7 @@ def test_hooks_run_when_the_part_changes(database: MariaDB) -> None:
         for server in started.servers:
             wait_for(server.answers, "it to answer")
         leader = started.wait_for_leader()
-        read: Callable[[Server], list[str]] = lambda one: (  # noqa: E731
+        read: Callable[[Server], list[str]] = lambda one: (  # noqa: E731 - a short helper of this test
             (one.folder / "parts").read_text().split()
         )
         wait_for(lambda: read(leader) == ["follower", "leader"], "the leader hook")

@@ -30,7 +30,7 @@ FIRST_ID = 0
 #: it still runs, and its disks and bridges are named after its id.
 LOST_IDS = 10_000
 SKIP_IDS_SQL = (
-    f"UPDATE pool_control SET last_oid = last_oid + {LOST_IDS} WHERE tablename IN "  # noqa: S608
+    f"UPDATE pool_control SET last_oid = last_oid + {LOST_IDS} WHERE tablename IN "  # noqa: S608 - a constant
     "('vm_pool', 'image_pool', 'network_pool', 'datastore_pool')"
 )
 

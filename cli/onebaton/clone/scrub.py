@@ -359,7 +359,7 @@ class Copy:
         self.columns: dict[str, set[str]] = {}
         self._keys: dict[str, list[str]] = {}
         for table, column, is_key in session.rows(
-            "SELECT table_name, column_name, column_key = 'PRI' "  # noqa: S608
+            "SELECT table_name, column_name, column_key = 'PRI' "  # noqa: S608 - the configured name
             f"FROM information_schema.columns WHERE table_schema = '{database}' "
             "ORDER BY table_name, ordinal_position",
             what="reading the tables",
@@ -394,7 +394,7 @@ class Copy:
         after = "TRUE"
         while True:
             rows = self._session.rows(
-                f"SELECT {names}, HEX(`{column}`) FROM {table} WHERE ({where}) AND {after} "  # noqa: S608
+                f"SELECT {names}, HEX(`{column}`) FROM {table} WHERE ({where}) AND {after} "  # noqa: S608 - the server's own names, and numbers
                 f"AND `{column}` IS NOT NULL ORDER BY {names} LIMIT {PORTION}",
                 what=f"reading {table}",
                 private=True,
@@ -426,7 +426,7 @@ class Copy:
                 key = zip(self._keys[table], ids, strict=True)
                 found = " AND ".join(f"`{part}` = {value}" for part, value in key)
                 statements.append(
-                    f"UPDATE {table} SET `{column}` = {literal(new)}{named} WHERE {found}"  # noqa: S608
+                    f"UPDATE {table} SET `{column}` = {literal(new)}{named} WHERE {found}"  # noqa: S608 - the server's own names, and literals
                 )
             if statements:
                 self.change(";\n".join(["START TRANSACTION", *statements, "COMMIT"]))
@@ -536,8 +536,8 @@ def change(
             copy.change(f"DROP TRIGGER `{name}`")
         for table in EMPTIED:
             if table in copy.columns:
-                counts[table] += copy.count_changed(f"DELETE FROM {table}")  # noqa: S608
-        copy.change(f"UPDATE system_attributes SET body = '{RAFT_STATE}' WHERE name = 'RAFT_STATE'")  # noqa: S608
+                counts[table] += copy.count_changed(f"DELETE FROM {table}")  # noqa: S608 - a constant
+        copy.change(f"UPDATE system_attributes SET body = '{RAFT_STATE}' WHERE name = 'RAFT_STATE'")  # noqa: S608 - a constant
         counts["zone_pool"] += _change_zone(copy, identity)
         for table_change in changes(identity, service, rules):
             if table_change.table in copy.columns:
@@ -556,7 +556,7 @@ def change(
 def first_user(database: Database) -> str:
     """Name of the first user, as whom servers call each other."""
     rows = database.rows(
-        f"SELECT name FROM user_pool WHERE oid = {ONEADMIN_ID}",  # noqa: S608
+        f"SELECT name FROM user_pool WHERE oid = {ONEADMIN_ID}",  # noqa: S608 - a constant
         what="reading the first user",
         timeout_s=SHORT_TIMEOUT_S,
     )
@@ -575,9 +575,9 @@ def _change_zone(copy: Copy, identity: Identity) -> int:
         with reading("zone_pool", oid):
             new = zone_body(body, identity)
         # Other zones, left from a federation, are production's too.
-        copy.change(f"DELETE FROM zone_pool WHERE oid <> {oid}")  # noqa: S608
+        copy.change(f"DELETE FROM zone_pool WHERE oid <> {oid}")  # noqa: S608 - a number
         copy.change(
-            f"UPDATE zone_pool SET body = {literal(new)}, name = {literal(identity.zone)} "  # noqa: S608
+            f"UPDATE zone_pool SET body = {literal(new)}, name = {literal(identity.zone)} "  # noqa: S608 - literals
             f"WHERE oid = {oid}"
         )
         return 1
@@ -595,7 +595,7 @@ def _change_table(copy: Copy, wanted: TableChange) -> int:
         copy.rewrite(table, "short_body", wanted.body, where=where)
     settings = ", ".join(f"`{c}` = {v}" for c, v in wanted.columns.items() if c in known)
     if settings:
-        copy.change(f"UPDATE {table} SET {settings} WHERE {where}")  # noqa: S608
+        copy.change(f"UPDATE {table} SET {settings} WHERE {where}")  # noqa: S608 - constants, or a table that the copy has
     return done
 
 
@@ -611,7 +611,7 @@ def _require_tables(rules: Sequence[ScrubRule], copy: Copy) -> None:
 def _drivers_sql(table: str, column: str) -> str:
     pattern, dummy = DRIVER_SQL, DUMMY_SQL
     return (
-        f"UPDATE {table} SET `{column}` = REGEXP_REPLACE(`{column}`, '{pattern}', '{dummy}') "  # noqa: S608
+        f"UPDATE {table} SET `{column}` = REGEXP_REPLACE(`{column}`, '{pattern}', '{dummy}') "  # noqa: S608 - constants
         f"WHERE `{column}` REGEXP '{pattern}'"
     )
 

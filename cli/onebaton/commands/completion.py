@@ -182,7 +182,7 @@ def _folders(before: list[str]) -> tuple[Path, Path]:
 
 def _folders_in(config: Path) -> tuple[Path, Path]:
     def path(text: str) -> Path:
-        return config.parent / os.path.expandvars(os.path.expanduser(text.strip()))  # noqa: PTH111
+        return config.parent / os.path.expandvars(os.path.expanduser(text.strip()))  # noqa: PTH111 - pathlib raises for an unknown user
 
     found = dict(_PLACE.findall(config.read_text()))
     state = found.get("state", DEFAULT_STATE)

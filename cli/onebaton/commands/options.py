@@ -199,9 +199,9 @@ def parse_and_run(app: typer.Typer, argv: Sequence[str]) -> int:
     try:
         return app(args=[*argv], prog_name="onebaton", standalone_mode=False) or Status.OK
     except ParserError as error:
-        text = error.format_message()  # type: ignore[attr-defined]
+        text = error.format_message()  # type: ignore[attr-defined] # ParserError is known at run time only
         text = text.removesuffix(".").replace("Value error, ", "")
-        context = error.ctx  # type: ignore[attr-defined]
+        context = error.ctx  # type: ignore[attr-defined] # ParserError is known at run time only
         words = context.command_path if context is not None else "onebaton"
         raise UsageError(
             f"{text[:1].lower()}{text[1:]}", resolution=f"See: {words} --help"
@@ -255,7 +255,7 @@ def command(
             _end(result, as_json=as_json, verbose=verbose)
 
         parameters = [*own, *taken]
-        run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+        run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined] # functions do not declare it; typer reads it
         run.__annotations__ = {one.name: one.annotation for one in parameters}
         app.command(name or function.__name__, help=inspect.getdoc(function))(run)
         return function

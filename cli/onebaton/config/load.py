@@ -444,7 +444,7 @@ def _right_part(kind: object, value: object, context: Mapping[str, object]) -> o
             sections = tuple(section for section in sections if kind_of(section) == kind)
         return _right_settings(sections[0], value, context) if sections else None
     strict = pydantic.ConfigDict(strict=True)
-    adapter = pydantic.TypeAdapter[object](kind, config=strict)  # type: ignore[arg-type]
+    adapter = pydantic.TypeAdapter[object](kind, config=strict)  # type: ignore[arg-type] # the type is known at run time only
     try:
         return adapter.validate_python(value, context=dict(context))
     except pydantic.ValidationError:

@@ -112,7 +112,7 @@ def absolute(text: str, info: ValidationInfo) -> str:
     """The absolute path of a text, which starts at the configuration's folder if that is known."""
     folder = info.context.get(FOLDER) if isinstance(info.context, dict) else None
     # expanduser() of os.path leaves the "~name" of an unknown user as it is; pathlib would raise.
-    return str(folder / os.path.expanduser(text)) if isinstance(folder, Path) else text  # noqa: PTH111
+    return str(folder / os.path.expanduser(text)) if isinstance(folder, Path) else text  # noqa: PTH111 - see above
 
 
 def _existing_file(value: object, info: ValidationInfo) -> object:

@@ -139,7 +139,7 @@ def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -
             details=[f"zone_pool has {len(rows)} rows: {error}"],
             resolution="A zone of its own has one row there; federations are not handled.",
         ) from None
-    return f"UPDATE zone_pool SET body = {literal(body)} WHERE oid = {int(oid)}"  # noqa: S608
+    return f"UPDATE zone_pool SET body = {literal(body)} WHERE oid = {int(oid)}"  # noqa: S608 - a literal and a number
 
 
 def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> bytes:

@@ -169,7 +169,7 @@ def _spec(tags: Sequence[TagTypeDef]) -> NodeSpec:
 
 def _leads_to(route: RouteTypeDef, ranges: Sequence[IPv4Network]) -> Iterator[str]:
     """Describe how a route may lead to one of these ranges; a prefix list may hold any range."""
-    target = next((str(route[key]) for key in _TARGETS if route.get(key)), "nothing known")  # type: ignore[literal-required]
+    target = next((str(route[key]) for key in _TARGETS if route.get(key)), "nothing known")  # type: ignore[literal-required] # the keys are those of _TARGETS
     if route.get("State") == "blackhole" or target.startswith(_HARMLESS):
         return
     listed = route.get("DestinationPrefixListId")
@@ -403,7 +403,7 @@ class AwsPlatform(TerraformPlatform):
                 InstanceInitiatedShutdownBehavior="terminate",
                 MetadataOptions={"HttpTokens": "required", "HttpPutResponseHopLimit": 1},
                 UserData=user_data(name, self._authorized_key),
-                BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item]
+                BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item] # a plain dict with boto3's keys
                 TagSpecifications=self._trial_tags(name, "instance", "volume", "network-interface"),
             )["Instances"]
             return Host(name, made["PrivateIpAddress"], made["InstanceId"])
@@ -457,7 +457,7 @@ class AwsPlatform(TerraformPlatform):
             for group in groups:
                 self._ec2.unless_missing(
                     f"remove the security group {group}",
-                    lambda client, group=group: client.delete_security_group(GroupId=group),  # type: ignore[misc]
+                    lambda client, group=group: client.delete_security_group(GroupId=group),  # type: ignore[misc] # mypy cannot infer a lambda with a default
                 )
         except OnebatonError as error:
             self._reporter.warn(f"{error.message}; the next trial clears it up")
@@ -517,7 +517,7 @@ class AwsPlatform(TerraformPlatform):
         self,
         inventory: Inventory,  # noqa: ARG002 - EC2 itself refuses addresses that are in use
         wanted: Sequence[NodeSpec],
-        todo: Difference,  # noqa: ARG002
+        todo: Difference,  # noqa: ARG002 - the routes decide, whatever is to be made
     ) -> None:
         """Refuse to make a clone in a VPC that has a route to production.
 

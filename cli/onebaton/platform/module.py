@@ -292,7 +292,7 @@ class ModulePlatform(TerraformPlatform):
     def _variables(self) -> dict[str, object]:
         return {"settings": self._settings.model_dump(mode="json")["settings"]}
 
-    def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:  # noqa: ARG002
+    def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:  # noqa: ARG002 - the subnet is the configured one
         network = self._network
         places = {str(a): i for _, group in network.generations for i, a in enumerate(group)}
         gateway = network.gateway or network.subnet.network_address + 1

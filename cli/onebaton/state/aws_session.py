@@ -351,7 +351,7 @@ class Service(Generic[C]):
             if self._made is None:
                 self._made = self._make()
                 # Each client of boto3 has its own hooks, which its types do not declare.
-                self._made.meta.events.register("before-send", self._in_time)  # type: ignore[attr-defined]
+                self._made.meta.events.register("before-send", self._in_time)  # type: ignore[attr-defined] # see above
             return self._made
 
     def _in_time(self, **_: object) -> None:
@@ -411,7 +411,7 @@ def _service(
     config = _config(timeout_s, patience)
     return Service(
         f"{kind} at {endpoint_url or 'AWS'}, region {region or 'of the AWS settings'}",
-        lambda: boto3.session.Session().client(  # type: ignore[call-overload]
+        lambda: boto3.session.Session().client(  # type: ignore[call-overload] # the overloads want a literal name of a service
             kind, region_name=region, endpoint_url=endpoint_url, config=config
         ),
         timeout_s=timeout_s,

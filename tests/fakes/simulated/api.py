@@ -153,7 +153,7 @@ class SimulatedApi:
         return {number: name for number, name in found.items() if name.startswith(prefix)}
 
     @call
-    def transients(self, endpoint: str, *, limit: int) -> Transients:  # noqa: ARG002
+    def transients(self, endpoint: str, *, limit: int) -> Transients:  # noqa: ARG002 - part of the interface
         self._asked(endpoint)
         now = self._cluster.clock.now()
         running = tuple(one for one, ends in self._cluster.operations.items() if ends > now)

@@ -73,7 +73,7 @@ class FakeStandBy:
         self._lead_by: dict[str, float] = {}
         self._safeguarded: set[str] = set()
 
-    def begin(self, host: Host, *, timeout_s: float) -> OnedbRun:  # noqa: ARG002
+    def begin(self, host: Host, *, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         with self._cluster.change(f"set aside {host.name}"):
             machine = self._asked(host)
             if machine.active:
@@ -94,7 +94,7 @@ class FakeStandBy:
         host: Host,
         *,
         up_to: int | None = None,
-        timeout_s: float,  # noqa: ARG002
+        timeout_s: float,  # noqa: ARG002 - part of the interface
     ) -> Batch:
         with self._cluster.change(f"follow {host.name}", before_s=self.faults.batch_s):
             ours, machine = self._asked(source).database, self._asked(host)
@@ -161,7 +161,7 @@ class FakeStandBy:
         server: Server,
         election_timeout_ms: int,
         outside: Sequence[str],
-        timeout_s: float,  # noqa: ARG002
+        timeout_s: float,  # noqa: ARG002 - part of the interface
     ) -> bool:
         oned = self._cluster.raft.oneds.get(host.name)
         if oned is not None and oned.settings != oned.database.tables.get(SETTINGS, {}):
@@ -277,8 +277,8 @@ class FakeStandBy:
         self,
         host: Host,
         *,
-        source: Host | None = None,  # noqa: ARG002
-        timeout_s: float,  # noqa: ARG002
+        source: Host | None = None,  # noqa: ARG002 - part of the interface
+        timeout_s: float,  # noqa: ARG002 - part of the interface
     ) -> OnedbRun:
         with self._cluster.change(f"upgrade {host.name}", before_s=2.0):
             machine = self._asked(host)

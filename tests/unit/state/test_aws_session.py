@@ -15,7 +15,7 @@ class Client:
     """As much of a client as a service touches before it is asked."""
 
     class meta:  # noqa: N801 - the library's name
-        class events:  # noqa: N801
+        class events:  # noqa: N801 - the library's name
             @staticmethod
             def register(_event: str, _hook: object) -> None:
                 pass
