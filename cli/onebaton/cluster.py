@@ -434,6 +434,7 @@ class Cluster:
             gates=config.rollout.gates,
             standby=self.standby,
             priors=self.priors,
+            database=config.database.name,
             accepted=frozenset(self.options.accepted),
             max_outage_s=config.rollout.max_outage_s,
         )

@@ -323,6 +323,18 @@ class Ahead:
     warm: LogPosition | None
 
 
+class WaitingState(Enum):
+    """How far a server is that runs without taking part in Raft (``node/keep_waiting.sh``)."""
+
+    STARTING = "starting"
+    #: Its API answers on its own machine, and its term cannot rise.
+    READY = "ready"
+    #: Other servers can call it; no leader has done so yet.
+    ADMITTED = "admitted"
+    #: Only its firewall rules are left, and its term rises: it has to be started again.
+    ABANDONED = "abandoned"
+
+
 @dataclass(frozen=True, slots=True)
 class FrontEndFacts:
     """What a node's own operating system and database say (over ssh, read-only).
@@ -334,7 +346,8 @@ class FrontEndFacts:
     :param secret_digest: SHA-256 over ``/var/lib/one/.one`` (names and contents).
     :param known_servers: the servers that its ``oned`` knows, each as ``Server.known_as``. It
         reads them at its start, and learns of no later ones.
-    :param asks_nobody: the server list in its database names no server that could vote for it.
+    :param waiting: how far its ``oned`` is as a waiting server; ``None`` if it is none.
+    :param asks_nobody: it was started outside of the zone, and can ask no server for a vote.
     :param disk_free_bytes: where MariaDB keeps its data.
     :param local_datastores: files lie under ``/var/lib/one/datastores`` on the machine's own disk:
         they would be lost with it.
@@ -361,7 +374,7 @@ class FrontEndFacts:
     ahead: Ahead | None = None
     parked_at: float | None = None
     cluster: str | None = None
-    oned_age_s: float = 0.0
+    waiting: WaitingState | None = None
     asks_nobody: bool = False
     lacks_vips: tuple[str, ...] = ()
 
@@ -706,6 +719,24 @@ class World:
     def quorum(self) -> Quorum:
         healthy = sum(member.health is Health.HEALTHY for member in self.members)
         return Quorum(len(self.members), healthy)
+
+    @property
+    def stalled_leader(self) -> Member | None:
+        """The server that leads and holds the virtual IP, if too few others follow for a quorum.
+
+        Its API hangs after a few writes, so that it may be known only by its machine
+        (docs/opennebula.md, "A leader without a quorum").
+        """
+        holders = [m for m in self.members if m.facts is not None and m.facts.holds_vip]
+        if len(holders) != 1 or any(m.is_leader for m in self.members if m is not holders[0]):
+            return None
+        holder = holders[0]
+        is_running = holder.facts is not None and holder.facts.oned_active
+        if not is_running or not (holder.raft is None or holder.is_leader):
+            return None
+        states = [m.raft.state for m in self.members if m.raft is not None]
+        has_quorum = 1 + states.count(RaftState.FOLLOWER) >= majority(len(self.members))
+        return None if has_quorum else holder
 
     @property
     def cutting(self) -> bool:

@@ -16,6 +16,7 @@ from onebaton.rollout.plan import (
     first_of,
     look_ahead,
     next_in_roll,
+    plan_recovery,
     require_bearable,
 )
 from onebaton.rollout.progress import kept_generation
@@ -68,6 +69,9 @@ def plan_roll(wanted: Wanted, world: World) -> Plan:
     :raises RefusedError: with all gates that are shut, or if a step would lose the quorum.
     """
     situation = Situation(wanted, world)
+    was_cut = world.prior is not None and world.prior.phase is PriorPhase.SERVED
+    if was_cut and (recovery := plan_recovery(situation)) is not None:
+        return recovery
     refuse_if_any(wanted.zone, [*same_schema_only(situation)], again="onebaton plan")
     if situation.cutting:
         cutover.require_continuable(situation)

@@ -258,16 +258,21 @@ class FrontEnds(Protocol):
     def log_position(self, host: Host) -> LogPosition: ...
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, beneath: bool = False
+        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
     ) -> int:
         """Replay on the target the records that only the source has applied; says how many.
 
+        No ``oned`` may run on the target, except a waiting server that is not admitted yet: that
+        reads its log again when it hears its first leader.
+
         :param up_to: index of the last record to ship; by default, all that are applied.
-        :param beneath: ``oned`` may run on the target, if :meth:`start_outside` started it: such a
-            server reads its log anew when it hears its first leader. Its server list stays as it
-            is. Without this, a running ``oned`` is refused.
-        :raises RefusedError: if the source no longer holds the records in between.
+        :param keep_list: leave the target's server list as it is.
+        :raises RefusedError: if another ``oned`` runs on the target, or the source no longer holds
+            the records in between.
         """
+
+    def stored_zone(self, host: Host) -> Zone:
+        """The zone as the node's database has it, whether or not its ``oned`` answers."""
 
     def table_checksums(self, host: Host) -> Checksums:
         """Checksums of the tables that must be equal at this log position, in one snapshot."""
@@ -310,16 +315,40 @@ class FrontEnds(Protocol):
         :raises StepFailedError: if ``oned`` ends instead, with what it said.
         """
 
-    def start_outside(
-        self, host: Host, *, server: Server, servers: Sequence[Server], timeout_s: float
+    def start_waiting(
+        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
-        """Start a server before the zone lists it, unable to win or to disturb an election.
+        """Begin to start a *waiting server*, which cannot disturb the zone however long it takes.
 
-        An ``oned`` that already runs there is ended first.
+        It asks for no vote, gives none, and hears no leader until :meth:`admit`. It becomes an
+        ordinary follower by itself at the first call of a leader. An ``oned`` that already runs
+        there is ended first.
 
-        :param server: as the zone will list it.
-        :param servers: the zone's servers after the join. ``oned`` reads this list only at its
-            start. Its database gets another one then, with which it can ask no server for a vote.
+        :param term: in which it waits; at least 1, and at most the leader's. A member keeps its own
+            term if that is higher.
+        :param future: for a server that the zone does not list yet, the zone's servers after all
+            joins. ``oned`` keeps this list in memory. Its database gets another one, with which it
+            can ask no server for a vote.
+        """
+
+    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+        """Wait until a waiting server has started. If it does not, it is stopped and masked.
+
+        :raises StepFailedError: if ``oned`` ends instead, with what it said.
+        :raises DeadlineError: if it takes too long.
+        """
+
+    def admit(self, host: Host, *, term: int) -> None:
+        """Let other servers, and this tool, call a waiting server.
+
+        :param term: the leader's; its future servers count as foreseen in this term.
+        :raises StepFailedError: if it is not ready.
+        """
+
+    def restart_alone(self, host: Host, server: Server) -> None:
+        """Kill a leader, make it the only server of its list, and start it, without waiting.
+
+        It keeps every record of its log, and applies them when it leads again.
         """
 
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:

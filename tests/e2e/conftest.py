@@ -24,7 +24,7 @@ OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
 SHORTER = """\
 #!/bin/sh
 set -eu
-printf 'START_DELAY_S=1\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' > /etc/one/standin.conf
+printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' > /etc/one/standin.conf
 echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/sshd_config.d/tests.conf
 sed -i 's|ssh-keygen -A|ssh-keygen -q -t ed25519 -N "" -f /etc/ssh/ssh_host_ed25519_key|' \\
   /etc/systemd/system/onebaton-host-keys.service
@@ -42,6 +42,7 @@ def lab_of(
     rollout: str = "",
     more_vips: tuple[int, ...] = (),
     keep: int = 1,
+    start_delay_s: int = 1,
 ) -> Iterator[Lab]:
     """A cluster without machines, with its images; nobody else has it, its machines go at the end.
 
@@ -50,11 +51,12 @@ def lab_of(
     :param bakes: releases to bake, one after the other.
     :param rollout: further lines of its configuration's section of that name.
     :param keep: how many images of each release are left for the next run.
+    :param start_delay_s: how long the stand-in's ``oned`` takes to open its API.
     """
     lab = Lab(ROOT / ".cache" / folder, name, net, more_vips=more_vips)
     lab.folder.mkdir(parents=True, exist_ok=True)
     script = lab.folder / "shorter.sh"
-    script.write_text(SHORTER)
+    script.write_text(SHORTER.format(start_delay_s=start_delay_s))
     with alone(lab.folder / "in-use"):
         lab.prepare(version=version, scripts=(script,), rollout=rollout)
         for left in ("journal", "rehearsals", "reports"):

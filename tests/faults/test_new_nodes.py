@@ -109,11 +109,10 @@ def test_a_new_node_that_fails_its_checksum(zone: Trial):
 
 
 def waits(zone: Trial) -> bool:
-    """Whether the last new server runs, and would start again with its machine."""
-    if zone.lab.raft(zone.new(3)) is None:
+    """Whether the last new server has started, and waits to be listed."""
+    if zone.new(3) not in zone.lab.running():
         return False
-    state = zone.lab.sh(zone.new(3), "systemctl is-enabled opennebula || true")
-    return state.strip() == "enabled"
+    return zone.lab.sh(zone.new(3), "cat /run/onebaton-waiting/state || true").strip() == "ready"
 
 
 @pytest.mark.parametrize("besides", ["a new machine restarts", "the leader is killed"])
@@ -133,8 +132,8 @@ def test_new_servers_that_run_and_are_left_alone_disturb_nobody(zone: Trial, bes
             run(["podman", "restart", "--time", "0", zone.node(3)])
         term = zone.lab.raft(zone.leader())["TERM"]
         time.sleep(60)
-        # Each of them has stood for election again and again by now.
-        assert zone.lab.raft(zone.new(3))["TERM"] > 3
+        # After a restart of its machine, a waiting server stays down.
+        assert waits(zone) == (besides == "the leader is killed")
         assert zone.lab.raft(zone.leader())["TERM"] == term
         zone.rollout_ends()
     zone.require_end(writes)

@@ -16,6 +16,7 @@ from pathlib import Path
 from tests.e2e.containers import run_in
 from tests.e2e.lab import ROOT, one_at_a_time, standin_repository
 from tests.e2e.running import PATIENCE_S
+from tests.e2e.traffic import DeadlineTransport
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
@@ -67,9 +68,9 @@ class Lab:
         """What a script prints on a machine, past ssh."""
         return run_in(host.name, script, timeout_s=60, check=check).stdout.strip()
 
-    def call(self, host: Host, method: str, *args: object) -> list[object]:
+    def call(self, host: Host, method: str, *args: object, timeout_s: float = 10) -> list[object]:
         """Ask a machine's oned as its oneadmin."""
-        proxy = xmlrpc.client.ServerProxy(endpoint(host), transport=_Transport())
+        proxy = xmlrpc.client.ServerProxy(endpoint(host), transport=DeadlineTransport(timeout_s))
         answer = getattr(proxy, method)(f"oneadmin:{PASSWORD}", *args)
         assert isinstance(answer, list)
         return answer
@@ -96,13 +97,6 @@ class Lab:
         """
         config = SshConfig(user=user, key=self.folder / "key")
         return Ssh(config, known_hosts=self.folder / "known_hosts", host_key=host_key)
-
-
-class _Transport(xmlrpc.client.Transport):
-    def make_connection(self, host):
-        connection = super().make_connection(host)
-        connection.timeout = 10
-        return connection
 
 
 def endpoint(host: Host) -> str:

@@ -10,7 +10,7 @@ from tests.fakes.danger import DiedError, insist
 from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.fakes.wanted import wanted
-from tests.simulation.schedules import Fault, Schedule
+from tests.simulation.schedules import Fault, Schedule, draw_start_s
 
 from onebaton.errors import OnebatonError
 from onebaton.model import World, majority
@@ -72,6 +72,8 @@ class Play:
         )
         assert isinstance(cluster, StormyCluster)
         self.cluster = cluster
+        starts = random.Random(schedule.seed + 2)
+        cluster.start_s = lambda: draw_start_s(starts)
         self._servers = cluster.servers
 
     def to_its_end(self) -> Outcome:
@@ -89,7 +91,7 @@ class Play:
         self.cluster.at_point, self.cluster.when_due = _nobody_looks, _nothing_due
         self._tell("all is healed")
         self.cluster.mend()
-        self.cluster.clock.sleep(SETTLED_S)
+        self._settle()
         self._operate()
         for _ in range(RUNS_HEALED):
             if self._run():
@@ -100,7 +102,7 @@ class Play:
                 insist(any(words in self._last_words for words in said), self._last_words)
                 self.outcome.end = "stopped: the majority is gone"
                 return self.outcome
-            self.cluster.clock.sleep(AGAIN_AFTER_S)
+            self._settle(AGAIN_AFTER_S)
             self._operate()
         else:
             insist(False, f"stuck after all was healed: {self._last_words}")
@@ -109,6 +111,14 @@ class Play:
         if self.goal.strategy == "swap":
             insist(self.cluster.servers == self._servers, "a swap changed the list of servers")
         return self.outcome
+
+    def _settle(self, seconds: float = SETTLED_S) -> None:
+        """Wait for the servers that are starting, and then for an election."""
+        cluster = self.cluster
+        cluster.clock.sleep(seconds)
+        opens_at = max((oned.opens_at for oned in cluster.raft.oneds.values()), default=0.0)
+        if opens_at > cluster.clock.now():
+            cluster.clock.sleep(opens_at - cluster.clock.now() + seconds)
 
     def _run(self) -> bool:
         """Run the tool once; whether it came to its end."""

@@ -52,6 +52,8 @@ POINTS = {1: 20, 3: 110, 5: 190}
 ROLES: tuple[Role, ...] = ("leader", "follower", "old", "new", "any")
 #: How long the tool stays dead: not at all, within an election, and long after one.
 PAUSES_S = (0.0, 1.0, 4.0, 25.0)
+#: From the start of an ``oned`` to its open API.
+FASTEST_START_S, SLOWEST_START_S = 3.0, 90.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,11 @@ class Schedule:
             *(f"  point {c.point}: the tool dies for {c.pause_s:g} s" for c in self.crashes),
         ]
         return "\n".join(lines)
+
+
+def draw_start_s(dice: random.Random) -> float:
+    """How long one start takes; about half of all starts outlast Raft's warm-up."""
+    return FASTEST_START_S * (SLOWEST_START_S / FASTEST_START_S) ** dice.random()
 
 
 def drawn(seed: int) -> Schedule:

@@ -1,19 +1,22 @@
-"""Servers that run before their zone lists them: each way in which that could go wrong."""
+"""Servers that run before their zone admits them: each way in which that could go wrong."""
 
-from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die, let_happen
 from tests.fakes.simulated.raft import endpoint
-from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
+from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.fakes.wanted import wanted
 
+import onebaton
 from onebaton.errors import StepFailedError
 from onebaton.model import RaftState
+from onebaton.node.service import ADMIT_AFTER_S
+from onebaton.rollout.repair import condemn
 from onebaton.rollout.situation import Wanted
 
 #: All new servers run now, and none is listed.
-STARTED = "after start_outside z-b3"
+STARTED = "after start_waiting z-b3"
 
 
 def interrupted(goal: Wanted, moment: str) -> SimulatedCluster:
@@ -23,29 +26,85 @@ def interrupted(goal: Wanted, moment: str) -> SimulatedCluster:
     return cluster
 
 
-def reboot(cluster: SimulatedCluster) -> None:
-    cluster.kill("z-b2")
-    cluster.clock.sleep(5.0)
-    cluster.bring_back("z-b2")
+#: Within Raft's warm-up, past it, and past systemd's default deadline.
+START_TIMES_S = (5.0, 30.0, 90.0)
 
 
-@pytest.mark.parametrize("meanwhile", [lambda _: None, reboot], ids=["left alone", "rebooted"])
-def test_they_disturb_nobody_for_an_hour(meanwhile: Callable[[SimulatedCluster], None]) -> None:
+def slow(cluster: SimulatedCluster, start_s: float) -> SimulatedCluster:
+    cluster.start_s = lambda: start_s
+    return cluster
+
+
+@pytest.mark.parametrize("start_s", START_TIMES_S)
+@pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
+def test_a_roll_has_one_election_however_slowly_servers_start(strategy, start_s) -> None:
+    goal = wanted(3, strategy)
+    cluster = slow(running_zone(goal), start_s)
+    term = cluster.leader.term
+    tool = Tool(cluster, goal)
+    tool.roll()
+    assert_rolled(cluster, goal)
+    assert (len(cluster.elections), cluster.leader.term) == (1, term + 1)
+    assert tool.reporter.warnings == []
+
+
+@pytest.mark.parametrize("start_s", START_TIMES_S)
+def test_unpark_and_replace_cause_no_election_however_slow_the_start(start_s) -> None:
+    goal = wanted(3, of=OLD)
+    cluster = slow(running_zone(goal), start_s)
+    term, tool = cluster.leader.term, Tool(cluster, goal)
+    tool.park("z-a2")
+    tool.unpark("z-a2")
+    tool.replace(condemn(tool.observe(), "z-a3", None))
+    assert_rolled(cluster, goal)
+    assert (cluster.elections, cluster.leader.term) == ([], term)
+
+
+@pytest.mark.parametrize("start_s", START_TIMES_S)
+def test_a_bootstrap_has_one_election_however_slow_the_start(start_s) -> None:
+    goal = wanted(3)
+    cluster = slow(SimulatedCluster([goal.image]), start_s)
+    cluster.guarded = cluster.traffic = False
+    Tool(cluster, goal).bootstrap()
+    assert (cluster.elections, cluster.late()) == (["z-a1"], [])
+    assert len(cluster.servers) == 3
+
+
+def test_they_wait_for_an_hour_and_are_listed_without_another_start() -> None:
     goal = wanted(3)
     cluster = interrupted(goal, STARTED)
-    leader = cluster.leader
-    assert leader is not None
-    term = leader.term
-    cluster.clock.sleep(20.0)
-    meanwhile(cluster)
+    term = cluster.leader.term
     cluster.clock.sleep(3600.0)
-    waiting = [cluster.raft.oneds[name] for name in ("z-b1", "z-b2", "z-b3")]
-    assert all(oned.state is RaftState.CANDIDATE and oned.term > term for oned in waiting)
-    assert cluster.elections == []
-    assert leader.term == term
+    waiting = {name: cluster.raft.oneds[name] for name in ("z-b1", "z-b2", "z-b3")}
+    assert {(oned.state, oned.term) for oned in waiting.values()} == {(RaftState.CANDIDATE, 1)}
+    assert (cluster.elections, cluster.leader.term) == ([], term)
+    Tool(cluster, goal).roll()
+    assert_rolled(cluster, goal)
+    assert all(cluster.raft.oneds[name] is oned for name, oned in waiting.items())
+    assert len(cluster.elections) == 1
+
+
+def test_one_that_an_operator_starts_disturbs_nobody_and_is_started_again() -> None:
+    goal = wanted(3)
+    cluster = interrupted(goal, STARTED)
+    term = cluster.leader.term
+    cluster.kill("z-b2")
+    cluster.bring_back("z-b2")
+    cluster.clock.sleep(600.0)
+    assert cluster.raft.oneds["z-b2"].term > term == cluster.leader.term
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
     assert len(cluster.elections) == 1
+
+
+def test_a_member_that_waits_comes_back_by_itself_if_the_tool_is_killed() -> None:
+    goal = wanted(3, of=OLD)
+    cluster = slow(running_zone(goal), 30.0)
+    Tool(cluster, goal).park("z-a2")
+    assert let_die(cluster, lambda: Tool(cluster, goal).unpark("z-a2"), "after start_waiting")
+    cluster.clock.sleep(30.0 + ADMIT_AFTER_S + 30.0)
+    assert (cluster.late(), cluster.elections) == ([], [])
+    assert cluster.machines["z-a2"].enabled
 
 
 def test_the_leader_dies_right_after_it_listed_one() -> None:
@@ -78,25 +137,31 @@ def test_somebody_else_adds_a_server_meanwhile() -> None:
     assert_rolled(cluster, goal)
 
 
-def test_a_machine_on_which_oned_starts_too_slowly() -> None:
-    """It stands for election before it can be listed, and has forgotten the zone by then."""
+@pytest.mark.parametrize(
+    ("moment", "fault"),
+    [
+        ("before admit z-b1", lambda cluster: cluster.kill("z-b1")),
+        ("after admit z-b1", lambda cluster: cluster.kill("z-b1")),
+        ("after admit z-b1", lambda cluster: setattr(cluster.raft.oneds["z-b1"], "term", 99)),
+    ],
+    ids=["dead", "dead after it was admitted", "in a later term than the leader"],
+)
+def test_one_that_is_not_ready_at_that_moment_is_not_listed(moment, fault) -> None:
     goal = wanted(3)
     cluster = running_zone(goal)
-    let_happen(cluster, STARTED, lambda: cluster.clock.sleep(30.0))
-    tool = Tool(cluster, goal)
-    tool.roll()
-    assert "stood for election, or heard a leader" in " ".join(tool.reporter.warnings)
-    assert_rolled(cluster, goal)
-
-
-def test_one_that_stands_for_election_is_not_listed_as_it_is() -> None:
-    """Its term may be newer than the leader's, which would step down."""
-    goal = wanted(3)
-    cluster = running_zone(goal)
-    let_happen(cluster, "after note_known z-b2", lambda: cluster.clock.sleep(60.0))
+    before = cluster.servers
+    let_happen(cluster, moment, lambda: fault(cluster))
+    with pytest.raises(StepFailedError, match="is not ready"):
+        Tool(cluster, goal).roll()
+    assert (cluster.servers, cluster.elections) == (before, [])
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
-    assert len(cluster.elections) == 1
+
+
+def test_only_the_checked_function_and_the_first_server_add_to_a_zone() -> None:
+    package = Path(onebaton.__file__).parent
+    adding = [path for path in package.rglob("*.py") if ".add_server(" in path.read_text()]
+    assert sorted(path.name for path in adding) == ["admission.py", "bootstrap.py"]
 
 
 def test_it_is_known_to_know_the_zone_only_once_that_was_seen() -> None:

@@ -418,7 +418,7 @@ class Timeouts(Section):
     """From creating a node until it is ready."""
     seed_s: Seconds = 1800.0
     """Copying the database to new nodes."""
-    start_s: Seconds = 60.0
+    start_s: Seconds = 300.0
     """From starting oned to its first answer."""
     catch_up_s: Seconds = 300.0
     """Until a new server is level with the leader."""

@@ -21,7 +21,7 @@ from functools import partial
 from typing import NoReturn
 
 from onebaton.cutover.ahead_copy import SETTINGS
-from onebaton.cutover.prepare import hold, require_warm_parity, server_to_be
+from onebaton.cutover.prepare import hold, require_warm_parity, server_to_be, start_followers
 from onebaton.cutover.rollback import (
     OldServers,
     bring_back,
@@ -278,6 +278,9 @@ class Crossing:
         # leader that uses an old one.
         site.frontends.copy_secrets(source, [self.host, *self.others])
         if self.way == "stand-by":
+            start_followers(site, source, self.server, self.others)
+            wait = partial(site.frontends.wait_admissible, timeout_s=site.timeouts.start_s)
+            on_all(self.others, wait)
             hold(site, source, self.host, self.server, production=list(self.old))
         self.require_ready()
 
@@ -584,6 +587,7 @@ class Crossing:
                 resolution=second.resolution
                 or "Run the same command again: it finishes the cut-over or takes it back.",
             ) from error
+        on_each(self.others, partial(self.site.frontends.cut_off_leader, drain_s=0.0))
         forget(self.site, [self.host])
         raise StepFailedError(
             f"the cut-over failed and was taken back; the old generation serves: {error.message}",

@@ -19,7 +19,7 @@ printf '[Service]\nRestart=no\nExecStartPre=+%s list table inet onebaton_held\n'
 unmask_unit
 systemctl disable --quiet "$unit"
 systemctl daemon-reload
-if oned_runs; then kill_oned; fi
+kill_oned
 drop_vips
 stop_leader_services
 drop_lock

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Host, OnedbRun
-from onebaton.node import frontend
+from onebaton.node import service
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.ssh import Ssh, explain_status
 from onebaton.process import Completed
@@ -147,14 +147,14 @@ class NewNodes:
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, check=False)
         if done.status == 0:
             return done.stdout
-        if done.status not in (frontend.ENDED, frontend.TOO_SLOW):
+        if done.status not in (service.ENDED, service.TOO_SLOW):
             raise _failure(done, host, what)
-        details = frontend.explain_end(self.run(host, frontend.LOG_SCRIPT, "reading oned.log"))
+        details = service.explain_end(self.run(host, service.LOG_SCRIPT, "reading oned.log"))
         resolution = (
             f"Read /var/log/one/oned.log on {host.name} (a rehearsal with --keep leaves it): the "
             "next release does not start on the migrated copy. Production is as it was."
         )
-        if done.status == frontend.TOO_SLOW:
+        if done.status == service.TOO_SLOW:
             raise DeadlineError(
                 f"oned did not answer within {timeout_s:g} s on the migrated copy on {host.name}",
                 details=details,

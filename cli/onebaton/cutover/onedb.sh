@@ -17,6 +17,8 @@ half=/var/lib/onebaton/half-migrated
 if [ "$way" = beside ]; then
   # Without an oned its lock file is left over; that of a held oned has another name.
   pgrep -x oned >/dev/null || rm -f /var/lock/one/one
+  # A waiting server gets its own back when it is admitted.
+  if [ -d $waiting ] && [ -e /var/lock/one/one ]; then mv -f /var/lock/one/one $waiting/one; fi
   # Nothing listens on port 1.
   endpoint=http://127.0.0.1:1/RPC2
 else

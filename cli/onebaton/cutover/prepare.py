@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError
 from onebaton.model import (
+    GRPC_PORT,
     Ahead,
     AheadStage,
     FrontEndFacts,
@@ -18,6 +19,7 @@ from onebaton.model import (
 )
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation, stage_of
+from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_brought, until_level
 from onebaton.rollout.steps.step import SOLO_ID, Site, Step, host_named, servers_to_come, with_facts
 
@@ -80,11 +82,13 @@ class Hold(Step):
     """Start the next release on its migrated copy, unable to win an election.
 
     :param source: name of the follower's machine whose log is shipped.
+    :param others: the other new nodes, which are started as waiting servers.
     """
 
     stage = "held"
     node: str
     source: str = field(compare=False)
+    others: tuple[str, ...] = field(compare=False, default=())
 
     @property
     def id(self) -> str:
@@ -112,7 +116,9 @@ class Hold(Step):
     def apply(self, site: Site, world: World) -> None:
         host, servers = host_named(world, self.node), world.zone.servers
         server = server_to_be(site, host, world.zone, world)
-        hold(site, host_named(world, self.source), host, server, production=servers)
+        source = host_named(world, self.source)
+        start_followers(site, source, server, [host_named(world, name) for name in self.others])
+        hold(site, source, host, server, production=servers)
 
     def verify(self, site: Site, world: World) -> None:
         """Wait for the end of its warm-up, for which there is no time in the cut-over."""
@@ -172,6 +178,34 @@ def hold(
         wait_stands(site, host)
         if not is_new:
             return
+
+
+def start_followers(site: Site, source: Host, leader: Server, hosts: Sequence[Host]) -> None:
+    """Update the other migrated copies, and begin to start waiting servers on them, if none run.
+
+    So the new zone is redundant seconds after the cut, however long a start takes.
+
+    :param leader: the only server of the new zone right after the cut.
+    """
+    joining = (
+        Server(
+            -1,
+            host.name,
+            site.endpoint(host.address),
+            grpc=f"{host.address}:{GRPC_PORT}" if leader.grpc else "",
+            foreseen_in=0,
+        )
+        for host in hosts
+    )
+    coming = dict(zip(hosts, servers_to_come((leader,), joining), strict=True))
+    servers = (leader, *coming.values())
+
+    def start(host: Host) -> None:
+        follow_closely(site, source, host)
+        if not is_waiting_as(site, host, coming[host], servers, steered=False):
+            start_outside(site, host, coming[host], servers, steered=False)
+
+    on_all(hosts, start)
 
 
 def wait_stands(site: Site, host: Host) -> None:

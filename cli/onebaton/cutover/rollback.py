@@ -23,7 +23,6 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model import (
-    AheadStage,
     FrontEndFacts,
     Health,
     Host,
@@ -46,7 +45,6 @@ from onebaton.parallel import on_all, on_each
 from onebaton.ports import StandBy
 from onebaton.rollout.gates import Finding, holds_images, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.situation import stage_of
 from onebaton.rollout.steps.proof import (
     require_put_away,
     wait_one_vip_holder,
@@ -144,7 +142,7 @@ def _unfit_to_return(world: World, prior: Prior) -> Iterator[Finding]:
     serving = [
         name
         for name, facts in _new_machines(world, prior).items()
-        if facts is not None and facts.oned_active and stage_of(facts) is not AheadStage.HELD
+        if facts is not None and facts.oned_active and not facts.asks_nobody
     ]
     listed = {member.server.address: member.facts for member in world.members}
     seen_at = {

@@ -286,7 +286,7 @@ def hold(situation: Situation) -> Choice | None:
     if situation.way == "plain" or situation.is_held(first):
         return None
     return (
-        Hold(first.name, source_name(situation, first)),
+        Hold(first.name, source_name(situation, first), _completed(situation, first.name)),
         "so that the time without writes includes neither its start nor the migration",
     )
 

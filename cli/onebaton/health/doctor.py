@@ -1092,7 +1092,7 @@ def spared(wanted: Wanted, world: World) -> World | None:
     :returns: ``None`` during a change of leader, which is finished first, without a doctor.
     """
     situation = Situation(wanted, world)
-    if situation.cutting or situation.leader is None:
+    if situation.cutting or situation.leader is None or world.stalled_leader is not None:
         return None
     busy_with = _busy_with(situation)
     return replace(world, members=tuple(m for m in world.members if m not in busy_with))

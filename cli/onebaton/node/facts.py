@@ -21,6 +21,7 @@ from onebaton.model import (
     RaftHook,
     Schema,
     Secret,
+    WaitingState,
 )
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import sql, standby_names
@@ -103,7 +104,7 @@ def parse_facts(output: str) -> FrontEndFacts:
     if "position" in values:
         position = position_of(values["position"].split())
         schema = Schema(shared=values["shared"], local=values["local"])
-    asks_nobody = int(values.get("nobody", 0)) > 0
+    asks_nobody = int(values.get("nobody", 0)) > 0 or "outside" in values
     return FrontEndFacts(
         oned_active=values["ActiveState"] in _ACTIVE,
         oned_masked=values["LoadState"] == "masked" or values["retired"] == "yes",
@@ -124,8 +125,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         cluster=values.get("cluster") or None,
         parked_at=float(values["parked"]) if values.get("parked") else None,
         asks_nobody=asks_nobody,
-        # systemd gives microseconds since the boot.
-        oned_age_s=float(values["uptime"]) - int(values["InactiveExitTimestampMonotonic"]) / 1e6,
+        waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
 
 

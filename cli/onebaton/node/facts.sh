@@ -7,7 +7,6 @@
 # SQL for the folder of the data and one key=value a row; and for the log position of the warm
 # database, which only a stand-by has.
 : "${questions:?}" "${warm_database:?}" "${position:?}"
-source sql.sh
 source unit.sh
 source secret_digest.sh
 source read_conf.sh
@@ -17,9 +16,9 @@ note() {
   { [ ! -e "$2" ] || content=$(< "$2"); } 2>/dev/null || content=
   echo "$1=${content//$'\n'/ }"
 }
-systemctl show -p ActiveState,LoadState,UnitFileState,InactiveExitTimestampMonotonic "$unit"
-read -r uptime _ < /proc/uptime
-echo "uptime=$uptime"
+systemctl show -p ActiveState,LoadState,UnitFileState "$unit"
+printf 'waiting='; waiting_state; echo
+if [ -e $waiting/outside ]; then echo outside=yes; fi
 if retired; then echo retired=yes; else echo retired=no; fi
 held='' lacking=''
 for one in $vips; do

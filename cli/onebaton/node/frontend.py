@@ -2,16 +2,14 @@
 
 import base64
 import os
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from secrets import token_hex
 
 from onebaton import shell
-from onebaton.config.schema import ClusterConfig
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
-    GRPC_PORT,
     HOOKS,
     ConfigChange,
     FrontEndFacts,
@@ -19,15 +17,15 @@ from onebaton.model import (
     LogPosition,
     Secret,
     Server,
+    Zone,
 )
 from onebaton.node import configuration, object_xml, oned_conf, raft_log
 from onebaton.node.facts import ask_each, facts_script, parse_facts, understand
-from onebaton.node.mariadb import NodeDatabase, literal
-from onebaton.node.oned_log import hide_secrets
+from onebaton.node.mariadb import literal
 from onebaton.node.seed import Seeding
-from onebaton.node.ssh import Ssh, explain_status
-from onebaton.parallel import on_each
-from onebaton.ports import Clock, FrontEnds, Reporter
+from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
+from onebaton.node.ssh import Ssh
+from onebaton.ports import FrontEnds
 
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
 #: ``3@10.0.0.21``, separated by blanks. The same name with ``.next`` is for the next start.
@@ -36,33 +34,10 @@ KNOWN_SERVERS = "/var/lib/onebaton/known-servers"
 LIMIT_BYTES = 64 * 1024 * 1024
 SECRETS_TIMEOUT_S = 60.0
 FACTS_TIMEOUT_S = 20.0
-SHORT_TIMEOUT_S = 30.0
 #: For shipping the records that were written since the seed: usually few, after a weekend many.
-BENEATH_TIMEOUT_S = 3600.0
+SHIP_TIMEOUT_S = 3600.0
 #: Seconds that another server's machine is given to answer a connection.
 KNOCK_S = 5
-#: Seconds between two looks while waiting.
-LOOK_S = 0.5
-#: This much of a stop's time is reserved for SIGKILL and cleaning up.
-LAST_RESORT_S = 30.0
-#: Seconds in which a server that is stopped for good answers requests in progress.
-DRAIN_S = 0.2
-#: Seconds after a leader's drain in which its followers still confirm records.
-AFTER_DRAIN_S = 0.15
-#: Exit statuses of scripts: ``oned`` did not answer in time; it ended instead of starting.
-TOO_SLOW, ENDED = 91, 92
-
-#: Prints the last lines of what ``oned`` said; they may hold secrets.
-LOG_SCRIPT = """journalctl -u opennebula.service -n 15 -o cat --no-pager 2>/dev/null || true
-tail -n 40 /var/log/one/oned.log 2>/dev/null || true
-"""
-
-
-def explain_end(said: str) -> list[str]:
-    """The lines printed by :data:`LOG_SCRIPT` that say why ``oned`` ended, without secrets."""
-    lines = [line for line in said.splitlines() if line.strip()]
-    errors = [line for line in lines if "[E]" in line or "Error" in line or "Cannot" in line]
-    return [hide_secrets(line) for line in (errors or lines)[-8:]]
 
 
 def find_answering(
@@ -115,20 +90,11 @@ class FrontEndFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class SshFrontEnds(FrontEnds):
+class SshFrontEnds(OnedService, FrontEnds):
     """Without a password for the database's user, each node gets a random one."""
 
-    ssh: Ssh
-    config: ClusterConfig
     password: Secret | None
     seeding: Seeding
-    reporter: Reporter
-    clock: Clock
-
-    @property
-    def _vips(self) -> str:
-        """All virtual IPs, as scripts take them."""
-        return " ".join(vip.address for vip in self.config.zone.vips)
 
     def facts(self, host: Host) -> FrontEndFacts:
         script = facts_script(vips=self._vips, database=self.config.database.name)
@@ -306,13 +272,16 @@ class SshFrontEnds(FrontEnds):
         return raft_log.position(self._db(host))
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, beneath: bool = False
+        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
     ) -> int:
-        origin, database, warn = self._db(source), self._db(target), self.reporter.warn
-        if not beneath:
-            return raft_log.ship(origin, database, warn=warn, up_to=up_to)
-        with database.session(timeout_s=BENEATH_TIMEOUT_S) as session:
-            return raft_log.ship(origin, session, warn=warn, up_to=up_to, keep_list=True)
+        warn = self.reporter.warn
+        with self._db(target).write_session(timeout_s=SHIP_TIMEOUT_S) as session:
+            return raft_log.ship(
+                self._db(source), session, warn=warn, up_to=up_to, keep_list=keep_list
+            )
+
+    def stored_zone(self, host: Host) -> Zone:
+        return object_xml.read_zone(self._db(host))
 
     def table_checksums(self, host: Host) -> tuple[LogPosition, raft_log.Sums]:
         return raft_log.of_one(self._db(host))
@@ -340,9 +309,6 @@ class SshFrontEnds(FrontEnds):
             f"CREATE DATABASE IF NOT EXISTS `{name}` CHARACTER SET utf8mb4",
             what="creating the database",
         )
-
-    def _db(self, host: Host) -> NodeDatabase:
-        return NodeDatabase(self.ssh, host, self.config.database.name)
 
     # Configuration
 
@@ -410,7 +376,7 @@ class SshFrontEnds(FrontEnds):
         return tuple(port for port in ports if port not in found)
 
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:
-        learn = f"mv -f {KNOWN_SERVERS}.next {KNOWN_SERVERS}"
+        learn = f"{shell.script('node/unit.sh')}learn_servers"
         lines = [learn for server in servers if server.address == host.address]
         for server in servers:
             listed = replace(server, foreseen_in=None).known_as
@@ -420,149 +386,6 @@ class SshFrontEnds(FrontEnds):
     def note_parked(self, host: Host, at: float | None) -> None:
         script = shell.script("node/note_parked.sh", at="" if at is None else f"{at:.3f}")
         self._run(host, script, "noting that it is parked")
-
-    # Starting oned
-
-    def start(self, host: Host, *, timeout_s: float) -> None:
-        deadline = self.clock.monotonic() + timeout_s
-        script = shell.script("node/start.sh", address=host.address)
-        self._run(host, script, "starting opennebula.service")
-        while True:
-            seen = self._look(host)
-            if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
-                return
-            ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
-            if ended or (seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")):
-                raise self._failed_start(host, seen)
-            self._wait(deadline, f"oned on {host.name} to start", seen["SubState"])
-
-    def start_outside(
-        self, host: Host, *, server: Server, servers: Sequence[Server], timeout_s: float
-    ) -> None:
-        database = self._db(host)
-        lists = (servers, object_xml.held(server))
-        statements = [object_xml.statement(database, one, enabled=False) for one in lists]
-        script = shell.script(
-            "node/start_outside.sh",
-            vips=self._vips,
-            port=self.config.zone.port,
-            grpc_port=GRPC_PORT,
-            database=self.config.database.name,
-            address=host.address,
-            timeout_ms=f"{timeout_s * 1000:.0f}",
-        )
-        done = self.ssh.run(
-            host,
-            script,
-            stdin="".join(f"{statement}\n" for statement in statements),
-            timeout_s=timeout_s + SHORT_TIMEOUT_S,
-            what="starting oned outside of the zone",
-            check=False,
-        )
-        if done.status in (ENDED, TOO_SLOW):
-            raise self._failed_start(host, self._look(host))
-        if done.status != 0:
-            raise explain_status(done, host, "starting oned outside of the zone")
-
-    def _look(self, host: Host) -> dict[str, str]:
-        """The unit's state; ``listening`` counts sockets on the API's port."""
-        script = f"""systemctl show -p ActiveState,SubState,Result,Job opennebula.service
-echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
-        printed = self._run(host, script, "looking at opennebula.service")
-        pairs = dict(line.split("=", 1) for line in printed.splitlines() if "=" in line)
-        # Older versions of systemd leave out empty values.
-        return {"Job": "", "Result": "", **pairs}
-
-    def _failed_start(self, host: Host, seen: Mapping[str, str]) -> StepFailedError:
-        """Stop the unit, so that systemd does not start it again later, and say why it failed."""
-        self._run(host, "systemctl stop --no-block opennebula.service || true", "giving up a start")
-        said = self._run(host, LOG_SCRIPT, "reading oned.log")
-        resolution = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
-        if "Cannot start oned, opening lock file" in said:
-            resolution = f"Another oned holds /var/lock/one/one on {host.name}: end it first."
-        elif "Database version mismatch" in said:
-            resolution = (
-                "The image needs another database schema than onebaton noted for it: bake it again "
-                "(`onebaton bake --force`), or add it again with the right --schema."
-            )
-        return StepFailedError(
-            f"oned on {host.name} ended instead of starting ({seen['Result'] or 'no result'})",
-            details=explain_end(said),
-            resolution=resolution,
-        )
-
-    # Stopping oned
-
-    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
-        self.reporter.progress(f"waiting for oned on {host.name} to stop")
-        if mask:
-            self.cut_off_leader(host, drain_s=DRAIN_S)
-        else:
-            sigterm_s = f"{max(timeout_s - LAST_RESORT_S, timeout_s / 2):.0f}"
-            script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=sigterm_s)
-            self._end(host, script, timeout_s)
-
-    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
-        look_s = 0.03  # one look for unanswered requests, with the pause after it
-        script = shell.script(
-            "node/cut_off.sh",
-            vips=self._vips,
-            port=self.config.zone.port,
-            grpc_port=GRPC_PORT,
-            looks=f"{drain_s * 5 / look_s:.0f}",
-            looks_in_drain=f"{drain_s / look_s:.0f}",
-            pause_s=look_s / 3,
-        )
-        self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
-
-    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
-        # All are stopped at the same time: the observation before has opened the ssh connections.
-        after_s = f"{drain_s + AFTER_DRAIN_S:.3f}"
-        follower = shell.script("node/freeze.sh", vips=self._vips, after_s=after_s)
-
-        def end(host: Host) -> None:
-            if host == leader:
-                self.cut_off_leader(host, drain_s=drain_s)
-            else:
-                self._end(host, follower, drain_s + SHORT_TIMEOUT_S)
-
-        outcomes = on_each([leader, *others], end)
-        failed = {host.name: error for host, error in outcomes.items() if error is not None}
-        if not failed:
-            return
-        details = [f"{host.name}: stopped" for host in outcomes if host.name not in failed]
-        for name, error in failed.items():
-            details += [f"{name}: {error.message}", *error.details[:3]]
-        if all(isinstance(error, StepFailedError) for error in failed.values()):
-            raise StepFailedError(
-                f"{', '.join(failed)} did not stop",
-                details=details,
-                resolution="Log in there, end oned, take the virtual IP off, then run the same "
-                "command again.",
-            )
-        raise UnavailableError(
-            f"{', '.join(failed)} may still run",
-            details=details,
-            resolution="Reach the machine and stop oned there, or switch it off; then run the "
-            "same command again.",
-        )
-
-    def _end(self, host: Host, script: str, timeout_s: float) -> None:
-        self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
-
-    def _run(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> str:
-        return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
-
-    def _wait(self, deadline: float, what: str, seen: str) -> None:
-        """Report what is waited for, and sleep; DeadlineError if the deadline is over."""
-        if self.clock.monotonic() > deadline:
-            raise DeadlineError(
-                f"waited in vain for {what}",
-                details=[f"last seen: {seen}"],
-                resolution="Look at the machine, then run the same command again.",
-            )
-        self.reporter.progress(f"waiting for {what} ({seen})")
-        self.clock.sleep(LOOK_S)
 
 
 def _inheritance(edited: bytes, source: str, image: bytes) -> configuration.Inheritance:

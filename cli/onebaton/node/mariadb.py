@@ -58,6 +58,14 @@ class SqlError(StepFailedError):
         self.line = line
 
 
+class ClientEndedError(SqlError):
+    """MariaDB's client, or the script around it, ended without an error of the server."""
+
+    def __init__(self, message: str, completed: Completed, *, details: Sequence[str]) -> None:
+        super().__init__(message, details=details)
+        self.completed = completed
+
+
 class Client(Protocol):
     """Runs statements on one database; ``place`` says in messages where it is."""
 
@@ -159,6 +167,22 @@ class NodeDatabase(Database):
         with self._ssh.pipe(self._host, script, stdin=True, timeout_s=timeout_s) as pipe:
             yield Session(pipe, self.place)
 
+    @contextlib.contextmanager
+    def write_session(self, *, timeout_s: float) -> Iterator[Session]:
+        """A session that may change the database, also beneath a waiting server.
+
+        :raises RefusedError: if any other ``oned`` runs there.
+        """
+        script = shell.script("node/write_session.sh", database=self.name)
+        with self._ssh.pipe(self._host, script, stdin=True, timeout_s=timeout_s) as pipe:
+            try:
+                yield Session(pipe, self.place)
+            except ClientEndedError as error:
+                if error.completed.status == ONED_RUNS:
+                    what = "changing the database"
+                    raise explain_status(error.completed, self._host, what) from None
+                raise
+
     def administer(self, statements: str, *, what: str) -> Rows:
         """Run statements on the server, outside any database; no message shows them."""
         return self._run(f"{_SQL}sql", statements, what, 30, private=True)
@@ -200,7 +224,7 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
     if found is None:
         # The client itself failed, because it is missing or was killed.
         details = [] if private else done.stderr.strip().splitlines()[-3:]
-        raise SqlError(f"{what} failed with status {done.status}", details=details)
+        raise ClientEndedError(f"{what} failed with status {done.status}", done, details=details)
     if int(found["number"]) in _NO_SERVER:
         raise UnavailableError(
             f"{what}: MariaDB does not answer",

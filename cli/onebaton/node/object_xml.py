@@ -11,7 +11,7 @@ from functools import lru_cache
 from xml.parsers import expat
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Server
+from onebaton.model import Server, Zone
 from onebaton.node.mariadb import Database, literal
 
 #: One or two slashes, then a name or a star for any name; repeated.
@@ -127,19 +127,43 @@ def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -
     :param enabled: also enable the zone; otherwise its state stays as it is.
     :raises StepFailedError: if the database does not hold exactly one zone.
     """
+    oid, body = _read_row(database)
+    new = literal(with_servers(body, servers, enabled=enabled))
+    return f"UPDATE zone_pool SET body = {new} WHERE oid = {oid}"  # noqa: S608 - a literal and a number
+
+
+def read_zone(database: Database) -> Zone:
+    """The zone as a node's database has it; raises as :func:`statement` does."""
+    oid, body = _read_row(database)
+    texts: dict[str, str] = {}
+    servers = []
+    for element in elements(body):
+        if element.path == f"{_POOL}/SERVER":
+            number, name, endpoint, grpc = (
+                texts.pop(f"{element.path}/{part}", "")
+                for part in ("ID", "NAME", "ENDPOINT", "ENDPOINT_GRPC")
+            )
+            servers.append(Server(int(number), name, endpoint, grpc))
+        else:
+            texts[element.path] = element.text.decode("utf-8", "replace")
+    return Zone(oid, texts.get("/ZONE/NAME", ""), texts[_STATE] == "0", tuple(sorted(servers)))
+
+
+def _read_row(database: Database) -> tuple[int, bytes]:
     rows = database.rows(
         "SELECT oid, HEX(body) FROM zone_pool", what="reading the zone", timeout_s=30
     )
     try:
         ((oid, text),) = rows
-        body = with_servers(bytes.fromhex(text), servers, enabled=enabled)
+        body = bytes.fromhex(text)
+        _own_parts(body)
     except ValueError as error:
         raise StepFailedError(
-            f"the server list on {database.place} cannot be written",
+            f"the server list on {database.place} cannot be used",
             details=[f"zone_pool has {len(rows)} rows: {error}"],
             resolution="A zone of its own has one row there; federations are not handled.",
         ) from None
-    return f"UPDATE zone_pool SET body = {literal(body)} WHERE oid = {int(oid)}"  # noqa: S608 - a literal and a number
+    return int(oid), body
 
 
 def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> bytes:

@@ -252,7 +252,7 @@ class Ssh:
         return self._sockets / hashlib.sha256(named).hexdigest()[:12]
 
 
-def explain_status(done: Completed, host: Host, what: str) -> OnebatonError:
+def explain_status(done: Completed, host: Host, what: str) -> OnebatonError:  # noqa: PLR0911 - one for each status
     match done.status:
         case 94:  # of write_conf.sh
             return StepFailedError(
@@ -260,6 +260,13 @@ def explain_status(done: Completed, host: Host, what: str) -> OnebatonError:
                 details=done.stderr.strip().splitlines()[-1:],
                 resolution="Correct `interface` in zone.vip and zone.more_vips, or have the image "
                 "bring the hook: bake it anew, with a script of image.scripts for your own.",
+            )
+        case 95:  # of start_waiting.sh
+            return StepFailedError(
+                f"{host.name} lacks the tool nft, so oned was not started there",
+                details=["firewall rules keep a starting server from forcing an election"],
+                resolution=f"Install the package nftables on {host.name}, then run the same "
+                "command again.",
             )
         case 96:  # of start.sh
             return StepFailedError(
@@ -278,6 +285,13 @@ def explain_status(done: Completed, host: Host, what: str) -> OnebatonError:
                 details=done.stderr.strip().splitlines()[-2:],
                 resolution=f"Log in to {host.name}, end oned there, take the virtual IP off, "
                 "then run the same command again.",
+            )
+        case 99:  # of admit.sh
+            return StepFailedError(
+                f"oned on {host.name} is not ready to be admitted to the zone",
+                details=["it was started as a waiting server, and has ended or been stopped since"],
+                resolution=f"Read /var/log/one/oned.log on {host.name}, then run the same command "
+                "again: it starts the server again.",
             )
     return ProgramError(done, what=f"{what} on {host.name}")
 

@@ -12,9 +12,8 @@ systemctl enable --quiet "$unit"
 if ! oned_runs; then
   systemctl reset-failed "$unit" 2>/dev/null || true
   drop_lock
-  # The zone's servers, as oned reads them at this start.
-  [ ! -e /var/lib/onebaton/known-servers.next ] ||
-    mv -f /var/lib/onebaton/known-servers.next /var/lib/onebaton/known-servers
+  forget_waiting
+  learn_servers
 fi
 systemctl start --no-block "$unit"
 start_web_services

@@ -4,8 +4,15 @@
 : "${vips:?}" "${sigterm_s:?}"
 source unit.sh
 
-timeout "$sigterm_s" systemctl stop "$unit" 2>/dev/null || true
-if oned_runs; then kill_oned; fi
+if [ -d $waiting ]; then
+  # A waiting server is a candidate.
+  end_keeper
+  systemctl stop --no-block "$unit"
+  kill_oned
+else
+  timeout "$sigterm_s" systemctl stop "$unit" 2>/dev/null || true
+  if oned_runs; then kill_oned; fi
+fi
 drop_vips
 stop_leader_services
 drop_lock

@@ -3,6 +3,7 @@
 #
 # They may end the script, with a status that node/frontend.py and node/ssh.py know: 91 oned did not
 # answer in time, 92 it ended instead of answering, 98 oned or the virtual IP is still there.
+source waiting.sh
 
 unit=opennebula.service
 own=/etc/systemd/system/$unit
@@ -25,6 +26,9 @@ mask_unit() {
 }
 
 unmask_unit() {
+  # systemd ends a start after 90 s by default. onebaton has a deadline of its own.
+  mkdir -p /run/systemd/system/$unit.d
+  printf '[Service]\nTimeoutStartSec=infinity\n' > /run/systemd/system/$unit.d/onebaton-start.conf
   if retired; then
     rm -f "$retirement"
     rmdir --ignore-fail-on-non-empty "${retirement%/*}"
@@ -51,6 +55,7 @@ oned_runs() {
 
 kill_oned() {
   local process try
+  end_keeper
   # First oned itself, because systemd takes a moment; then what it has started.
   for process in $(oned_processes); do kill -KILL "${process#/proc/}" 2>/dev/null || true; done
   systemctl kill -s KILL "$unit" 2>/dev/null || true
@@ -62,6 +67,7 @@ kill_oned() {
     sleep 0.05
   done
   systemctl reset-failed "$unit" 2>/dev/null || true
+  if [ -d $waiting ] && ! oned_runs; then forget_waiting; fi
 }
 
 # Print "INTERFACE ADDRESS/PREFIX" of each virtual IP that this machine has. The script's parameter
@@ -124,11 +130,17 @@ announce() {
   fi
 }
 
+# Note that oned reads the servers that were configured for its next start.
+learn_servers() {
+  local known=/var/lib/onebaton/known-servers
+  [ ! -e $known.next ] || mv -f $known.next $known
+}
+
 # start_and_wait PORT TIMEOUT_MS: start the disabled unit, wait for its API, and print ms=….
 start_and_wait() {
   local begin now
   unmask_unit
-  systemctl disable --quiet "$unit"
+  systemctl disable --quiet --no-reload "$unit"
   systemctl reset-failed "$unit" 2>/dev/null || true
   begin=$(date +%s%N)
   systemctl start --no-block "$unit"
@@ -140,7 +152,8 @@ start_and_wait() {
         [ $(( (now - begin) / 1000000 )) -lt 2000 ] || exit 92;;
     esac
     [ $(( (now - begin) / 1000000 )) -lt "$2" ] || exit 91
-    sleep 0.05
+    # Each look starts five processes, which compete with the start on a busy machine.
+    sleep 0.25
   done
   echo "ms=$(( ($(date +%s%N) - begin) / 1000000 ))"
 }

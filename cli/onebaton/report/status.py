@@ -56,7 +56,7 @@ class NodeRow:
     """A node of the platform.
 
     :param server_id: ``None`` if no server of the zone runs on it.
-    :param role: what it is for in a cut-over, in words; empty if nothing.
+    :param role: what it is for in a rollout, in words; empty if nothing.
     """
 
     name: str
@@ -244,17 +244,30 @@ def _role(node: Node, world: World) -> str:
         if prior.phase is PriorPhase.CUTTING and prior.node == node.spec.name:
             return "taking over"
     facts = world.node_facts.get(node.spec.name)
+    if facts is not None and facts.oned_active and facts.waiting is not None:
+        return "waiting to be listed"
     return _AHEAD[facts.ahead.stage] if facts is not None and facts.ahead is not None else ""
+
+
+def _leader_problems(world: World) -> Iterator[str]:
+    leaders = [member.server.name for member in world.members if member.is_leader]
+    if (stalled := world.stalled_leader) is not None:
+        remedy = (
+            "the command that was adding a server recovers it, without a loss of writes"
+            if len(world.members) == 2
+            else "start the servers that are down"
+        )
+        yield f"{stalled.server.name} leads without a quorum, and takes no writes: {remedy}"
+    elif not leaders:
+        yield "no server leads"
+    elif len(leaders) > 1:
+        yield f"more than one server leads: {', '.join(leaders)}"
 
 
 def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:
     if not world.zone.enabled:
         yield "the zone is disabled: it refuses writes"
-    leaders = [member.server.name for member in world.members if member.is_leader]
-    if not leaders:
-        yield "no server leads"
-    elif len(leaders) > 1:
-        yield f"more than one server leads: {', '.join(leaders)}"
+    yield from _leader_problems(world)
     unseen = [member.host for member in world.members if member.facts is None]
     holders = world.vip_holders
     if len(holders) > 1:

@@ -37,7 +37,9 @@ from onebaton.templates import moment
 
 #: Steps that only start machines of the plan, and may be repeated: a new server joins once more if
 #: its restart was interrupted, for instance.
-BRINGING_UP = frozenset({"provision", "seed", "prepare", "hold", "join", "restart", "restore"})
+BRINGING_UP = frozenset(
+    {"provision", "seed", "prepare", "hold", "join", "restart", "restore", "recover"}
+)
 #: Steps that do not change Terraform's state.
 OFF_PLATFORM = frozenset(
     {"seed", "join", "restart", "retire", "hand-over", "restore", "prepare", "hold", "cut-over"}

@@ -13,7 +13,6 @@ from onebaton.model import (
     Host,
     NodeState,
     OnedSettings,
-    RaftState,
     Server,
     World,
     short_name,
@@ -37,12 +36,13 @@ from onebaton.rollout.plan import (
     first_of,
     heal_member,
     look_ahead,
+    plan_recovery,
     prepare_and_join,
     provision,
     restart,
 )
 from onebaton.rollout.situation import Situation, Wanted, parked
-from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
+from onebaton.rollout.steps.proof import wait_leads_alone
 from onebaton.rollout.steps.step import (
     SOLO_ID,
     Site,
@@ -62,6 +62,8 @@ def plan_bootstrap(wanted: Wanted, world: World) -> Plan:
         are in the way, or if the zone is in a state that a bootstrap does not leave behind.
     """
     situation = Situation(wanted, replace(world, prior=None))
+    if (recovery := plan_recovery(situation)) is not None:
+        return recovery
     refuse_if_any(wanted.zone, [*_gates(situation)], again="onebaton bootstrap")
     return Plan(tuple(look_ahead(situation, lambda now: first_of(BOOTSTRAP, now))))
 
@@ -230,29 +232,11 @@ class Found(Step):
 
     def verify(self, site: Site, world: World) -> None:
         """Wait until it leads, holds the virtual IP alone, and accepts a write."""
-        host = host_named(world, self.node)
-        endpoint = site.endpoint(host.address)
-
-        def look() -> bool | str:
-            own = site.api.raft_status(endpoint)
-            if own.state is RaftState.LEADER:
-                return True
-            # No other server can lead. An empty heartbeat ends its warm-up of 15 s early.
-            site.api.heartbeat(endpoint, own.term + 1)
-            return own.state.name.lower()
-
-        site.wait_for(
-            f"{self.node} to lead its zone",
-            look,
-            timeout_s=site.timeouts.election_s,
-            interval_s=site.oned.election_timeout_ms / 1000 + 1.0,
-            through_refusals=True,
-        )
-        wait_one_vip_holder(site, host)
-        wait_write_through(site, "the virtual IP", site.vip_endpoint)
+        wait_leads_alone(site, host_named(world, self.node))
 
 
 def _start_as(site: Site, host: Host, server_id: int, *servers: Server) -> None:
     if not site.frontends.facts(host).oned_active:
         site.configure(host, server_id, servers)
-        site.frontends.start(host, timeout_s=site.timeouts.start_s)
+    # An interrupted run may have begun the start.
+    site.frontends.start(host, timeout_s=site.timeouts.start_s)

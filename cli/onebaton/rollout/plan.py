@@ -23,7 +23,7 @@ removed is stopped and still listed):
 
 If a step would break the first rule, the whole plan is refused, and nothing is done. Two cases are
 allowed, because they cannot be avoided: the cut-over itself, and the second or so after it until
-the second server has the whole log.
+the second server has the whole log. If that one fails meanwhile, :func:`plan_recovery` applies.
 
 **Swap**: a new machine takes over the address, name and server id of an old one. The zone's list
 stays the same, and clients only see new ssh host keys. The price is one healthy voter less while it
@@ -52,6 +52,7 @@ from onebaton.rollout.situation import Situation, machine_gone, put_away
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, Restart, Restore
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
+from onebaton.rollout.steps.recover import find_recovery
 from onebaton.rollout.steps.retire import Retire, Swap
 from onebaton.rollout.steps.step import Step
 
@@ -77,12 +78,19 @@ class Plan:
     def steps(self) -> tuple[Step, ...]:
         return tuple(transition.step for transition in self.transitions)
 
+    @property
+    def is_urgent(self) -> bool:
+        """Whether the zone is down until its step is done."""
+        return any(step.is_urgent for step in self.steps)
+
     def rest_of(self, previous: "Plan") -> bool:
         """Whether the steps are those of ``previous`` without its first.
 
         Right after a cut-over, seeds are not compared: a copy that could not be completed in it is
-        seeded again, which is harmless.
+        seeded again, which is harmless. Nothing is compared before or after an urgent step.
         """
+        if self.is_urgent or previous.is_urgent:
+            return True
         left = previous.steps[1:]
         if previous.steps and previous.steps[0].restarts_zone:
             return _without_seeds(self.steps) == _without_seeds(left)
@@ -175,6 +183,24 @@ def require_bearable(situation: Situation, transition: Transition) -> None:
         resolution="This step was not begun. Add a healthy server to the zone first, or bring back "
         "the one that is down.",
     )
+
+
+def plan_recovery(situation: Situation) -> Plan | None:
+    """Plan to end the outage of a new zone whose second server failed; ``None`` if there is none.
+
+    No gate is asked, because the zone is down. The rest is planned when it serves again.
+    """
+    world = situation.world
+    places = {spec.address for spec in situation.targets}
+    is_growing = len(world.members) < situation.wanted.size and all(
+        member.server.address in places for member in world.members
+    )
+    step = find_recovery(world) if is_growing else None
+    if step is None or situation.node_at(step.server.address) is None:
+        return None
+    why = "the zone takes no writes; this server's log has all that were acknowledged"
+    alone = Quorum(1, 1)
+    return Plan((Transition(step, why, situation.quorum, during=alone, after=alone),))
 
 
 # Rules for a swap only

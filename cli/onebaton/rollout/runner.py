@@ -14,7 +14,14 @@ from enum import Enum
 from types import FrameType
 from typing import Literal
 
-from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError
+from onebaton.errors import (
+    DeadlineError,
+    InterruptedRunError,
+    OnebatonError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
 from onebaton.model import World
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.plan import Plan
@@ -102,10 +109,14 @@ class Runner:
         self.journal.write("begun", text=self.hand_back)
         previous: Plan | None = None
         compared, compared_at = "", 0.0
+        has_failed = False
+        failure: OnebatonError | None = None
         while True:
             world = self.observe()
             seen(world)
             plan = self.decide(world)
+            if failure is not None and not plan.is_urgent:
+                raise failure
             if previous is not None and not plan.rest_of(previous):
                 raise self._changed(previous, plan)
             if plan.steps and self.stop.is_set():
@@ -122,7 +133,7 @@ class Runner:
                     compared, compared_at = plan.steps[0].id, self.site.clock.monotonic()
                     if took_time:
                         continue
-                clearance = reached(world, plan)
+                clearance = Clearance.GO if plan.is_urgent else reached(world, plan)
             if clearance is Clearance.LOOK_AGAIN:
                 continue
             if clearance is Clearance.STOP:
@@ -134,8 +145,24 @@ class Runner:
             step = plan.steps[0]
             before(step)
             taken = len(self.chronicle.steps)
-            self._take(step, world, f"[{taken + 1}/{taken + len(plan)}]")
+            try:
+                self._take(step, world, f"[{taken + 1}/{taken + len(plan)}]")
+            except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
+                if step.is_urgent or not self._is_zone_down(plan):
+                    raise
+                self.reporter.warn(f"{error.message}; the zone takes no writes, and is recovered")
+                # A server that fails each time must not cause one outage after another.
+                failure = error if has_failed else None
+                has_failed = True
             previous = plan
+
+    def _is_zone_down(self, failed: Plan) -> bool:
+        """Whether a failed step has left a zone without redundancy in need of an urgent step."""
+        if failed.transitions[0].before.tolerance > 0:
+            return False
+        with contextlib.suppress(OnebatonError):
+            return self.decide(self.observe()).is_urgent
+        return False
 
     def _take(self, step: Step, world: World, position: str) -> None:
         site = self.site

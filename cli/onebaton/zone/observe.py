@@ -26,6 +26,7 @@ from onebaton.model import (
     World,
     Zone,
     machine_of,
+    majority,
     node_at,
 )
 from onebaton.parallel import call_each
@@ -172,7 +173,7 @@ class Observer:
         each of those costs a whole deadline. During a cut they are not asked: an old server that
         still runs, or a new one that does not lead yet, would describe a zone that is not in use.
 
-        :returns: the zone and that endpoint, which is empty if the record of a cut-over was taken.
+        :returns: the zone and that endpoint, which is empty if no server has answered.
         """
         problems: list[str] = []
         refusal: RefusedError | None = None
@@ -185,7 +186,7 @@ class Observer:
                 if isinstance(answer, Zone):
                     if not _is_held(answer):
                         return answer, endpoint
-                    problems.append(f"{endpoint} is a stand-by that is held")
+                    problems.append(f"{endpoint} is a new server that no zone lists yet")
                 if isinstance(answer, RefusedError):
                     # The address may belong to another zone's machine by now: try the others.
                     refusal = refusal or answer
@@ -196,6 +197,8 @@ class Observer:
         served = self.prior is not None and self.prior.phase is PriorPhase.SERVED
         if self.prior is not None and (cutting or (served and self.for_rollback)):
             return self.prior.zone, ""
+        if (stored := self._read_stalled_zone(was_cut=served)) is not None:
+            return stored, ""
         resolution = (
             "Check the zone's virtual IP and the network in the configuration, and that "
             "opennebula.service runs on the front-ends; then run the same command again."
@@ -207,6 +210,30 @@ class Observer:
             details=problems,
             resolution=resolution,
         )
+
+    def _read_stalled_zone(self, *, was_cut: bool) -> Zone | None:
+        """The zone in the database of a leader that hangs without a quorum, if there is one.
+
+        :param was_cut: also take a zone's only server while it starts, as it does in a recovery.
+        """
+        world = observe_nodes(self.platform, self.frontends)
+        facts = {node: world.node_facts.get(node.spec.name) for node in world.nodes}
+        running = {n: f for n, f in facts.items() if f and f.oned_active and not f.asks_nobody}
+        down = {
+            node.spec.address
+            for node, seen in facts.items()
+            if node.state is not NodeState.RUNNING or (seen is not None and node not in running)
+        }
+        for node, seen in running.items():
+            if seen.database is None:
+                continue
+            zone = self.frontends.stored_zone(node.host)
+            listed = {server.address for server in zone.servers}
+            # Of two servers the second may run and still not confirm writes.
+            lacks_quorum = len(listed) == 2 or len(listed - down) < majority(len(listed))
+            if (seen.holds_vip and lacks_quorum) or (was_cut and listed == {node.spec.address}):
+                return zone
+        return None
 
     def _ask_all(
         self, servers: Sequence[Server], nodes: Sequence[Node]
@@ -416,6 +443,8 @@ def _member(
         # Its machine answers over ssh, so that it is known to be down.
         health = Health.UNHEALTHY
         problem = f"opennebula.service is {'masked' if known.oned_masked else 'not running'}"
+    elif health is Health.UNKNOWN and known is not None and known.waiting is not None:
+        health, problem = Health.UNHEALTHY, "oned was started, and is not admitted to the zone yet"
     if known is not None and known.parked_at is not None:
         since = datetime.fromtimestamp(known.parked_at, UTC)
         health = Health.UNHEALTHY if answer.raft is None else health

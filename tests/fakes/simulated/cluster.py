@@ -16,6 +16,7 @@ from tests.fakes.danger import DiedError, insist
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.frontends import TRAFFIC, SimulatedFrontEnds
+from tests.fakes.simulated.keeper import Keeper
 from tests.fakes.simulated.machines import (
     SCHEMA,
     ZONE,
@@ -56,6 +57,8 @@ USER, PASSWORD = "oneadmin", "opennebula"
 VIP = "10.0.0.100"
 VIP_ENDPOINT = endpoint(VIP)
 BOOT_S = 2.0
+#: A leader that hears no majority hangs altogether after so long (measured note).
+HANGS_AFTER_S = 10.0
 #: How far behind a server may be and still count as caught up; the gates' default.
 NEAR = 50
 
@@ -83,6 +86,7 @@ class SimulatedCluster:
     :ivar guarded: objections are on; off while a zone is founded, which nobody uses yet.
     :ivar swaps: machines of servers may be made anew in their places.
     :ivar late_allowed: how many servers may be not caught up at a time.
+    :ivar start_s: returns how long after its start the next ``oned`` opens its API.
     :ivar traffic: clients write through the virtual IP.
     :ivar write_every: ticks from one of their writes to the next.
     :ivar acknowledged: keys of the clients' records that were acknowledged.
@@ -106,6 +110,7 @@ class SimulatedCluster:
         self.guarded = True
         self.swaps = False
         self.late_allowed = 1
+        self.start_s: Callable[[], float] = float
         self.traffic = True
         self.write_every = 2
         self.acknowledged: list[str] = []
@@ -119,6 +124,7 @@ class SimulatedCluster:
         self._ticks = 0
         self._images = {i.digest: i for i in images}
         self.standby = FakeStandBy(self)
+        self.keeper = Keeper(self)
         self.priors = FakePriors()
         self.frontends = SimulatedFrontEnds(self)
         self.platform = FakePlatform({i.name: i.digest for i in images}, on_change=self._changed)
@@ -156,7 +162,9 @@ class SimulatedCluster:
 
     def asked_by_the_tool(self, at: str) -> Oned | None:
         """The one at an endpoint, as the tool reaches it."""
-        return self.oned_at(at)
+        oned = self.oned_at(at)
+        answers = oned is not None and self.raft.is_open(oned) and not self.hangs(oned)
+        return oned if answers else None
 
     def oned_at(self, at: str) -> Oned | None:
         """The one at an endpoint, ``None`` if nothing answers there."""
@@ -166,9 +174,15 @@ class SimulatedCluster:
         oned = self.raft.oneds.get(self.endpoints.get(at, ""))
         return None if oned is not None and self.is_held(oned) else oned
 
+    def hangs(self, oned: Oned) -> bool:
+        if oned.state is not RaftState.LEADER:
+            return False
+        heard = self.raft.heard_by_majority.get(oned.machine, self.raft.now)
+        return self.raft.now - heard > HANGS_AFTER_S
+
     def reached_by_clients(self) -> Oned | None:
         """The one that takes their writes."""
-        return self.oned_at(VIP_ENDPOINT)
+        return SimulatedCluster.asked_by_the_tool(self, VIP_ENDPOINT)
 
     def late(self) -> list[str]:
         """Names of the listed servers that do not run or are not level."""
@@ -216,6 +230,7 @@ class SimulatedCluster:
                 del self.ready_at[name]
         self.standby.tick(now)
         self.raft.tick(now)
+        self.keeper.tick(now)
         if self._pending is not None:
             self._acknowledge(*self._pending)
         if self.traffic and self._ticks % self.write_every == 0 and self._pending is None:
@@ -315,7 +330,7 @@ class SimulatedCluster:
             settings=dict(database.tables.get(SETTINGS, {})),
             patience_s=patience_s,
             heard_at=self.clock.now() + WARM_UP_S,
-            started_at=self.clock.now(),
+            opens_at=min(self.clock.now(), self.raft.now) + self.start_s(),
             state=RaftState.SOLO if server_id == -1 else RaftState.FOLLOWER,
             term=max(database.position.term, self.terms.get(host.name, 0)),
         )
@@ -325,6 +340,7 @@ class SimulatedCluster:
         """Its ``oned`` runs no more."""
         oned = self.raft.oneds.pop(host.name)
         self.terms[host.name] = oned.term
+        self.machines[host.name].waiting = None
         database = self.machines[host.name].database
         if database is not None and not cut_off:
             database.apply_to(oned.commit)
@@ -333,6 +349,7 @@ class SimulatedCluster:
         """SIGKILL by somebody else: no hook runs, the virtual IP stays."""
         holds_vip = self.machines[name].holds_vip
         self.machines[name].active = False
+        self.machines[name].masked |= self.machines[name].waiting is not None
         self.ended(Host(name, ""), cut_off=True)
         self.machines[name].holds_vip = holds_vip
 

@@ -17,13 +17,11 @@ from tests.fakes.simulated.machines import FakeDatabase, can_win
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Host, Image, Node, NodeSpec, NodeState, RaftState, Server, majority
+from onebaton.model import Host, Image, Node, NodeSpec, NodeState, Server, majority
 
 TOOL = "the tool"
 #: What a call, and a connection over ssh, costs that nobody answers.
 CALL_S, SSH_S = 1.0, 2.0
-#: A leader that hears no majority hangs altogether after so long (measured note).
-HANGS_AFTER_S = 10.0
 #: Between a look and what follows it at once, in seconds.
 MOMENT_S = 0.5
 #: How long a boot takes until an enabled ``oned`` is started by it.
@@ -31,7 +29,7 @@ START_S = 5.0
 #: What needs MariaDB on the machine.
 DATABASE_CALLS = frozenset(
     ("seed", "create_database", "log_position", "ship_log", "table_checksums", "wait", "wait_ready")
-)
+) | frozenset(("stored_zone", "start_waiting", "restart_alone"))
 #: Ticks from a client's write to the next: two a second.
 WRITE_EVERY = 5
 #: A client gives an answer up after so long.
@@ -188,22 +186,17 @@ class StormyCluster(SimulatedCluster):
 
     def asked_by_the_tool(self, at: str) -> Oned | None:
         oned = self.oned_at(at)
+        oned = oned if oned is not None and self.raft.is_open(oned) else None
         if self.network.still and oned is None:
             return None
         name = oned.machine if oned is not None else self._holder() or ""
         if not (self.network.passes(TOOL, name) and self.network.passes(name, TOOL)):
             self.clock.sleep(CALL_S)
             return None
-        if oned is not None and self._hangs(oned):
+        if oned is not None and self.hangs(oned):
             self.clock.sleep(CALL_S)
             return None
         return oned
-
-    def _hangs(self, oned: Oned) -> bool:
-        if oned.state is not RaftState.LEADER:
-            return False
-        heard = self.raft.heard_by_majority.get(oned.machine, self.raft.now)
-        return self.raft.now - heard > HANGS_AFTER_S
 
     def _before_ssh(self, method: str, name: str) -> None:
         if not (self.network.passes(TOOL, name) and self.network.passes(name, TOOL)):
@@ -245,7 +238,7 @@ class StormyCluster(SimulatedCluster):
 
     def reached_by_clients(self) -> Oned | None:
         oned = super().reached_by_clients()
-        if oned is None or oned.machine in self.network.silent or self._hangs(oned):
+        if oned is None or oned.machine in self.network.silent:
             return None
         self._pending_since = self.raft.now
         return oned

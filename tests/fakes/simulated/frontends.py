@@ -1,13 +1,13 @@
 """Machines over ssh in a simulated cluster, behind :class:`onebaton.ports.FrontEnds`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from tests.fakes.danger import insist
 from tests.fakes.simulated.machines import Checksums, FakeFrontEnds
+from tests.fakes.simulated.raft import Oned
 
-from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model import Host, LogPosition, RaftState, Secret, Server
+from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
+from onebaton.model import Host, LogPosition, RaftState, Secret, Server, WaitingState
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
@@ -24,10 +24,6 @@ class SimulatedFrontEnds(FakeFrontEnds):
     def __init__(self, cluster: "SimulatedCluster") -> None:
         super().__init__(cluster.machines, started=cluster.started, ended=cluster.ended)
         self._cluster = cluster
-
-    def oned_age_s(self, host: Host) -> float:
-        oned = self._cluster.raft.oneds.get(host.name)
-        return self._cluster.clock.now() - oned.started_at if oned is not None else 0.0
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:
         deadline = self._cluster.clock.now() + timeout_s
@@ -68,13 +64,10 @@ class SimulatedFrontEnds(FakeFrontEnds):
         database.tables[TRAFFIC].popitem()
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, beneath: bool = False
+        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
     ) -> int:
-        oned = self._cluster.raft.oneds.get(target.name)
-        heard = oned is not None and oned.leader_id != -1
-        insist(not heard or not beneath, f"{target.name} applies what is shipped beneath it again")
         with self._cluster.change(f"ship_log {target.name}", before_s=0.2):
-            return super().ship_log(source, target, up_to=up_to, beneath=beneath)
+            return super().ship_log(source, target, up_to=up_to, keep_list=keep_list)
 
     def checksums_at_equal_index(
         self, one: Host, other: Host
@@ -130,18 +123,49 @@ class SimulatedFrontEnds(FakeFrontEnds):
             super().start(host, timeout_s=timeout_s)
             if host.name in self._cluster.faults.bad_apply:
                 self.damage(host.name)
+        self._wait_started(host, self._cluster.raft.is_open, timeout_s)
 
-    def start_outside(
-        self, host: Host, *, server: Server, servers: Sequence[Server], timeout_s: float
+    def start_waiting(
+        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
-        """Its script runs to its end on the machine, whatever becomes of the tool."""
-        with self._cluster.change(f"start_outside {host.name}"):
-            super().start_outside(host, server=server, servers=servers, timeout_s=timeout_s)
-            self._cluster.raft.oneds[host.name].term = 0
+        with self._cluster.change(f"start_waiting {host.name}", after_s=0.3):
+            super().start_waiting(host, server, term=term, future=future)
+            oned = self._cluster.raft.oneds.get(host.name)
+            if oned is not None:
+                self._cluster.keeper.hold(oned, term if future else max(term, oned.term))
             if host.name in self._cluster.faults.bad_apply:
                 self.damage(host.name)
-        # All are started at the same time, and here one after the other.
-        self._cluster.clock.sleep(1.5)
+
+    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+        machine = self._asked("wait_admissible", host)
+        try:
+            self._wait_started(
+                host, lambda _oned: machine.waiting is not WaitingState.STARTING, timeout_s
+            )
+        except (DeadlineError, StepFailedError):
+            self.cut_off_leader(host, drain_s=0.0)
+            raise
+        super().wait_admissible(host, timeout_s=timeout_s)
+
+    def _wait_started(self, host: Host, is_done: Callable[[Oned], bool], timeout_s: float) -> None:
+        clock, oneds = self._cluster.clock, self._cluster.raft.oneds
+        deadline = clock.now() + timeout_s
+        while host.name in oneds and not is_done(oneds[host.name]):
+            if clock.now() >= deadline:
+                raise DeadlineError(f"oned on {host.name} did not start within {timeout_s:g} s")
+            clock.sleep(0.5)
+        if host.name not in oneds:
+            self._asked("wait", host)
+            raise StepFailedError(f"oned on {host.name} ended instead of starting")
+
+    def admit(self, host: Host, *, term: int) -> None:
+        with self._cluster.change(f"admit {host.name}"):
+            super().admit(host, term=term)
+            self._cluster.raft.oneds[host.name].is_gated = False
+
+    def restart_alone(self, host: Host, server: Server) -> None:
+        with self._cluster.change(f"restart_alone {host.name}", after_s=0.3):
+            super().restart_alone(host, server)
 
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:
         with self._cluster.change(f"note_known {host.name}"):

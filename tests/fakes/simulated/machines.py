@@ -6,6 +6,7 @@ refused, what it replaces is replaced, and shipping begins after the last applie
 """
 # ruff: noqa: ARG002 - deadlines cost nothing here
 
+import re
 import zlib
 from collections.abc import Callable, Collection, Iterable, Sequence
 from copy import deepcopy
@@ -24,6 +25,8 @@ from onebaton.model import (
     Schema,
     Secret,
     Server,
+    WaitingState,
+    Zone,
 )
 
 #: The zone's row, with all of its servers.
@@ -107,6 +110,7 @@ class FakeMachine:
     :param given_up: on a new node: the old servers were told to start again; ``None`` while
         nothing is decided.
     :param returns: on an old server: when it starts again, and the new node that it asks before.
+    :param waiting: how far its ``oned`` is as a waiting server.
     :param closed_ports: a firewall drops what comes to them.
     :param changes: what an operator changed in its configuration files.
     """
@@ -135,6 +139,7 @@ class FakeMachine:
     parked_at: float | None = None
     given_up: bool | None = None
     returns: tuple[float, str] | None = None
+    waiting: WaitingState | None = None
     closed_ports: frozenset[int] = frozenset()
     changes: tuple[ConfigChange, ...] = ()
 
@@ -250,12 +255,8 @@ class FakeFrontEnds:
             parked_at=machine.parked_at,
             cluster=machine.cluster,
             asks_nobody=outside,
-            oned_age_s=self.oned_age_s(host),
+            waiting=machine.waiting,
         )
-
-    def oned_age_s(self, host: Host) -> float:
-        """How long ago its ``oned`` was started; machines alone know no time."""
-        return 0.0
 
     def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
         seen: dict[str, FrontEndFacts | str] = {}
@@ -301,20 +302,22 @@ class FakeFrontEnds:
         return self._database(self._asked("log_position", host), host).position
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, beneath: bool = False
+        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
     ) -> int:
         ours = self._database(self._asked("ship_log", source), source)
         machine = self._asked("ship_log", target)
-        theirs = self._database(machine, target)
-        if not to_ship(ours, theirs, target.name, up_to=up_to):
-            return 0
-        if not beneath:
+        if machine.waiting not in (WaitingState.STARTING, WaitingState.READY):
             self._refuse_running(machine, target)
+        theirs = self._database(machine, target)
         own_list = dict(theirs.tables.get(ZONE_POOL, {}))
         shipped = ship(ours, theirs, target.name, up_to=up_to)
-        if beneath:
+        if keep_list:
             theirs.tables[ZONE_POOL] = own_list
         return shipped
+
+    def stored_zone(self, host: Host) -> Zone:
+        servers = servers_in(self._database(self._asked("stored_zone", host), host))
+        return Zone(0, "OpenNebula", enabled=True, servers=tuple(sorted(servers.values())))
 
     def table_checksums(self, host: Host) -> tuple[LogPosition, Checksums]:
         database = self._database(self._asked("table_checksums", host), host)
@@ -380,16 +383,50 @@ class FakeFrontEnds:
         if self._started is not None:
             self._started(host)
 
-    def start_outside(
-        self, host: Host, *, server: Server, servers: Sequence[Server], timeout_s: float
+    def start_waiting(
+        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
-        machine = self._asked("start_outside", host)
+        machine = self._asked("start_waiting", host)
         self._end(machine, host, cut_off=True)
         database = self._database(machine, host)
-        database.tables[ZONE_POOL] = {ZONE: row_of(servers)}
-        FakeFrontEnds.start(self, host, timeout_s=timeout_s)
-        list_alone(database, server)
-        machine.known_servers, machine.next_servers = frozenset(), machine.known_servers
+        if future:
+            database.tables[ZONE_POOL] = {ZONE: row_of(future)}
+        try:
+            FakeFrontEnds.start(self, host, timeout_s=0)
+        except StepFailedError:
+            machine.masked = True  # wait_admissible reports it
+        else:
+            machine.waiting = WaitingState.STARTING
+        machine.enabled = False
+        if future:
+            list_alone(database, server)
+            machine.known_servers, machine.next_servers = frozenset(), machine.known_servers
+
+    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+        machine = self._asked("wait_admissible", host)
+        if machine.waiting is None:
+            FakeFrontEnds.cut_off_leader(self, host, drain_s=0.0)
+            raise StepFailedError(f"oned on {host.name} ended instead of starting")
+        if machine.waiting is WaitingState.STARTING:
+            machine.waiting = WaitingState.READY
+
+    def admit(self, host: Host, *, term: int) -> None:
+        machine = self._asked("admit", host)
+        if machine.waiting not in (WaitingState.READY, WaitingState.ADMITTED):
+            raise StepFailedError(f"oned on {host.name} is not ready to be admitted to the zone")
+        machine.waiting = WaitingState.ADMITTED
+        if machine.next_servers is not None:
+            stamped = (re.sub(r"#\d+", f"#{term}", one) for one in machine.next_servers)
+            machine.next_servers = frozenset(stamped)
+
+    def restart_alone(self, host: Host, server: Server) -> None:
+        machine = self._asked("restart_alone", host)
+        self._end(machine, host, cut_off=True)
+        database, row = self._database(machine, host), row_of([server])
+        database.tables[ZONE_POOL] = {ZONE: row}
+        database.append(database.position.term, (ZONE_POOL, ZONE, row), apply=False)
+        machine.next_servers = frozenset({server.known_as})
+        FakeFrontEnds.start(self, host, timeout_s=0)
 
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:
         machine = self._asked("note_known", host)
@@ -431,6 +468,7 @@ class FakeFrontEnds:
         if machine.stuck:
             raise StepFailedError(f"oned on {host.name} did not come to its end")
         was_active, machine.active, machine.holds_vip = machine.active, False, False
+        machine.waiting = None
         if was_active and self._ended is not None:
             self._ended(host, cut_off)
 

@@ -52,6 +52,12 @@ class Oned:
     :param settings: as its start found them; it never reads them again.
     :param patience_s: its election timeout.
     :param heard_at: when it heard a leader last; its start puts it into the future.
+    :param opens_at: when its API opens. Raft's timer runs before that.
+    :param is_gated: a firewall rejects all calls from other machines.
+    :param is_locked: the row of its term is locked: it blocks before it asks for a vote or gives
+        one.
+    :param adding: servers that count once the record of this index is committed.
+    :param is_blocked: it stood for election, and its timer waits at that row.
     """
 
     machine: str
@@ -69,7 +75,11 @@ class Oned:
     leader_id: int = -1
     commit: int = EMPTY_LOG_INDEX
     retry_at: float = 0.0
-    started_at: float = 0.0
+    opens_at: float = 0.0
+    is_gated: bool = False
+    is_locked: bool = False
+    is_blocked: bool = False
+    adding: dict[int, Server] = field(default_factory=dict)
 
     @property
     def password(self) -> str | None:
@@ -103,6 +113,7 @@ class Oned:
         self.state = RaftState.FOLLOWER
         self.leader_id = -1
         self.commit = self.database.applied
+        self.adding.clear()
         if term > self.term:
             self.term, self.voted_for = term, -1
 
@@ -168,6 +179,10 @@ class Raft:
     def leaders(self) -> list[Oned]:
         return [o for o in self.oneds.values() if o.state is RaftState.LEADER]
 
+    def is_open(self, oned: Oned) -> bool:
+        """Whether other machines reach its API."""
+        return oned.opens_at <= self.now and not oned.is_gated
+
     def tick(self, now: float) -> None:
         """Let time go on to a moment."""
         self.now = now
@@ -195,6 +210,7 @@ class Raft:
             # does not know it.
             raise refusal(INTERNAL, "Cannot process request, no leader found")
         leader = self.surroundings.oned_at(known.endpoint)
+        leader = leader if leader is not None and self.is_open(leader) else None
         reached = leader is not None and self._carries(oned, leader) and self._carries(leader, oned)
         if leader is None or not reached or leader.state is not RaftState.LEADER:
             raise refusal(INTERNAL, f"Cannot contact the leader at {known.endpoint}")
@@ -226,8 +242,15 @@ class Raft:
                 leader.servers.pop(server.id, None)
         index = self.append(leader, (ZONE_POOL, ZONE, row_of(listed.values())))
         if added:
-            leader.servers[server.id] = server
+            leader.adding[index] = server
+            self._count_added(leader)
         return index
+
+    @staticmethod
+    def _count_added(leader: Oned) -> None:
+        for index in [index for index in leader.adding if index <= leader.commit]:
+            server = leader.adding.pop(index)
+            leader.servers[server.id] = server
 
     def replicate(self, leader: Oned) -> None:
         """One round: records or a heartbeat to each server, then what a majority has is applied."""
@@ -259,6 +282,7 @@ class Raft:
         agreed = sorted(have, reverse=True)[len(leader.servers) // 2]
         leader.commit = max(leader.commit, agreed)
         leader.database.apply_to(leader.commit)
+        self._count_added(leader)
         level = leader.commit == newest == min(have[:answers])
         (self.busy.discard if level else self.busy.add)(leader.machine)
 
@@ -279,7 +303,8 @@ class Raft:
             for server in oned.servers.values()
             if server.id != oned.server_id
         )
-        return [peer for peer in found if peer is not None and peer.state is not RaftState.SOLO]
+        running = (peer for peer in found if peer is not None and self.is_open(peer))
+        return [peer for peer in running if peer.state is not RaftState.SOLO]
 
     def _carries(self, one: Oned, other: Oned) -> bool:
         return self.surroundings.carries(one.machine, other.machine, nothing)
@@ -348,19 +373,21 @@ class Raft:
         standing = [o for o in forlorn if self._may_stand(o)]
         for oned in standing:
             # The servers are read anew when it becomes a candidate, not when it stands again.
-            if oned.state is not RaftState.CANDIDATE:
+            # A waiting server's list is replaced only after this moment, and here before it.
+            if oned.state is not RaftState.CANDIDATE and not oned.is_locked:
                 oned.servers = servers_in(oned.database)
+            oned.is_blocked = oned.is_locked
             oned.state, oned.leader_id = RaftState.CANDIDATE, -1
             oned.term, oned.voted_for = oned.term + 1, oned.server_id
             # Whether it wins or not, it stands again only after up to a whole timeout.
             chance = (oned.server_id * 7919 + oned.term * 104729) % 97 / 97
             oned.retry_at = self.now + TICK_S + chance * oned.patience_s
         for oned in standing:
-            if oned.state is RaftState.CANDIDATE:
+            if oned.state is RaftState.CANDIDATE and not oned.is_blocked:
                 self._ask_votes(oned, oned.term)
 
     def _may_stand(self, oned: Oned) -> bool:
-        if self.now < oned.retry_at or oned.machine in self.no_database:
+        if self.now < oned.retry_at or oned.is_blocked or oned.machine in self.no_database:
             return False
         return oned.state in (RaftState.FOLLOWER, RaftState.CANDIDATE)
 
@@ -399,7 +426,7 @@ class Raft:
             return False
         if term > voter.term:
             self._step_down(voter, term)
-        if voter.last > last or voter.voted_for not in (-1, candidate.server_id):
+        if voter.is_locked or voter.last > last or voter.voted_for not in (-1, candidate.server_id):
             return False
         voter.voted_for = candidate.server_id
         return True

@@ -128,7 +128,7 @@ class FakeStandBy:
     def _put_in_place(
         machine: FakeMachine, warm: FakeDatabase, ahead: FakeDatabase, named: set[tuple[str, str]]
     ) -> None:
-        own = {ZONE_POOL} if machine.stage in (AheadStage.HELD, AheadStage.RELEASED) else set()
+        own = {ZONE_POOL} if machine.stage is not AheadStage.WARM else set()
         for table, key in named:
             if table not in own:
                 ahead.tables.setdefault(table, {})[key] = migrated(table, warm.tables[table][key])
@@ -175,6 +175,9 @@ class FakeStandBy:
             assert machine.election_timeout_ms == election_timeout_ms
             if machine.active and machine.stage is AheadStage.HELD:
                 return False
+            if machine.waiting is not None:
+                machine.active = False
+                self._cluster.ended(host, cut_off=True)
             if machine.active or machine.stage not in (AheadStage.MIGRATED, AheadStage.HELD):
                 raise RefusedError(f"{host.name} holds no copy migrated ahead")
             database = self._own(machine, host)
@@ -189,7 +192,8 @@ class FakeStandBy:
     def held_status(self, host: Host) -> RaftStatus | None:
         self._asked(host)
         oned = self._cluster.raft.oneds.get(host.name)
-        return None if oned is None else oned.status
+        is_open = oned is not None and self._cluster.raft.is_open(oned)
+        return oned.status if is_open else None
 
     def heartbeat(self, host: Host, term: int) -> None:
         with self._cluster.change(f"heartbeat on {host.name}", before_s=0.1):

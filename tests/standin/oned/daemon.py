@@ -30,6 +30,8 @@ from oned.zone_calls import ZoneCalls
 from oned.zone_table import ZoneTable
 
 _RAFT_PART_OF_START = 0.2
+#: However slow the rest of a start is, Raft's timer runs after this many seconds (measured).
+_RAFT_AT_LATEST_S = 3.0
 _USAGE = "Usage: oned [-h] [-v] [-f] [-i]\n"
 
 
@@ -102,7 +104,8 @@ class Daemon:
         try:
             database, log = self._open(only_bootstrap=False)
             # A second for the database, then the drivers; Raft runs from the first on.
-            _sleep_until(started + self._delays.start_delay_s * _RAFT_PART_OF_START)
+            raft_after_s = self._delays.start_delay_s * _RAFT_PART_OF_START
+            _sleep_until(started + min(raft_after_s, _RAFT_AT_LATEST_S))
             raft, server = self._assemble(database, log)
             raft.start()
             _sleep_until(started + self._delays.start_delay_s)

@@ -192,7 +192,8 @@ class Raft:
                 granted_here, other_term, error = self.exchange(
                     endpoint,
                     "one.zone.voterequest",
-                    [secret, term, self.server_id, Long(index), log_term],
+                    # The term at this moment, which may be above that of the round.
+                    [secret, self.term, self.server_id, Long(index), log_term],
                 )
             except (CallFailed, OSError) as failure:
                 self.journal.info(

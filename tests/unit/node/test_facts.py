@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Ahead, AheadStage, LogPosition, Schema
+from onebaton.model import Ahead, AheadStage, LogPosition, Schema, WaitingState
 from onebaton.node.facts import facts_script, parse_facts, understand
 
 CONFIG = """FEDERATION = [
@@ -27,8 +27,7 @@ LINES = {
     "parked": "",
     "known": "0@10.0.0.11",
     "next": "0@10.0.0.11 4@10.0.0.15",
-    "uptime": "5400.25",
-    "InactiveExitTimestampMonotonic": "5388250000",
+    "waiting": "",
     "config": base64.b64encode(CONFIG.encode()).decode(),
     "free": "123456",
     "size": "\t7890",
@@ -58,7 +57,9 @@ def test_a_serving_node():
     assert facts.schema == Schema(shared="6.10.0", local="6.10.1")
     assert facts.secret_digest == "ab" * 32
     assert facts.known_servers == {"0@10.0.0.11", "4@10.0.0.15"}
-    assert facts.oned_age_s == 12.0
+    assert facts.waiting is None
+    assert _parse(waiting="ready").waiting is WaitingState.READY
+    assert _parse(nobody="\t0", outside="yes").asks_nobody
     assert facts.asks_nobody
     assert _parse(nobody="\t0").known_servers == {"0@10.0.0.11"}
     assert (facts.disk_free_bytes, facts.database_bytes) == (123456, 7890)

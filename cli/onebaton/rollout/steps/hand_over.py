@@ -189,7 +189,8 @@ def prove_nothing_lost(site: Site, old: Host, new: Host) -> str | None:
         f"{new.name} lacks writes that {old.name} had acknowledged",
         details=details,
         resolution=f"Only the database on {old.name} has these writes. Save it before you run any "
-        "other command, as root on that machine: mariadb-dump --single-transaction opennebula > "
-        f"FILE. {old.name} was parked, so that no rollout destroys it. To go on, drop its "
-        f"database, then `onebaton unpark {old.name}`, and run the same command again.",
+        "other command, as root on that machine: mariadb-dump --single-transaction "
+        f"{site.database} > FILE. {old.name} was parked, so that no rollout destroys it. To go "
+        f"on, drop its database, then `onebaton unpark {old.name}`, and run the same command "
+        "again.",
     )

@@ -1,8 +1,9 @@
 """Steps that make a seeded node a member of the zone, or start a listed server again.
 
-A listed server weakens the quorum until it is caught up. So a new server is started before it is
-listed (:mod:`onebaton.node.frontend` says how it is kept harmless). All new servers are started
-together, and each is told of those that will join later.
+A listed server weakens the quorum until it is caught up, and a server that starts slowly forces
+elections. So every server is started as a waiting server (:mod:`onebaton.rollout.steps.admission`),
+and a new one is listed only when it is ready. All new servers are started together, and each is
+told of those that will join later.
 """
 
 from __future__ import annotations
@@ -18,17 +19,19 @@ from onebaton.model import (
     Member,
     NodeSpec,
     Quorum,
-    RaftState,
     Server,
+    WaitingState,
     World,
     grpc_endpoint,
 )
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.admission import is_waiting_as, list_server, start_outside
 from onebaton.rollout.steps.proof import (
     prepare_start,
     require_parity_or_stop,
     require_same_secrets,
+    ship_until_level,
     wait_caught_up,
     wait_listed_by,
     wait_write_through,
@@ -52,12 +55,6 @@ from onebaton.rollout.steps.step import (
     with_member,
     with_members,
 )
-
-#: ``oned`` stands for election this long after its start, plus one election timeout. It then
-#: forgets the servers that it was started with (docs/opennebula.md, "Known servers").
-WARM_UP_S = 15.0
-#: This much of that time must be left to list it and for the leader's first heartbeat.
-RESERVE_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,35 +133,20 @@ class Join(Step):
         leader = leader_of(world).server
         listed = _others_listed(site, leader, host)
         coming = self._coming(site, leader, host, listed)
-        own = coming[0]
-        if not (
-            self._waits(site, host, own, (*listed, *coming)) and _can_be_listed(site, host, own)
-        ):
+        own, servers = coming[0], (*listed, *coming)
+        if not is_waiting_as(site, host, own, servers, steered=self.steered):
             self._start_together(site, world, listed, coming)
+        site.frontends.wait_admissible(host, timeout_s=site.timeouts.start_s)
         # With other secrets it would reject the leader's calls, and force an election.
         require_same_secrets(site, source, host)
-        waits = _complete_log(site, source, host, own)
-        if not waits:
-            # A leader that was elected while this server was deleted from the zone still sends to
-            # it. Those records would be applied again. The zone's list of servers may be among
-            # them, and with that list this server could win an election.
-            site.frontends.cut_off_leader(host, drain_s=0.0)
         _require_followed(site, leader, source)
-        if waits and _can_be_listed(site, host, own):
-            given = site.api.add_server(leader.endpoint, own.name, own.endpoint)
-            if given != own.id:
-                site.frontends.cut_off_leader(host, drain_s=0.0)
-                raise StepFailedError(
-                    f"the zone calls {host.name} server {given}, and it was started as "
-                    f"{own.id}: the zone's servers were changed meanwhile",
-                    resolution="It was stopped. Run the same command again: it goes on from there.",
-                )
-        else:
-            self._list_first(site, world, own)
+        # Raft would send these records one at a time, while the server counts against the quorum.
+        ship_until_level(site, source, host, outside=True)
+        list_server(site, leader, host, own)
         began = site.clock.monotonic()
-        wait_caught_up(site, leader, own)
+        wait_caught_up(_watching(site, world, host), leader, own)
         waited = site.clock.monotonic() - began
-        site.reporter.note(f"{host.name} is level {waited:.1f} s after it was listed")
+        site.reporter.note(f"{host.name} is caught up {waited:.1f} s after it was listed")
 
     def verify(self, site: Site, world: World) -> None:
         """Check that it accepts writes, and that its tables equal the source's.
@@ -178,6 +160,7 @@ class Join(Step):
             restart.verify(site, world)
             return
         host = host_named(world, self.node)
+        site = _watching(site, world, host)
         wait_write_through(site, host.name, site.endpoint(host.address))
         _note_known(site, world, host)
         require_parity_or_stop(site, host_named(world, self.source), host)
@@ -202,22 +185,6 @@ class Join(Step):
             (Server(-1, name, at, grpc_endpoint(at, version), term) for name, at in endpoints),
         )
 
-    def _waits(self, site: Site, host: Host, own: Server, servers: Sequence[Server]) -> bool:
-        """Whether it runs outside of the zone, knows these servers, and has time to be listed."""
-        facts, timeout_ms = site.frontends.facts(host), site.timeout_ms(steered=self.steered)
-        known, expected = (
-            {one.partition("#")[0] for one in names}
-            for names in (facts.known_servers, (server.known_as for server in servers))
-        )
-        return (
-            facts.oned_active
-            and facts.server_id == own.id
-            and facts.election_timeout_ms == timeout_ms
-            and known == expected
-            and own.known_as in facts.known_servers
-            and facts.oned_age_s < WARM_UP_S + timeout_ms / 1000 - RESERVE_S
-        )
-
     def _start_together(
         self, site: Site, world: World, listed: Sequence[Server], coming: Sequence[Server]
     ) -> None:
@@ -227,18 +194,14 @@ class Join(Step):
         its = {server.name: server for server in coming}
 
         def prepare(host: Host) -> None:
-            server = its[host.name]
-            # An interrupted run left it running, and it may apply records from a leader by itself.
+            # An interrupted run may have left it running.
             if site.frontends.facts(host).oned_active:
                 site.frontends.cut_off_leader(host, drain_s=0.0)
-            prepare_start(site, leading, source, host, server, outside=True)
-            steered = self.steered and host.name == self.node
-            site.configure(host, server.id, servers, steered=steered)
+            prepare_start(site, leading, source, host, its[host.name], outside=True)
 
         def start(host: Host) -> None:
-            site.frontends.start_outside(
-                host, server=its[host.name], servers=servers, timeout_s=site.timeouts.start_s
-            )
+            steered = self.steered and host.name == self.node
+            start_outside(site, host, its[host.name], servers, steered=steered)
 
         names = (self.node, *(spec.name for spec in self.later if self.together))
         hosts = [host_named(world, name) for name in names]
@@ -246,23 +209,22 @@ class Join(Step):
         site.reporter.progress(f"starting oned on {', '.join(names)}")
         on_all(hosts, start)
 
-    def _list_first(self, site: Site, world: World, own: Server) -> None:
-        """List it before its start, because it did not wait to be listed.
 
-        ``oned`` started too slowly and stood for election, or heard a leader that still lists it.
-        Its term could depose the leader, so its database is seeded anew.
-        """
-        host = host_named(world, self.node)
-        site.reporter.warn(
-            f"oned on {host.name} stood for election, or heard a leader, before it was listed: it "
-            "is listed first now, and counts as a server that is down until it is level"
-        )
-        site.frontends.cut_off_leader(host, drain_s=0.0)
-        source = host_named(world, self.source)
-        site.frontends.seed(source, [host], timeout_s=site.seed_s(source))
-        given = site.api.add_server(leader_of(world).server.endpoint, own.name, own.endpoint)
-        server = Server(given, own.name, own.endpoint, own.grpc)
-        Restart(server, self.steered, self.source).apply(site, world)
+def _watching(site: Site, world: World, host: Host) -> Site:
+    """A site whose waits end as soon as a zone's second server fails: the zone is down then."""
+
+    def watch() -> None:
+        try:
+            site.api.raft_status(site.endpoint(host.address))
+        except UnavailableError as error:
+            raise StepFailedError(
+                f"{host.name} failed right after it was listed",
+                details=[error.message],
+                resolution=f"Read /var/log/one/oned.log on {host.name}, then run the same command "
+                "again.",
+            ) from error
+
+    return replace(site, watch=watch) if len(world.members) == 1 else site
 
 
 def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
@@ -306,35 +268,6 @@ def _require_followed(site: Site, leader: Server, source: Host) -> None:
             f"{follower.term}: there was an election",
             resolution="Run the same command again: it plans anew from what it sees.",
         )
-
-
-def _complete_log(site: Site, source: Host, host: Host, own: Server) -> bool:
-    """Copy the missing part of the log to a server that waits to be listed.
-
-    The second time brings what was written during the first: Raft would send it one record at a
-    time, while the server counts against the quorum.
-
-    :returns: whether it still waits.
-    """
-    for _ in range(2):
-        if not _can_be_listed(site, host, own):
-            return False
-        site.frontends.ship_log(source, host, beneath=True)
-    return True
-
-
-def _can_be_listed(site: Site, host: Host, own: Server) -> bool:
-    """Whether it runs, has heard no leader, and has not stood for election.
-
-    Its term could be above the leader's then.
-    """
-    try:
-        status = site.api.raft_status(own.endpoint)
-    except UnavailableError:
-        if site.frontends.facts(host).oned_active:
-            raise
-        return False
-    return status.state is RaftState.FOLLOWER and status.term == 0
 
 
 def _note_known(site: Site, world: World, host: Host) -> None:
@@ -396,18 +329,20 @@ class Restart(FollowerStep):
         return with_member(situation.world, self.server, back)
 
     def apply(self, site: Site, world: World) -> None:
-        """Stop it if it needs a restart, copy the missing part of the log in bulk, and start it.
+        """Stop it if it needs a restart, start it as a waiting server, and admit it.
 
-        The leader remembers where the server stopped, and would send all those records again, one
-        by one. ``reset_server`` makes it continue from now on. A second, small copy brings what was
-        written before that.
+        The log is copied in bulk before that. The leader remembers where the server stopped, and
+        would send all those records again, one by one: ``reset_server`` makes it continue from now
+        on.
         """
         leader, source = leader_of(world), host_named(world, self.source)
         host, timeout_ms = host_of(world, self.server), site.timeout_ms(steered=self.steered)
         servers = site.api.zone(leader.server.endpoint).servers
         facts = site.frontends.facts(host)
         is_ours = any(node.host == host for node in world.nodes)
-        if facts.oned_active:
+        if facts.waiting is WaitingState.ADMITTED:
+            return
+        if facts.oned_active and facts.waiting is None:
             knows = facts.known_servers >= {server.known_as for server in servers}
             # While another server is stopped, this one is not stopped for its timeout alone.
             others = (member.facts for member in world.members if member.server != self.server)
@@ -417,6 +352,8 @@ class Restart(FollowerStep):
                 return
             site.frontends.stop(host, mask=False, timeout_s=site.timeouts.stop_s)
         else:
+            if facts.waiting is not None:
+                site.frontends.stop(host, mask=False, timeout_s=site.timeouts.stop_s)
             prepare_start(site, leader.host, source, host, self.server)
         if is_ours:
             site.configure(host, self.server.id, servers, steered=self.steered)
@@ -424,9 +361,12 @@ class Restart(FollowerStep):
         # it would still vote, and could elect a leader together with a source that is cut off.
         wait_listed_by(site, source, self.server)
         site.frontends.ship_log(source, host)
+        term = require_leads(site, leader.server).term
+        site.frontends.start_waiting(host, self.server, term=term)
+        site.frontends.wait_admissible(host, timeout_s=site.timeouts.start_s)
+        ship_until_level(site, source, host)
         site.api.reset_server(leader.server.endpoint, self.server.id)
-        site.frontends.ship_log(source, host)
-        site.frontends.start(host, timeout_s=site.timeouts.start_s)
+        site.frontends.admit(host, term=term)
 
     def verify(self, site: Site, world: World) -> None:
         """Check that it is caught up, accepts writes, and has equal tables; then unpark it."""

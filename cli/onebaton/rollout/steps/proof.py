@@ -83,6 +83,33 @@ def wait_leads(site: Site, server: Server, *, interval_s: float = 0.5) -> None:
     )
 
 
+def wait_leads_alone(site: Site, host: Host) -> None:
+    """Wait until a zone's only server leads, holds the virtual IP, and accepts a write."""
+    endpoint = site.endpoint(host.address)
+    woken_at: float | None = None
+
+    def look() -> bool | str:
+        nonlocal woken_at
+        own = site.api.raft_status(endpoint)
+        now = site.clock.monotonic()
+        is_late = woken_at is None or now - woken_at > site.oned.election_timeout_ms / 1000 + 1
+        if own.state is RaftState.FOLLOWER and is_late:
+            # No other server can lead. An empty heartbeat ends its warm-up of 15 s early.
+            site.api.heartbeat(endpoint, own.term + 1)
+            woken_at = now
+        return own.state is RaftState.LEADER or own.state.name.lower()
+
+    site.wait_for(
+        f"{host.name} to lead its zone",
+        look,
+        timeout_s=site.timeouts.election_s,
+        interval_s=0.2,
+        through_refusals=True,
+    )
+    wait_write_through(site, "the virtual IP", site.vip_endpoint)
+    wait_one_vip_holder(site, host)
+
+
 def require_put_away(host: Host, facts: FrontEndFacts) -> None:
     """Check that ``oned`` is stopped and masked, and that the machine holds no virtual IP."""
     if facts.oned_active or not facts.oned_masked or facts.holds_vip:
@@ -370,15 +397,14 @@ def prepare_start(
 def ship_until_level(site: Site, source: Host, host: Host, *, outside: bool = False) -> int:
     """Copy the log from one machine to another, in rounds (:func:`until_level`).
 
-    :param outside: the zone does not list the node yet: it has its own list of servers, and may
-        still run an ``oned`` that an interrupted run left.
+    :param outside: the zone does not list the node yet, and it keeps its own list of servers.
     :returns: how many records were copied.
     """
     total = 0
 
     def ship() -> int:
         nonlocal total
-        shipped = site.frontends.ship_log(source, host, beneath=outside)
+        shipped = site.frontends.ship_log(source, host, keep_list=outside)
         total += shipped
         site.reporter.progress(f"{shipped} log records shipped to {host.name}")
         return shipped
@@ -400,7 +426,7 @@ def require_parity_before_start(
         site,
         source,
         host.name,
-        bring=lambda index: site.frontends.ship_log(source, host, up_to=index, beneath=outside),
+        bring=lambda index: site.frontends.ship_log(source, host, up_to=index, keep_list=outside),
         read=lambda: site.frontends.table_checksums(host),
         but={"zone_pool"} if outside else (),
         resolution=(

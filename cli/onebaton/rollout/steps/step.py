@@ -56,9 +56,11 @@ class Site:
     :param steered_timeout_ms: election timeout of the server that is to lead next.
     :param standby: what a cut-over does on the new nodes.
     :param priors: where the record of a cut-over is kept.
+    :param database: name of the zone's database, for messages.
     :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
     :param max_outage_s: a cut-over that takes longer is taken back, if it still can be.
     :param require_lock: raises LockedError if another run took the lock of this one.
+    :param watch: called between two looks of every wait; what it raises ends the wait.
     """
 
     api: ZoneApi
@@ -76,9 +78,11 @@ class Site:
     gates: Gates
     standby: StandBy
     priors: Note[Prior]
+    database: str = "opennebula"
     accepted: frozenset[str] = frozenset()
     max_outage_s: float = 900.0
     require_lock: Callable[[], None] = lambda: None
+    watch: Callable[[], None] = lambda: None
 
     def endpoint(self, address: str) -> str:
         return f"http://{address}:{self.port}/RPC2"
@@ -139,6 +143,7 @@ class Site:
                 seen = error.message
             if not isinstance(seen, str):
                 return seen
+            self.watch()
             waited = self.clock.monotonic() - begin
             if waited >= timeout_s:
                 raise DeadlineError(
@@ -163,6 +168,8 @@ class Step(ABC):
     stage: ClassVar[Stage | None] = None
     #: Whether it stops and starts the whole zone, so that the quorum cannot be kept.
     restarts_zone: ClassVar[bool] = False
+    #: Whether the zone is down until it is done. It is planned alone, and waits for nothing.
+    is_urgent: ClassVar[bool] = False
 
     @property
     @abstractmethod

@@ -1,6 +1,6 @@
 """What is told of a start that failed."""
 
-from onebaton.node.frontend import explain_end
+from onebaton.node.service import explain_end
 
 LOG = """\
 Sun Nov 22 14:56:34 2026 [Z0][ONE][I]: Starting OpenNebula 6.10.0

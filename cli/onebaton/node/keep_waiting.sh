@@ -1,0 +1,111 @@
+# shellcheck shell=bash
+# Start oned, and keep it from disturbing the zone until it follows a leader, however long its start
+# takes. Runs as a unit of its own, so that it does not depend on onebaton (docs/opennebula.md,
+# "A waiting server").
+#
+# starting  A transaction locks the row RAFT_STATE, and a firewall rejects all calls of Raft.
+# ready     oned has become a candidate in $term, and is blocked at that row before it asks for a
+#           vote. It has read its server list for good, and its term cannot rise.
+# admitted  Other servers can call it. The leader's first call makes it a follower, and it reads its
+#           log again. Then the row is released, the firewall rules go, and the unit is enabled.
+#
+# If anything else happens, oned is stopped and masked.
+: "${vips:?}" "${address:?}" "${port:?}" "${database:?}" "${timeout_ms:?}"
+# A server that the zone lists is admitted after this many seconds, even if onebaton was killed.
+: "${patience_s:?}"
+source unit.sh
+
+declare -i term  # set by start_waiting.sh
+is_following=no
+leave() { [ $is_following = yes ] || { mask_unit; kill_oned; drop_lock; }; }
+trap leave EXIT
+trap '' PIPE
+
+# call METHOD PARAMETERS: set $answer. Only builtins are used, so that no process has the password
+# in its arguments, and a server can wait for days at no cost.
+call() {
+  local session body api
+  answer=''
+  IFS= read -r session < /var/lib/one/.one/one_auth || true
+  session=${session//'&'/'&amp;'}
+  session=${session//'<'/'&lt;'}
+  session=${session//'>'/'&gt;'}
+  body="<?xml version=\"1.0\"?><methodCall><methodName>$1</methodName><params>"
+  body+="<param><value><string>$session</string></value></param>$2</params></methodCall>"
+  { exec {api}<>"/dev/tcp/$address/$port"; } 2>/dev/null || return 0
+  printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n%s' \
+    ${#body} "$body" >&$api || true
+  read -r -d '' -t 5 -u $api answer || true
+  exec {api}>&-
+}
+
+candidate=1 follower=2
+# Set $role and $seen_term; both are empty without an answer.
+read_status() {
+  role='' seen_term=''
+  call one.zone.raftstatus ''
+  [[ $answer =~ [\;\<]STATE(\&gt\;|\>)([0-9]) ]] || return 0
+  role=${BASH_REMATCH[2]}
+  [[ $answer =~ [\;\<]TERM(\&gt\;|\>)([0-9]+) ]]
+  seen_term=${BASH_REMATCH[2]}
+}
+
+# An empty heartbeat in its own term writes nothing, and restarts its election timer.
+send_heartbeat() {
+  local parameters
+  printf -v parameters '<param><value><%s>%s</%s></value></param>' i4 -1 i4 i8 0 i8 \
+    i4 "$seen_term" i4 i8 0 i8 i4 0 i4 i8 0 i8 i4 0 i4 i8 0 i8 string '' string
+  call one.zone.replicate "$parameters"
+}
+
+# Sleep a moment; fail if oned or the client that holds the row has ended.
+pause() {
+  local status=0
+  read -r -t 0.05 -u "${row[0]}" _ || status=$?
+  [ $status -gt 128 ] && [ -d "/proc/$oned" ]
+}
+
+# oned's connections take the timeout for locks when it starts.
+sql -e 'SELECT @@GLOBAL.innodb_lock_wait_timeout' > $waiting/lock-wait
+coproc row { sql --unbuffered "$database"; }
+echo "SET GLOBAL innodb_lock_wait_timeout = 100000000; SET SESSION wait_timeout = 31536000;
+  START TRANSACTION;
+  SELECT 'locked' FROM system_attributes WHERE name = 'RAFT_STATE' FOR UPDATE;" >&"${row[1]}"
+read -r -t 60 -u "${row[0]}" _
+start_and_wait "$port" "$timeout_ms" > /dev/null
+oned=$(systemctl show -p MainPID --value "$unit")
+
+# After a fast start it is still in its warm-up, which a heartbeat ends.
+until read_status; [ -n "$role" ]; do pause; done
+[ "$role" = $candidate ] || send_heartbeat
+until [ "$role $seen_term" = "$candidate $term" ]; do
+  [ "${seen_term:-0}" -le "$term" ]
+  for _ in 1 2 3 4; do pause; done
+  read_status
+done
+restore_lock_wait
+if [ -e $waiting/outside ]; then sql "$database" < $waiting/outside; fi
+set_waiting_state ready
+
+admit_at=$((SECONDS + patience_s))
+for (( look = 0; ; look++ )); do
+  pause
+  read -r state < $waiting/state
+  if [ "$state" = ready ]; then
+    if [ ! -e $waiting/outside ] && [ $SECONDS -ge $admit_at ]; then admit; fi
+    [ $((look % 20)) = 0 ] || continue
+  fi
+  read_status
+  [ "$role" != $follower ] || break
+  # The term rises only if the lock was lost, for instance in a restart of MariaDB.
+  [ "${seen_term:-$term}" = "$term" ]
+done
+
+# A leader's call with a higher term waits at the row too, before it restarts the election timer.
+send_heartbeat
+is_following=yes
+echo 'ROLLBACK;' >&"${row[1]}"
+[ ! -e $waiting/one ] || mv -f $waiting/one /var/lock/one/one
+systemctl enable --quiet --no-reload "$unit"
+start_web_services
+forget_waiting

@@ -1,0 +1,238 @@
+"""Starts and stops ``oned`` on front-end machines, over ssh."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from onebaton import shell
+from onebaton.config.schema import ClusterConfig
+from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
+from onebaton.model import GRPC_PORT, Host, Server, WaitingState
+from onebaton.node import object_xml, raft_log
+from onebaton.node.mariadb import NodeDatabase, sql
+from onebaton.node.oned_log import hide_secrets
+from onebaton.node.ssh import Ssh
+from onebaton.parallel import on_each
+from onebaton.ports import Clock, Reporter
+
+SHORT_TIMEOUT_S = 30.0
+#: A waiting server that the zone lists admits itself this long after it is ready.
+ADMIT_AFTER_S = 60
+#: Seconds between two looks while waiting.
+LOOK_S = 0.5
+#: This much of a stop's time is reserved for SIGKILL and cleaning up.
+LAST_RESORT_S = 30.0
+#: Seconds in which a server that is stopped for good answers requests in progress.
+DRAIN_S = 0.2
+#: Seconds after a leader's drain in which its followers still confirm records.
+AFTER_DRAIN_S = 0.15
+#: Exit statuses of scripts: ``oned`` did not answer in time; it ended instead of starting.
+TOO_SLOW, ENDED = 91, 92
+
+#: Prints the last lines of what ``oned`` said; they may hold secrets.
+LOG_SCRIPT = """journalctl -u opennebula.service -n 15 -o cat --no-pager 2>/dev/null || true
+tail -n 40 /var/log/one/oned.log 2>/dev/null || true
+"""
+
+
+def explain_end(said: str) -> list[str]:
+    """The lines printed by :data:`LOG_SCRIPT` that say why ``oned`` ended, without secrets."""
+    lines = [line for line in said.splitlines() if line.strip()]
+    errors = [line for line in lines if "[E]" in line or "Error" in line or "Cannot" in line]
+    return [hide_secrets(line) for line in (errors or lines)[-8:]]
+
+
+@dataclass(frozen=True, slots=True)
+class OnedService:
+    """The part of the port ``FrontEnds`` that controls ``opennebula.service``."""
+
+    ssh: Ssh
+    config: ClusterConfig
+    reporter: Reporter
+    clock: Clock
+
+    @property
+    def _vips(self) -> str:
+        """All virtual IPs, as scripts take them."""
+        return " ".join(vip.address for vip in self.config.zone.vips)
+
+    def _db(self, host: Host) -> NodeDatabase:
+        return NodeDatabase(self.ssh, host, self.config.database.name)
+
+    # Starting oned
+
+    def start(self, host: Host, *, timeout_s: float) -> None:
+        deadline = self.clock.monotonic() + timeout_s
+        script = shell.script("node/start.sh", address=host.address)
+        self._run(host, script, "starting opennebula.service")
+        while True:
+            seen = self._look(host)
+            if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
+                return
+            ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
+            if ended or (seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")):
+                raise self._failed_start(host, seen)
+            self._wait(deadline, f"oned on {host.name} to start", seen["SubState"])
+
+    def start_waiting(
+        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
+    ) -> None:
+        database = self._db(host)
+        lists = (future, object_xml.held(server)) if future else ()
+        statements = [object_xml.statement(database, one, enabled=False) for one in lists]
+        keeper = shell.script(
+            "node/keep_waiting.sh",
+            vips=self._vips,
+            address=host.address,
+            port=self.config.zone.port,
+            database=database.name,
+            timeout_ms=f"{(self.config.rollout.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
+            patience_s=ADMIT_AFTER_S,
+        )
+        script = shell.script(
+            "node/start_waiting.sh",
+            vips=self._vips,
+            address=host.address,
+            port=self.config.zone.port,
+            grpc_port=GRPC_PORT,
+            database=database.name,
+            term=term,
+            keeper=keeper,
+        )
+        stdin = "".join(f"{statement}\n" for statement in statements).encode()
+        self._run(host, script, "starting oned as a waiting server", stdin=stdin)
+
+    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+        deadline = self.clock.monotonic() + timeout_s
+        script = shell.script("node/look_waiting.sh", seconds=2)
+        while (state := self._run(host, script, "waiting for oned").strip()) == "starting":
+            if self.clock.monotonic() > deadline:
+                self.cut_off_leader(host, drain_s=0.0)
+                raise DeadlineError(
+                    f"oned on {host.name} did not start within {timeout_s:g} s, and was stopped",
+                    resolution=f"Read /var/log/one/oned.log on {host.name}. If the machine is only "
+                    "slow, raise rollout.timeouts.start_s. Then run the same command again.",
+                )
+            self.reporter.progress(f"waiting for oned on {host.name} to start")
+        if state not in (WaitingState.READY.value, WaitingState.ADMITTED.value):
+            seen = self._look(host)
+            self.cut_off_leader(host, drain_s=0.0)
+            raise self._failed_start(host, seen)
+
+    def admit(self, host: Host, *, term: int) -> None:
+        self._run(host, shell.script("node/admit.sh", term=term), "admitting oned to the zone")
+
+    def restart_alone(self, host: Host, server: Server) -> None:
+        database = self._db(host)
+        alone = object_xml.statement(database, (server,), enabled=False)
+        # The row is for the election. The record comes after any that would list others again.
+        record = sql(
+            "node/append_record.sql",
+            sqlcmd=raft_log.encode(alone.encode()),
+            no_index=raft_log.NO_INDEX,
+        )
+        script = shell.script(
+            "node/lead_alone.sh", vips=self._vips, database=database.name, server=server.known_as
+        )
+        stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
+        self._run(host, script, "restarting oned as the only server", stdin=stdin)
+
+    def _look(self, host: Host) -> dict[str, str]:
+        """The unit's state; ``listening`` counts sockets on the API's port."""
+        script = f"""systemctl show -p ActiveState,SubState,Result,Job opennebula.service
+echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
+        printed = self._run(host, script, "looking at opennebula.service")
+        pairs = dict(line.split("=", 1) for line in printed.splitlines() if "=" in line)
+        # Older versions of systemd leave out empty values.
+        return {"Job": "", "Result": "", **pairs}
+
+    def _failed_start(self, host: Host, seen: Mapping[str, str]) -> StepFailedError:
+        """Stop the unit, so that systemd does not start it again later, and say why it failed."""
+        self._run(host, "systemctl stop --no-block opennebula.service || true", "giving up a start")
+        said = self._run(host, LOG_SCRIPT, "reading oned.log")
+        resolution = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
+        if "Cannot start oned, opening lock file" in said:
+            resolution = f"Another oned holds /var/lock/one/one on {host.name}: end it first."
+        elif "Database version mismatch" in said:
+            resolution = (
+                "The image needs another database schema than onebaton noted for it: bake it again "
+                "(`onebaton bake --force`), or add it again with the right --schema."
+            )
+        result = "" if seen["Result"] in ("", "success") else f" ({seen['Result']})"
+        return StepFailedError(
+            f"oned on {host.name} ended instead of starting{result}",
+            details=explain_end(said),
+            resolution=resolution,
+        )
+
+    # Stopping oned
+
+    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
+        self.reporter.progress(f"waiting for oned on {host.name} to stop")
+        if mask:
+            self.cut_off_leader(host, drain_s=DRAIN_S)
+        else:
+            sigterm_s = f"{max(timeout_s - LAST_RESORT_S, timeout_s / 2):.0f}"
+            script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=sigterm_s)
+            self._end(host, script, timeout_s)
+
+    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+        look_s = 0.03  # one look for unanswered requests, with the pause after it
+        script = shell.script(
+            "node/cut_off.sh",
+            vips=self._vips,
+            port=self.config.zone.port,
+            grpc_port=GRPC_PORT,
+            looks=f"{drain_s * 5 / look_s:.0f}",
+            looks_in_drain=f"{drain_s / look_s:.0f}",
+            pause_s=look_s / 3,
+        )
+        self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
+
+    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
+        # All are stopped at the same time: the observation before has opened the ssh connections.
+        after_s = f"{drain_s + AFTER_DRAIN_S:.3f}"
+        follower = shell.script("node/freeze.sh", vips=self._vips, after_s=after_s)
+
+        def end(host: Host) -> None:
+            if host == leader:
+                self.cut_off_leader(host, drain_s=drain_s)
+            else:
+                self._end(host, follower, drain_s + SHORT_TIMEOUT_S)
+
+        outcomes = on_each([leader, *others], end)
+        failed = {host.name: error for host, error in outcomes.items() if error is not None}
+        if not failed:
+            return
+        details = [f"{host.name}: stopped" for host in outcomes if host.name not in failed]
+        for name, error in failed.items():
+            details += [f"{name}: {error.message}", *error.details[:3]]
+        if all(isinstance(error, StepFailedError) for error in failed.values()):
+            raise StepFailedError(
+                f"{', '.join(failed)} did not stop",
+                details=details,
+                resolution="Log in there, end oned, take the virtual IP off, then run the same "
+                "command again.",
+            )
+        raise UnavailableError(
+            f"{', '.join(failed)} may still run",
+            details=details,
+            resolution="Reach the machine and stop oned there, or switch it off; then run the "
+            "same command again.",
+        )
+
+    def _end(self, host: Host, script: str, timeout_s: float) -> None:
+        self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
+
+    def _run(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> str:
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
+
+    def _wait(self, deadline: float, what: str, seen: str) -> None:
+        """Report what is waited for, and sleep; DeadlineError if the deadline is over."""
+        if self.clock.monotonic() > deadline:
+            raise DeadlineError(
+                f"timed out waiting for {what}",
+                details=[f"last seen: {seen}"],
+                resolution="Look at the machine, then run the same command again.",
+            )
+        self.reporter.progress(f"waiting for {what} ({seen})")
+        self.clock.sleep(LOOK_S)

@@ -1,0 +1,86 @@
+"""How a new server enters a zone: it is started as a waiting server, and listed when it is ready.
+
+A waiting server runs without taking part in Raft, for as long as needed
+(docs/opennebula.md, "A waiting server"). :func:`list_server` is the only place that adds a server
+to a zone that has one already.
+"""
+
+from collections.abc import Sequence
+
+from onebaton.errors import StepFailedError, UnavailableError
+from onebaton.model import Host, RaftState, Server, WaitingState
+from onebaton.rollout.steps.step import Site, require_leads
+
+#: The term in which a new server waits. No leader has a lower one.
+FIRST_TERM = 1
+
+
+def start_outside(
+    site: Site, host: Host, server: Server, servers: Sequence[Server], *, steered: bool
+) -> None:
+    """Begin to start a waiting server that the zone does not list yet.
+
+    :param servers: the zone's servers after all joins.
+    """
+    site.configure(host, server.id, servers, steered=steered)
+    site.frontends.start_waiting(host, server, term=FIRST_TERM, future=servers)
+
+
+def is_waiting_as(
+    site: Site, host: Host, server: Server, servers: Sequence[Server], *, steered: bool
+) -> bool:
+    """Whether :func:`start_outside` was called with these arguments, and the server still waits."""
+    facts = site.frontends.facts(host)
+    known, expected = (
+        {one.partition("#")[0] for one in names}
+        for names in (facts.known_servers, (one.known_as for one in servers))
+    )
+    return (
+        facts.waiting in (WaitingState.STARTING, WaitingState.READY)
+        and facts.server_id == server.id
+        and facts.election_timeout_ms == site.timeout_ms(steered=steered)
+        and known == expected
+    )
+
+
+def list_server(site: Site, leader: Server, host: Host, server: Server) -> None:
+    """Add a waiting server to the zone, if it is running and ready at this moment.
+
+    It counts for the quorum at once. If the zone has one server, or one that is down, no write is
+    acknowledged without it. So this is checked here, for every server, whatever was planned.
+
+    :raises StepFailedError: if it is not ready, or gets another id; it is stopped then.
+    """
+    term = require_leads(site, leader).term
+    site.frontends.admit(host, term=term)
+    try:
+        _require_ready(site, server, term)
+        given = site.api.add_server(leader.endpoint, server.name, server.endpoint)
+        if given != server.id:
+            raise StepFailedError(
+                f"the zone calls {host.name} server {given}, and it was started as "
+                f"{server.id}: the zone's servers were changed meanwhile",
+                resolution="It was stopped. Run the same command again: it resumes from there.",
+            )
+    except StepFailedError:
+        site.frontends.cut_off_leader(host, drain_s=0.0)
+        raise
+
+
+def _require_ready(site: Site, server: Server, term: int) -> None:
+    """Check that it answers at the endpoint that will be listed, and cannot depose the leader."""
+    try:
+        own = site.api.raft_status(server.endpoint)
+    except UnavailableError as error:
+        seen = error.message
+    else:
+        # It follows already if a leader still has it in memory from an earlier listing.
+        can_follow = own.state in (RaftState.CANDIDATE, RaftState.FOLLOWER)
+        if can_follow and own.server_id == server.id and own.term <= term:
+            return
+        seen = f"server {own.server_id}, {own.state.name.lower()} in term {own.term}"
+    raise StepFailedError(
+        f"{server.name} is not ready to follow the leader, and was not listed",
+        details=[f"seen: {seen}", f"needed: server {server.id}, in term {term} at most"],
+        resolution="It was stopped. Run the same command again: it starts the server again.",
+    )

@@ -1,0 +1,102 @@
+"""The step that ends the outage of a new zone whose second server has failed.
+
+Of two servers both are needed, and a new zone passes through that state. If the second one fails,
+the leader waits for it with every write, until its API hangs; the server cannot even be deleted
+(docs/opennebula.md, "A leader without a quorum").
+
+The leader's log has every acknowledged write, because no majority of two is without it. So it is
+restarted as the zone's only server, over ssh, and the second server joins again later.
+"""
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.model import Host, Server, World
+from onebaton.rollout.steps.proof import wait_leads_alone, write_once
+from onebaton.rollout.steps.step import AGAIN, Site, Step, host_of, nodes_wanted
+
+#: A leader that applies no record of its log in this many seconds has no quorum.
+STALLED_S = 2.0
+
+
+def find_recovery(world: World) -> "Recover | None":
+    """The step for a zone of two without a quorum, or for its only server that is restarting."""
+    match world.members:
+        case (only,) if only.raft is None and only.facts is not None and only.facts.oned_active:
+            return Recover(only.server, None)
+        case (one, other) if (leader := world.stalled_leader) is not None:
+            return Recover(leader.server, (other if leader is one else one).server)
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class Recover(Step):
+    """Restart a leader that has no quorum, as the only server of its zone.
+
+    :param failed: the other server; ``None`` if an interrupted run has removed it already.
+    """
+
+    is_urgent = True
+    server: Server
+    failed: Server | None
+
+    @property
+    def id(self) -> str:
+        return f"recover:{self.server.name}"
+
+    def __str__(self) -> str:
+        without = f" without {self.failed.name}, which has failed" if self.failed else " alone"
+        return f"restore the quorum: {self.server.name} leads{without}"
+
+    def check(self, site: Site, world: World) -> bool:
+        """Refuse if another server might lead, or if the zone does take writes.
+
+        This machine may merely be unable to reach the second server.
+        """
+        if self.failed is None:
+            return False
+        others = [n for n, f in world.node_facts.items() if f.oned_active and not f.asks_nobody]
+        if others:
+            raise RefusedError(
+                f"oned runs on {', '.join(others)}, outside of the zone",
+                details=["stop and mask opennebula.service there"],
+            )
+        second = next(m.facts for m in world.members if m.server == self.failed)
+        is_seen_down = second is not None and not second.oned_active
+        if not is_seen_down and not _is_stalled(site, host_of(world, self.server)):
+            raise RefusedError(f"{self.server.name} is not seen without a quorum", resolution=AGAIN)
+        return True
+
+    def apply(self, site: Site, world: World) -> None:
+        """Stop the failed server, and restart the leader without it.
+
+        A machine that does not answer is destroyed while the leader starts: its ``oned`` might come
+        back and force elections. It cannot win one, because its log lacks the last record.
+        """
+        failed = next(m for m in world.members if m.server == self.failed)
+        is_stopped = False
+        if failed.facts is not None:
+            with suppress(OnebatonError):
+                site.frontends.cut_off_leader(failed.host, drain_s=0.0)
+                is_stopped = True
+        site.require_lock()
+        site.frontends.restart_alone(host_of(world, self.server), self.server)
+        if not is_stopped:
+            site.platform.apply(nodes_wanted(site.platform.nodes(), gone={failed.host.name}))
+
+    def verify(self, site: Site, world: World) -> None:
+        host = host_of(world, self.server)
+        site.frontends.start(host, timeout_s=site.timeouts.start_s)
+        wait_leads_alone(site, host)
+
+
+def _is_stalled(site: Site, leader: Host) -> bool:
+    """Whether the leader's database has records that it does not apply, after a test write."""
+    before = site.frontends.log_position(leader)
+    if before.last_index == before.last_applied:
+        with suppress(OnebatonError):
+            write_once(site, site.vip_endpoint)
+    site.clock.sleep(STALLED_S)
+    after = site.frontends.log_position(leader)
+    return before.last_applied == after.last_applied < after.last_index

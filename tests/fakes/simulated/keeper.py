@@ -1,0 +1,53 @@
+"""What ``node/keep_waiting.sh`` does on the machines of a simulated cluster."""
+
+from typing import TYPE_CHECKING
+
+from tests.fakes.simulated.machines import can_win
+from tests.fakes.simulated.raft import Oned
+
+from onebaton.model import RaftState, WaitingState
+from onebaton.node.service import ADMIT_AFTER_S
+
+if TYPE_CHECKING:
+    from tests.fakes.simulated.cluster import SimulatedCluster
+
+
+class Keeper:
+    """Keeps waiting servers out of Raft until they follow a leader, without the tool."""
+
+    def __init__(self, cluster: "SimulatedCluster") -> None:
+        self._cluster = cluster
+        self._held: dict[str, Oned] = {}
+        self._ready_at: dict[str, float] = {}
+
+    def hold(self, oned: Oned, term: int) -> None:
+        """It was just started, and is to wait in this term."""
+        oned.term, oned.voted_for = term - 1, -1
+        oned.is_gated = oned.is_locked = True
+        # A heartbeat ends its warm-up once its API is open.
+        oned.heard_at = min(oned.heard_at, oned.opens_at)
+        self._held[oned.machine] = oned
+
+    def tick(self, now: float) -> None:
+        for name, oned in list(self._held.items()):
+            if self._cluster.raft.oneds.get(name) is not oned:
+                del self._held[name]
+            elif name in self._cluster.raft.no_database:
+                self._cluster.kill(name)  # the lock is lost
+            else:
+                self._advance(oned, now)
+
+    def _advance(self, oned: Oned, now: float) -> None:
+        machine = self._cluster.machines[oned.machine]
+        if machine.waiting is WaitingState.STARTING:
+            if oned.is_blocked and oned.opens_at <= now:
+                machine.waiting, self._ready_at[oned.machine] = WaitingState.READY, now
+        elif machine.waiting is WaitingState.READY:
+            is_due = now >= self._ready_at[oned.machine] + ADMIT_AFTER_S
+            if is_due and can_win(oned.database):
+                machine.waiting, oned.is_gated = WaitingState.ADMITTED, False
+        elif oned.state is RaftState.FOLLOWER:
+            oned.is_locked = oned.is_blocked = False
+            oned.heard_at = now
+            machine.waiting, machine.enabled = None, True
+            del self._held[oned.machine]
