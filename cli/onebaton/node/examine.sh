@@ -35,8 +35,9 @@ if [ -e /var/lib/one/.onebaton-new ]; then
   echo "left_secrets=/var/lib/one/.onebaton-new holds secrets that were not put in place"
 fi
 if nft list table inet onebaton_cut >/dev/null 2>&1 ||
-    iptables -w 1 -S INPUT 2>/dev/null | grep -q -- "--dports $port,.*--reject-with tcp-reset"; then
-  echo "left_cut=a packet filter rule refuses clients of port $port"
+    iptables -w 1 -S INPUT 2>/dev/null | grep -E >/dev/null -- \
+      "^-A INPUT ! -i lo .*--dports? ${port}[, ].*--tcp-flags .* -j (DROP|REJECT)"; then
+  echo "left_cut=a packet filter rule blocks clients of port $port"
 fi
 echo "records=$(sql "$database" -e 'SELECT COUNT(*) FROM logdb' 2>/dev/null || true)"
 sizes=$(sql -e "SELECT COALESCE(SUM(IF(table_name = 'logdb', data_length + index_length, 0)), 0),
