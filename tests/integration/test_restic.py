@@ -218,3 +218,30 @@ def test_the_password_is_in_no_argument(restic: Restic, monkeypatch: pytest.Monk
     restic.save_large(DATABASE, printing(f"{DUMP}; sleep 0.5"), at=time.time(), tags={NAME: "x"})
     assert "restic" in seen[0]
     assert PASSWORD not in seen[0]
+
+
+def test_restics_own_variables_do_not_override_the_configuration(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    (tmp_path / "other").write_text("another password\n")
+    (tmp_path / "place").write_text(f"{tmp_path / 'elsewhere'}\n")
+    exported = {
+        "RESTIC_PASSWORD": "another password",
+        "RESTIC_PASSWORD_FILE": str(tmp_path / "other"),
+        "RESTIC_PASSWORD_COMMAND": "echo another password",
+        "RESTIC_REPOSITORY": str(tmp_path / "elsewhere"),
+        "RESTIC_REPOSITORY_FILE": str(tmp_path / "place"),
+        "RESTIC_FROM_REPOSITORY": str(tmp_path / "elsewhere"),
+    }
+    restic = repository(tmp_path, "lab")
+    with monkeypatch.context() as patch:
+        for name, value in exported.items():
+            patch.setenv(name, value)
+        restic.prepare()
+        restic.save(FILES, b"files", at=time.time(), tags={})
+    assert [one.path for one in restic.snapshots()] == [FILES]
+    assert not (tmp_path / "elsewhere").exists()
+
+
+def test_nothing_is_outdated_without_a_full_backup(restic: Restic):
+    assert restic.outdated(FILES, {"daily": 2}) == frozenset()

@@ -37,6 +37,9 @@ STORING = "storing a backup"
 CHUNK_BYTES = 1 << 20
 #: The last line of a dump by mariadb-dump.
 DUMP_END = b"-- Dump completed"
+#: restic's variables that select a repository or its key. Most of them take precedence over
+#: RESTIC_REPOSITORY and RESTIC_PASSWORD, or conflict with them.
+_SELECTING = ("RESTIC_REPOSITORY", "RESTIC_PASSWORD", "RESTIC_KEY_HINT", "RESTIC_FROM_")
 #: Starts a program that prints a dump. It is called again if the repository was locked.
 Source = Callable[[], AbstractContextManager[Pipe]]
 
@@ -182,7 +185,8 @@ class Restic:
             *("--path", path, *rules),
             what="choosing the backups to keep",
         )
-        groups = json.loads(said) or ()
+        # restic prints nothing if there is no such file.
+        groups = json.loads(said.strip() or "null") or ()
         return frozenset(one["id"] for group in groups for one in group["remove"] or ())
 
     def remove(self, ids: Sequence[str]) -> None:
@@ -236,6 +240,8 @@ class Restic:
     def _environment(self) -> dict[str, str]:
         """Where restic finds the repository; its password is in no argument."""
         return {
+            # restic treats an empty variable as unset.
+            **{name: "" for name in os.environ if name.startswith(_SELECTING)},
             "RESTIC_REPOSITORY": self.place,
             "RESTIC_PASSWORD": self.password.reveal(),
             "RESTIC_CACHE_DIR": str(self.cache),
