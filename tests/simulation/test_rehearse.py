@@ -352,3 +352,24 @@ def test_killed_at_any_point_the_next_rehearsal_finds_and_clears_what_is_left():
         assert view.refusals == (), points[number]
         assert there.standing() == before, points[number]
         assert not there.migrations.left, points[number]
+
+
+def test_files_that_the_first_migration_creates_are_reported(monkeypatch):
+    there = stage()
+    files = {"one_auth": "digest"}
+    migrate = there.migrations.migrator.migrate
+
+    def migrate_and_create(tables):
+        files["oneks_auth"] = "digest"
+        return migrate(tables)
+
+    monkeypatch.setattr(there.migrations.migrator, "migrate", migrate_and_create)
+    monkeypatch.setattr(there.migrations, "secret_files", lambda _host: dict(files))
+
+    assert there.rehearse().files == ("oneks_auth: new",)
+
+
+def test_an_accepted_file_is_not_reported_as_a_table():
+    view = stage().rehearse("/etc/one/sched.conf", "documents_pool")
+
+    assert view.notes == ("documents_pool was accepted to lose rows and loses none",)

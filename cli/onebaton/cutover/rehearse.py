@@ -288,6 +288,8 @@ class Rehearsal:
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
         site, migrations, watch = self.site, self.migrations, self._watch
+        # Before any migration: the first one creates files that later ones leave alone.
+        files = migrations.secret_files(host)
         failed = self._migrate_ahead(host)
         # What production wrote meanwhile has to be brought over in batches.
         self._level(source.host, host, "log shipped again until level")
@@ -299,7 +301,6 @@ class Rehearsal:
         site.reporter.progress("copying the database beside the warm one")
         migrations.copy(host, timeout_s=site.timeouts.seed_s)
         watch.since(begin, "copy beside the warm database")
-        files = migrations.secret_files(host)
         before = migrations.contents(host)
         site.reporter.progress("onedb upgrade of the copy")
         upgrade = migrations.upgrade(host, timeout_s=ONEDB_TIMEOUT_S)
@@ -473,8 +474,9 @@ def compare(
 def needless(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str, ...]:
     """Name the tables that were accepted to lose rows and lose none: the name may be mistyped."""
     lost = {table.name for table in tables if table.accepted}
+    named = {name for name in accepted if not name.startswith("/")}  # the others are files
     return tuple(
-        f"{name} was accepted to lose rows and loses none" for name in sorted({*accepted} - lost)
+        f"{name} was accepted to lose rows and loses none" for name in sorted(named - lost)
     )
 
 
