@@ -493,7 +493,7 @@ def _write_password(production: Cluster, clone: Clone) -> None:
 def write_config(production: Cluster, clone: Clone) -> None:
     """Write the clone's own ``cluster.yaml``."""
     from onebaton.clone.clone import CONFIG_FILE, derive_config
-    from onebaton.config.load import written
+    from onebaton.config.yaml_file import written
 
     folder = production.clone_folder(clone.name)
     folder.mkdir(parents=True, exist_ok=True)

@@ -1,17 +1,13 @@
 """Reads a ``cluster.yaml``, and lists all its mistakes at once, each with its line.
 
-ruamel.yaml gives the file's values with their lines, pydantic checks each value by itself
-(:mod:`onebaton.config.schema`), and the rules at the end of this module find values that contradict
-each other.
+:mod:`onebaton.config.yaml_file` gives the file's values with their lines, pydantic checks each
+value by itself (:mod:`onebaton.config.schema`), and the rules at the end of this module find values
+that contradict each other.
 """
 
 import difflib
-import io
 import os
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 from itertools import combinations, product
 from pathlib import Path
@@ -21,9 +17,6 @@ import pydantic
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import ErrorDetails
 from pydantic_core.core_schema import ModelSchema
-from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from onebaton.config.schema import (
     AwsConfig,
@@ -42,10 +35,8 @@ from onebaton.config.types import (
     kind_of,
     sections_in,
 )
-from onebaton.errors import ConfigError
+from onebaton.config.yaml_file import Location, YamlFile, split_name
 
-#: Where a value is in the file: keys, and positions in lists.
-Location = tuple[str | int, ...]
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
 #: A subnet's place, such as ``clones.subnets[0]``, and the subnet.
@@ -53,13 +44,8 @@ Range = tuple[str, IPv4Network]
 T = TypeVar("T")
 S = TypeVar("S", bound=Section)
 
-#: ``${NAME}``; ``$${`` stands for ``${`` itself.
-_VARIABLE = re.compile(r"\$(\$\{)|\$\{([^}]*)\}")
-_VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 #: Addresses for documentation.
 EXAMPLES = IPv4Network("192.0.2.0/24")
-#: Stands for the line of a value that the command line gave.
-_COMMAND_LINE = 0
 
 #: Messages by pydantic's name for a mistake. For all others, pydantic's own text is used.
 _WORDS = {
@@ -103,7 +89,7 @@ def load(
     :param examples: accept the addresses of a file that ``onebaton init`` has just written.
     :raises ConfigError: if it has mistakes; ``details`` lists them as ``FILE:LINE: KEY: MESSAGE``.
     """
-    file = _File(
+    file = YamlFile(
         path,
         os.environ if environ is None else environ,
         resolution=f"Correct it and look again: onebaton config check --config {path}",
@@ -114,11 +100,11 @@ def load(
     if state is not None:
         file.override(data, ("state",), state if "://" in state else str(Path(state).absolute()))
     context = {FOLDER: path.absolute().parent, FILES: files}
-    config = file.validate(ClusterConfig, data, context)
+    config = _validate(file, ClusterConfig, data, context)
     known = config or _right_settings(ClusterConfig, data, context)
     conflicts = [*_find_conflicts(known), *([] if examples else _until_wrong(_examples(known)))]
     for name, message in conflicts:
-        file.add_mistake(_split(name), message)
+        file.add_mistake(split_name(name), message)
     if file.mistakes or config is None:
         raise file.error()
     return config
@@ -129,21 +115,11 @@ def load_section(path: Path, section: type[S], *, resolution: str) -> S:
 
     :raises ConfigError: if it has mistakes; ``details`` lists them as of :func:`load`.
     """
-    file = _File(path, None, resolution)
-    found = file.validate(section, file.read(), {})
+    file = YamlFile(path, None, resolution)
+    found = _validate(file, section, file.read(), {})
     if found is None or file.mistakes:
         raise file.error()
     return found
-
-
-def written(data: Mapping[str, object], *, head: str) -> str:
-    """A text that :func:`load` reads back as these plain values, below ``head`` as a comment."""
-    out = io.StringIO()
-    yaml = YAML(typ="safe", pure=True)
-    yaml.default_flow_style = False
-    yaml.dump(data, out)
-    # Nothing in these texts stands for an environment variable.
-    return f"# {head}\n{out.getvalue().replace('${', '$${')}"
 
 
 def schema() -> dict[str, object]:
@@ -164,208 +140,19 @@ class _DescribedSchema(GenerateJsonSchema):
         return found
 
 
-# Reading
-
-
-@dataclass(slots=True)
-class _File:
-    """A file being read: the line of each value, and what is wrong so far.
-
-    :ivar environ: where ``${NAME}`` is looked up; ``None`` if the file is plain YAML, where that
-        stands for itself and ``<<`` takes over the keys of another mapping.
-    :ivar unreadable: places whose value is not known: further mistakes there mean nothing.
-    """
-
-    path: Path
-    environ: Mapping[str, str] | None
-    resolution: str
-    lines: dict[Location, int] = field(default_factory=dict)
-    mistakes: set[tuple[int, str, str]] = field(default_factory=set)
-    unreadable: set[Location] = field(default_factory=set)
-    _yaml: YAML = field(default_factory=lambda: YAML(typ="safe", pure=True))
-    _open: list[Node] = field(default_factory=list)
-
-    def read(self) -> dict[str, object]:
-        """The file's plain values."""
-        root = self._compose()
-        self.lines[()] = 1
-        if not isinstance(root, MappingNode):
-            self.mistakes.add((1, "", "the file holds no keys" if root else "the file is empty"))
-            raise self.error()
-        return self._mapping(root, ())
-
-    def override(self, data: dict[str, object], location: tuple[str, ...], value: str) -> None:
-        """Set a value that the command line gave, if the file has the section for it."""
-        inner: object = data
-        for key in location[:-1]:
-            inner = inner.get(key) if isinstance(inner, dict) else None
-        if isinstance(inner, dict):
-            inner[location[-1]] = value
-            self.lines[location] = _COMMAND_LINE
-            self.unreadable.discard(location)
-            self.mistakes = {known for known in self.mistakes if known[1] != _dotted(location)}
-
-    def validate(
-        self, section: type[S], data: Mapping[str, object], context: Mapping[str, object]
-    ) -> S | None:
-        """The values as a section; if there are mistakes, notes them and returns ``None``."""
-        try:
-            return section.model_validate(data, context=dict(context))
-        except pydantic.ValidationError as error:
-            for found in error.errors(include_url=False):
-                self.add_mistake(*_translate(section, found))
-        return None
-
-    def add_mistake(self, location: Location, message: str) -> None:
-        """Note a mistake at the line of its value, or of the section that lacks the value."""
-        if any(location[: len(place)] == place for place in self.unreadable):
-            return
-        end = next(end for end in range(len(location), -1, -1) if location[:end] in self.lines)
-        self.mistakes.add((self.lines[location[:end]], _dotted(location), message))
-
-    def error(self) -> ConfigError:
-        count = len(self.mistakes)
-        details = []
-        for line, key, message in sorted(self.mistakes):
-            if line == _COMMAND_LINE:
-                place = "--version" if key == "image.version" else "--state"
-            else:
-                place = f"{self.path}:{line}"
-            details.append(": ".join(part for part in (place, key, message) if part))
-        return ConfigError(
-            f"{self.path} has {'a mistake' if count == 1 else f'{count} mistakes'}",
-            details=details,
-            resolution=self.resolution,
-        )
-
-    def _compose(self) -> Node | None:
-        try:
-            text = self.path.read_text(encoding="utf-8")
-        except FileNotFoundError:
-            raise ConfigError(
-                f"there is no configuration file {self.path}",
-                resolution="Go to the folder that has it, or name it: --config FILE. If there is "
-                "none yet: `onebaton adopt` for a zone that exists, `onebaton init` for a new one.",
-            ) from None
-        except UnicodeDecodeError:
-            raise ConfigError(
-                f"{self.path} is not text in UTF-8",
-                resolution="Save it as UTF-8, or name another file.",
-            ) from None
-        except OSError as error:
-            raise ConfigError(
-                f"{self.path} cannot be read: {error.strerror}",
-                resolution="Make it readable for the user who runs this, or name another file.",
-            ) from None
-        try:
-            return self._yaml.compose(text)  # type: ignore[no-any-return] # compose has no types
-        except MarkedYAMLError as error:
-            # Only the problem: what the library quotes of the file might be a secret.
-            mark = error.problem_mark or error.context_mark
-            problem = error.problem or error.context or "cannot be understood"
-            line = mark.line + 1 if mark else 1
-            self.mistakes.add((line, "", f"this is not YAML: {problem}"))
-        except YAMLError:
-            self.mistakes.add((1, "", "this is not YAML: it holds forbidden characters"))
-        raise self.error() from None
-
-    def _plain(self, node: Node, location: Location) -> object:
-        if any(node is outer for outer in self._open):
-            self._give_up(location, "refers to itself")
-            return None
-        self._open.append(node)
-        try:
-            if isinstance(node, MappingNode):
-                return self._mapping(node, location)
-            if isinstance(node, SequenceNode):
-                return self._sequence(node, location)
-            return self._scalar(node, location)
-        finally:
-            self._open.pop()
-
-    def _give_up(self, location: Location, message: str) -> None:
-        self.add_mistake(location, message)
-        self.unreadable.add(location)
-
-    def _mapping(self, node: MappingNode, location: Location) -> dict[str, object]:
-        values: dict[str, object] = {}
-        first: dict[str, int] = {}
-        if self.environ is None:
-            try:
-                self._yaml.constructor.flatten_mapping(node)
-            except YAMLError:
-                self._give_up(location, "has a << that YAML cannot read")
-                return values
-        # The keys that << takes over come first, and the mapping may give them again.
-        taken_over = len(getattr(node, "merge", None) or ())
-        for number, (key_node, value_node) in enumerate(node.value):
-            line = key_node.start_mark.line + 1
-            if not isinstance(key_node, ScalarNode):
-                self.mistakes.add((line, _dotted(location), "a key must be one word"))
-                continue
-            key = str(key_node.value)
-            here = (*location, key)
-            if key in first:
-                message = f"is here twice, first in line {first[key]}"
-                self.mistakes.add((line, _dotted(here), message))
-                continue
-            self.lines[here] = line
-            if number >= taken_over:
-                first[key] = line
-            values[key] = self._plain(value_node, here)
-        # A key without a value counts as no key.
-        return {key: value for key, value in values.items() if value is not None}
-
-    def _sequence(self, node: SequenceNode, location: Location) -> tuple[object, ...]:
-        values = []
-        for number, value_node in enumerate(node.value):
-            here = (*location, number)
-            self.lines[here] = value_node.start_mark.line + 1
-            values.append(self._plain(value_node, here))
-        return tuple(values)
-
-    def _scalar(self, node: Node, location: Location) -> object:
-        try:
-            value = self._yaml.constructor.construct_object(node)
-        except (YAMLError, ValueError):
-            self._give_up(location, "has a value that YAML cannot read")
-            return None
-        if not isinstance(value, str) or self.environ is None:
-            return value
-        known = len(self.mistakes)
-        text = _VARIABLE.sub(partial(self._variable, location), value)
-        if len(self.mistakes) > known:
-            self.unreadable.add(location)
-        return text
-
-    def _variable(self, location: Location, match: re.Match[str]) -> str:
-        escaped, name = match.groups()
-        if escaped:
-            return str(escaped)
-        if not _VARIABLE_NAME.fullmatch(name):
-            self.add_mistake(location, f"${{{name}}} does not name an environment variable")
-        elif self.environ is None or name not in self.environ:
-            self.add_mistake(location, f"the environment variable {name} is not set")
-        else:
-            return self.environ[name]
-        return ""
-
-
-def _dotted(location: Location) -> str:
-    """``network.generations.a[1]``."""
-    text = ""
-    for part in location:
-        text += f"[{part}]" if isinstance(part, int) else f".{part}" if text else part
-    return text
-
-
-def _split(name: str) -> Location:
-    """The opposite of :func:`_dotted`."""
-    parts = re.findall(r"[^.[\]]+", name)
-    return tuple(int(part) if part.isdigit() else part for part in parts)
-
-
 # What pydantic finds, in words
+
+
+def _validate(
+    file: YamlFile, section: type[S], data: Mapping[str, object], context: Mapping[str, object]
+) -> S | None:
+    """The values as a section; if there are errors, notes them in the file and returns ``None``."""
+    try:
+        return section.model_validate(data, context=dict(context))
+    except pydantic.ValidationError as error:
+        for found in error.errors(include_url=False):
+            file.add_mistake(*_translate(section, found))
+    return None
 
 
 def _translate(root: type[Section], found: ErrorDetails) -> tuple[Location, str]:
