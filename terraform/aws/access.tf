@@ -12,10 +12,17 @@ locals {
   }
   client_ports = [for name, port in local.service_ports : port if contains(var.packages, name)]
 
-  # Ports, protocol and who: the zone's own nodes need the API of each other alone.
+  # If a cut-over is interrupted, the old servers ask the new node over ssh whether they may start.
+  among_nodes = [
+    { what = "oned, among the nodes", port = var.oned_port },
+    { what = "oned, among the nodes", port = var.grpc_port },
+    { what = "ssh, among the nodes", port = var.ssh_port },
+  ]
+
+  # Ports, protocol and who.
   rules = concat(
-    [for port in [var.oned_port, var.grpc_port] : {
-      what = "oned, among the nodes", from = port, protocol = "tcp", ranges = [], nodes = true
+    [for rule in local.among_nodes : {
+      what = rule.what, from = rule.port, protocol = "tcp", ranges = [], nodes = true
     }],
     [for port in [var.ssh_port, var.oned_port] : {
       what = "onebaton", from = port, protocol = "tcp", ranges = var.settings.access.operators, nodes = false
@@ -71,12 +78,12 @@ resource "aws_security_group" "nodes" {
 
   # A clone's: each other, and AWS, which is asked for the zone's address.
   dynamic "egress" {
-    for_each = var.reaches == null ? [] : [var.oned_port, var.grpc_port]
+    for_each = var.reaches == null ? [] : local.among_nodes
 
     content {
-      description = "oned, among the nodes"
-      from_port   = egress.value
-      to_port     = egress.value
+      description = egress.value.what
+      from_port   = egress.value.port
+      to_port     = egress.value.port
       protocol    = "tcp"
       self        = true
     }

@@ -203,6 +203,7 @@ def test_its_machines_reach_each_other_and_aws_and_nothing_else(clone: CloneLab)
     )
     clone.platform.apply([clone.spec()])
     assert clone.ways_out() == {
+        (22, "tcp", "nodes"),
         (2633, "tcp", "nodes"),
         (2634, "tcp", "nodes"),
         (443, "tcp", "10.70.0.32/28"),

@@ -158,7 +158,7 @@ def test_only_those_who_need_it_reach_the_nodes(lab: AwsLab):
         )
     }
     assert opened == {
-        *((port, "tcp", "nodes") for port in (2633, 2634)),
+        *((port, "tcp", "nodes") for port in (22, 2633, 2634)),
         *((port, "tcp", "10.9.0.0/16") for port in (22, 2633)),
         *((port, "tcp", "10.8.0.0/16") for port in (2633, 2634, 2616)),
         *((4124, protocol, "10.7.0.0/16") for protocol in ("tcp", "udp")),
