@@ -8,10 +8,12 @@ that contradict each other.
 import difflib
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
 from ipaddress import IPv4Address, IPv4Network
 from itertools import combinations, product
 from pathlib import Path
-from typing import Annotated, TypeVar, get_args, get_origin
+from types import UnionType
+from typing import Annotated, Literal, TypeVar, Union, get_args, get_origin
 
 import pydantic
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
@@ -99,6 +101,7 @@ def load(
         file.override(data, ("image", "version"), version)
     if state is not None:
         file.override(data, ("state",), state if "://" in state else str(Path(state).absolute()))
+    _unquote_settings(file, ClusterConfig, data)
     context = {FOLDER: path.absolute().parent, FILES: files}
     config = _validate(file, ClusterConfig, data, context)
     known = config or _right_settings(ClusterConfig, data, context)
@@ -116,7 +119,9 @@ def load_section(path: Path, section: type[S], *, resolution: str) -> S:
     :raises ConfigError: if it has mistakes; ``details`` lists them as of :func:`load`.
     """
     file = YamlFile(path, None, resolution)
-    found = _validate(file, section, file.read(), {})
+    data = file.read()
+    _unquote_settings(file, section, data)
+    found = _validate(file, section, data, {})
     if found is None or file.mistakes:
         raise file.error()
     return found
@@ -138,6 +143,43 @@ class _DescribedSchema(GenerateJsonSchema):
         for name, text in describe_settings(schema["cls"]).items():
             found["properties"][name]["description"] = text
         return found
+
+
+# Numbers and booleans as text: templates quote them, and ${NAME} is always text
+
+
+def _unquote_settings(file: YamlFile, section: type[Section], data: dict[str, object]) -> None:
+    """Replace each text in ``data`` whose setting takes a number or a boolean."""
+    for name in data.keys() & section.model_fields.keys():
+        data[name] = _unquoted(file, section.model_fields[name].annotation, data[name])
+
+
+def _unquoted(file: YamlFile, kind: object, value: object) -> object:
+    origin, inner = get_origin(kind), get_args(kind)
+    if origin is Annotated:
+        return _unquoted(file, inner[0], value)
+    if origin is tuple and isinstance(value, tuple):
+        return tuple(_unquoted(file, inner[0], entry) for entry in value)
+    if origin is dict and isinstance(value, dict):
+        return {key: _unquoted(file, inner[1], entry) for key, entry in value.items()}
+    if isinstance(value, dict) and (section := _section_for(kind, value)):
+        _unquote_settings(file, section, value)
+    elif origin in (Union, UnionType):
+        for one in inner:
+            value = _unquoted(file, one, value)
+    elif isinstance(value, str):
+        wanted = type(inner[0]) if origin is Literal else kind
+        return file.read_unquoted(value) if wanted in (int, float, bool) else value
+    return value
+
+
+def _section_for(kind: object, value: Mapping[str, object]) -> type[Section] | None:
+    """The section that these keys are for, in a field of this type."""
+    sections = sections_in(kind)
+    if len(sections) > 1:
+        chosen = value.get("kind", kind_of(sections[0]))
+        sections = tuple(section for section in sections if kind_of(section) == chosen)
+    return sections[0] if sections else None
 
 
 # What pydantic finds, in words
@@ -223,19 +265,21 @@ def _right_part(kind: object, value: object, context: Mapping[str, object]) -> o
     plain = get_args(kind)[0] if get_origin(kind) is Annotated else kind
     if get_origin(plain) is tuple and isinstance(value, tuple):
         return tuple(_right_part(get_args(plain)[0], entry, context) for entry in value)
-    if sections := sections_in(plain):
+    if sections_in(plain):
         if not isinstance(value, Mapping):
             return None
-        if len(sections) > 1:
-            kind = value.get("kind", kind_of(sections[0]))
-            sections = tuple(section for section in sections if kind_of(section) == kind)
-        return _right_settings(sections[0], value, context) if sections else None
-    strict = pydantic.ConfigDict(strict=True)
-    adapter = pydantic.TypeAdapter[object](kind, config=strict)  # type: ignore[arg-type] # the type is known at run time only
+        section = _section_for(plain, value)
+        return _right_settings(section, value, context) if section else None
     try:
-        return adapter.validate_python(value, context=dict(context))
+        return _adapter(kind).validate_python(value, context=dict(context))
     except pydantic.ValidationError:
         return None
+
+
+@cache
+def _adapter(kind: object) -> pydantic.TypeAdapter[object]:
+    # Cached, because making one for each entry of long lists takes seconds.
+    return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is known at run time only
 
 
 def _find_conflicts(config: ClusterConfig) -> Iterator[Conflict]:
@@ -307,9 +351,11 @@ def _vips(config: ClusterConfig) -> Iterator[tuple[str, VipConfig]]:
 
 
 def _vips_given_twice(config: ClusterConfig) -> Iterator[Conflict]:
-    for (first, one), (second, other) in combinations(_vips(config), 2):
-        if one.address.ip == other.address.ip:
-            yield f"{second}.address", f"{other.address.ip} is already {first}.address"
+    taken: dict[IPv4Address, str] = {}
+    for place, vip in _vips(config):
+        first = taken.setdefault(vip.address.ip, place)
+        if first != place:
+            yield f"{place}.address", f"{vip.address.ip} is already {first}.address"
 
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:

@@ -48,6 +48,7 @@ from onebaton.config.types import (
     Text,
     UserName,
     Version,
+    ZoneSize,
     absolute,
     files_are_here,
     require_file,
@@ -83,7 +84,7 @@ class ZoneConfig(Section):
     """The zone's name. It is part of the names of nodes and images."""
     id: int = Field(default=0, ge=0)
     """The zone's id in OpenNebula."""
-    size: Literal[1, 3, 5, 7, 9] = 3
+    size: ZoneSize = 3
     """Number of servers."""
     vip: VipConfig
     more_vips: Many[VipConfig] = ()
@@ -713,7 +714,7 @@ class ClonesConfig(Section):
     subnets: Some[Subnet]
     """Subnets for clones: each clone takes the first that is free. A /28 is enough for a clone of
     three servers."""
-    size: Literal[1, 3, 5, 7, 9] = 1
+    size: ZoneSize = 1
     """Number of servers of a clone."""
     ttl: Duration = "3d"
     """How long a clone is kept (90m, 12h, 3d, 1w): after that, `onebaton clone destroy --expired`

@@ -14,7 +14,7 @@ from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from itertools import pairwise
 from pathlib import Path
-from typing import Annotated, Self, TypeVar, get_args
+from typing import Annotated, Literal, Self, TypeVar, get_args
 from urllib.parse import urlsplit
 
 from pydantic import (
@@ -130,7 +130,7 @@ def _existing_folder(value: object, info: ValidationInfo) -> object:
     if not isinstance(value, str):
         return value
     path = Path(absolute(value, info))
-    if files_are_here(info) and not path.is_dir():
+    if files_are_here(info) and not os.path.isdir(path):  # noqa: PTH112 - as in require_file
         raise ValueError(f"there is no folder {path}")
     return path
 
@@ -142,7 +142,7 @@ def files_are_here(info: ValidationInfo) -> bool:
 
 def require_file(path: Path) -> None:
     """Raise ValueError if there is no such file, or it cannot be read."""
-    if not path.is_file():
+    if not os.path.isfile(path):  # noqa: PTH113 - pathlib raises for a name that is too long
         raise ValueError(f"there is no file {path}")
     if not os.access(path, os.R_OK):
         raise ValueError(f"the file {path} cannot be read")
@@ -215,6 +215,11 @@ def _not_empty(values: tuple[object, ...]) -> tuple[object, ...]:
     return values
 
 
+def _no_boolean(value: object) -> object:
+    # Pydantic takes true for the literal 1.
+    return str(value) if isinstance(value, bool) else value
+
+
 T = TypeVar("T")
 #: A list in the file.
 Many = Annotated[tuple[T, ...], Strict(False)]
@@ -232,6 +237,7 @@ Version = Annotated[str, StringConstraints(pattern=_VERSION)]
 Package = Annotated[str, StringConstraints(pattern=_PACKAGE)]
 UserName = Annotated[str, StringConstraints(pattern=_USER)]
 Seconds = Annotated[float, Field(gt=0, le=86400)]
+ZoneSize = Annotated[Literal[1, 3, 5, 7, 9], BeforeValidator(_no_boolean)]
 Port = Annotated[int, Field(ge=1, le=65535)]
 Address = Annotated[IPv4Address, BeforeValidator(_read_address)]
 Interface = Annotated[IPv4Interface, BeforeValidator(_read_interface)]

@@ -1,14 +1,23 @@
-"""Reads a YAML file into plain values with their lines, and writes one."""
+"""Reads a YAML file into plain values with their lines, and writes one.
+
+A ``cluster.yaml`` arrives by pull request, so the work that a file can cause is limited. The limits
+are checked while it is parsed, before any alias is expanded.
+"""
 
 import io
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import takewhile
 from pathlib import Path
+from typing import NamedTuple
 
 from ruamel.yaml import YAML
+from ruamel.yaml.composer import Composer
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.events import AliasEvent
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from onebaton.errors import ConfigError
@@ -16,11 +25,95 @@ from onebaton.errors import ConfigError
 #: Where a value is in the file: keys, and positions in lists.
 Location = tuple[str | int, ...]
 
-#: ``${NAME}``; ``$${`` stands for ``${`` itself.
-_VARIABLE = re.compile(r"\$(\$\{)|\$\{([^}]*)\}")
+#: Limits of a file (docs/start.md). An alias counts as all that it refers to. The file of `onebaton
+#: init --full` has 16 KiB, 5 levels and about 300 keys and values.
+MAX_KIB, MAX_DEPTH, MAX_NODES = 256, 32, 5000
+#: Entries of a list, which rules compare in pairs; characters of a key or a number.
+MAX_ENTRIES, MAX_WORD = 256, 256
+#: How many errors of a file are listed.
+SHOWN_ERRORS = 100
+
+#: ``${NAME}``; ``$${`` stands for ``${`` itself. The bound keeps the search linear.
+_VARIABLE = re.compile(r"\$(\$\{)|\$\{([^}]{0,256})\}")
 _VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 #: Stands for the line of a value that the command line gave.
 _COMMAND_LINE = 0
+
+
+class _LimitError(Exception):
+    """Ends the parsing of a file; its arguments are the line, the key and the message."""
+
+
+class _Extent(NamedTuple):
+    """How much a node holds, with aliases expanded."""
+
+    nodes: int
+    characters: int
+    levels: int
+
+
+class _LimitedComposer(Composer):
+    """Builds the nodes of a file, and stops at the first one that exceeds a limit."""
+
+    def __init__(self, loader: YAML) -> None:
+        super().__init__(loader)
+        # YAML allows it, and the library's warning quotes the file, which might show a secret.
+        self.warn_double_anchors = False
+        self._nodes = self._characters = self._deepest = 0
+        #: The key or position of each open node in its parent.
+        self._path: list[object] = []
+        #: Of each complete node, by its ``id``.
+        self._extents: dict[int, _Extent] = {}
+
+    def compose_node(self, parent: Node | None, index: object) -> Node:
+        event = self.parser.peek_event()
+        line = event.start_mark.line + 1
+        if isinstance(index, ScalarNode) and len(index.value) > MAX_WORD:
+            problem = f"has a key of more than {MAX_WORD} characters; shorten it"
+            raise _LimitError(index.start_mark.line + 1, dotted(self._location()), problem)
+        if index == MAX_ENTRIES:
+            problem = f"has more than {MAX_ENTRIES} entries; use fewer"
+            raise _LimitError(line, dotted(self._location()), problem)
+        self._path.append(index)
+        node: Node
+        if isinstance(event, AliasEvent):
+            node = super().compose_node(parent, index)
+            if id(node) not in self._extents:
+                raise _LimitError(line, dotted(self._location()), "refers to itself")
+            self._count(self._extents[id(node)], line)
+        else:
+            nodes, characters, deepest = self._nodes, self._characters, self._deepest
+            self._deepest = 0
+            self._count(_Extent(1, len(getattr(event, "value", "")), 1), line)
+            node = super().compose_node(parent, index)
+            self._extents[id(node)] = _Extent(
+                self._nodes - nodes,
+                self._characters - characters,
+                self._deepest - len(self._path) + 1,
+            )
+            self._deepest = max(self._deepest, deepest)
+        self._path.pop()
+        return node
+
+    def _count(self, extent: _Extent, line: int) -> None:
+        self._nodes += extent.nodes
+        self._characters += extent.characters
+        self._deepest = max(self._deepest, len(self._path) - 1 + extent.levels)
+        expanded = "with aliases expanded"
+        if self._deepest > MAX_DEPTH:
+            problem = f"is nested deeper than {MAX_DEPTH} levels; use fewer levels"
+        elif self._nodes > MAX_NODES:
+            problem = f"the file has more than {MAX_NODES:,} keys and values, {expanded}; use fewer"
+        elif self._characters > MAX_KIB * 1024:
+            problem = f"the file has more than {MAX_KIB} KiB of text, {expanded}; use fewer aliases"
+        else:
+            return
+        keys = tuple(takewhile(lambda part: isinstance(part, str), self._location()))
+        raise _LimitError(line, dotted(keys), problem)
+
+    def _location(self) -> Location:
+        parts = (part.value if isinstance(part, ScalarNode) else part for part in self._path)
+        return tuple(part for part in parts if isinstance(part, str | int))
 
 
 @dataclass(slots=True)
@@ -39,7 +132,6 @@ class YamlFile:
     mistakes: set[tuple[int, str, str]] = field(default_factory=set)
     unreadable: set[Location] = field(default_factory=set)
     _yaml: YAML = field(default_factory=lambda: YAML(typ="safe", pure=True))
-    _open: list[Node] = field(default_factory=list)
 
     def read(self) -> dict[str, object]:
         """The file's plain values."""
@@ -61,6 +153,15 @@ class YamlFile:
             self.unreadable.discard(location)
             self.mistakes = {known for known in self.mistakes if known[1] != dotted(location)}
 
+    def read_unquoted(self, text: str) -> object:
+        """The number or boolean that a text is without its quotes; else the text itself."""
+        if len(text) <= MAX_WORD:
+            tag = self._yaml.resolver.resolve(ScalarNode, text, (True, False))
+            if str(tag).endswith((":int", ":float", ":bool")):
+                with suppress(ValueError, LookupError):
+                    return self._yaml.constructor.construct_object(ScalarNode(tag, text))
+        return text
+
     def add_mistake(self, location: Location, message: str) -> None:
         """Note a mistake at the line of its value, or of the section that lacks the value."""
         if any(location[: len(place)] == place for place in self.unreadable):
@@ -71,21 +172,30 @@ class YamlFile:
     def error(self) -> ConfigError:
         count = len(self.mistakes)
         details = []
-        for line, key, message in sorted(self.mistakes):
+        for line, key, message in sorted(self.mistakes)[:SHOWN_ERRORS]:
             if line == _COMMAND_LINE:
                 place = "--version" if key == "image.version" else "--state"
             else:
                 place = f"{self.path}:{line}"
             details.append(": ".join(part for part in (place, key, message) if part))
+        if count > SHOWN_ERRORS:
+            details.append(f"and {count - SHOWN_ERRORS} more")
         return ConfigError(
             f"{self.path} has {'a mistake' if count == 1 else f'{count} mistakes'}",
             details=details,
             resolution=self.resolution,
         )
 
-    def _compose(self) -> Node | None:
+    def _read_text(self) -> str:
         try:
-            text = self.path.read_text(encoding="utf-8")
+            with self.path.open("rb") as file:
+                content = file.read(MAX_KIB * 1024 + 1)
+            if len(content) > MAX_KIB * 1024:
+                raise ConfigError(
+                    f"{self.path} is larger than {MAX_KIB} KiB",
+                    resolution="Shorten it, or name another file.",
+                )
+            return content.decode("utf-8")
         except FileNotFoundError:
             raise ConfigError(
                 f"there is no configuration file {self.path}",
@@ -102,31 +212,32 @@ class YamlFile:
                 f"{self.path} cannot be read: {error.strerror}",
                 resolution="Make it readable for the user who runs this, or name another file.",
             ) from None
+
+    def _compose(self) -> Node | None:
+        text = self._read_text()
+        self._yaml.Composer = _LimitedComposer
         try:
             return self._yaml.compose(text)  # type: ignore[no-any-return] # compose has no types
+        except _LimitError as error:
+            self.mistakes.add(error.args)
         except MarkedYAMLError as error:
             # Only the problem: what the library quotes of the file might be a secret.
             mark = error.problem_mark or error.context_mark
             problem = error.problem or error.context or "cannot be understood"
             line = mark.line + 1 if mark else 1
             self.mistakes.add((line, "", f"this is not YAML: {problem}"))
-        except YAMLError:
+        except (YAMLError, ValueError, OverflowError):  # the latter two: an escape beyond Unicode
             self.mistakes.add((1, "", "this is not YAML: it holds forbidden characters"))
+        except AssertionError:  # how the library refuses a version
+            self.mistakes.add((1, "", "%YAML must name version 1.1 or 1.2; remove that line"))
         raise self.error() from None
 
     def _plain(self, node: Node, location: Location) -> object:
-        if any(node is outer for outer in self._open):
-            self._give_up(location, "refers to itself")
-            return None
-        self._open.append(node)
-        try:
-            if isinstance(node, MappingNode):
-                return self._mapping(node, location)
-            if isinstance(node, SequenceNode):
-                return self._sequence(node, location)
-            return self._scalar(node, location)
-        finally:
-            self._open.pop()
+        if isinstance(node, MappingNode):
+            return self._mapping(node, location)
+        if isinstance(node, SequenceNode):
+            return self._sequence(node, location)
+        return self._scalar(node, location)
 
     def _give_up(self, location: Location, message: str) -> None:
         self.add_mistake(location, message)
@@ -170,9 +281,12 @@ class YamlFile:
         return tuple(values)
 
     def _scalar(self, node: Node, location: Location) -> object:
+        if len(node.value) > MAX_WORD and str(node.tag).endswith((":int", ":float")):
+            self._give_up(location, f"is a number of more than {MAX_WORD} digits; put it in quotes")
+            return None
         try:
             value = self._yaml.constructor.construct_object(node)
-        except (YAMLError, ValueError):
+        except (YAMLError, ValueError, LookupError, OverflowError):
             self._give_up(location, "has a value that YAML cannot read")
             return None
         if not isinstance(value, str) or self.environ is None:

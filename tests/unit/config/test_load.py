@@ -145,7 +145,27 @@ CASES = {
         ],
     ),
     "size 11": ("size: 3", "size: 11", ["3: zone.size: must be 1, 3, 5, 7 or 9"]),
-    "size in quotes": ("size: 3", "size: '3'", ["3: zone.size: must be 1, 3, 5, 7 or 9"]),
+    "size as a word": ("size: 3", "size: three", ["3: zone.size: must be 1, 3, 5, 7 or 9"]),
+    "size true": ("size: 3", "size: true", ["3: zone.size: must be 1, 3, 5, 7 or 9"]),
+    "a quoted fraction for a whole number": (
+        "election_timeout_ms: 5000",
+        "election_timeout_ms: '5000.5'",
+        ["26: oned.election_timeout_ms: must be a whole number"],
+    ),
+    "a quoted number out of range": (
+        "election_timeout_ms: 5000",
+        "election_timeout_ms: '5'",
+        ["26: oned.election_timeout_ms: must be 1000 or more"],
+    ),
+    "a quoted size in conflict, beside another error": (
+        "name: lab\n  size: 3",
+        "size: '5'",
+        [
+            "1: zone.name: is missing",
+            "20: network.generations.a: has 3 addresses, but zone.size is 5",
+            "21: network.generations.b: has 3 addresses, but zone.size is 5",
+        ],
+    ),
     "size 5": (
         "size: 3",
         "size: 5",
@@ -462,6 +482,31 @@ CASES = {
         "name: !secret lab",
         ["2: zone.name: has a value that YAML cannot read"],
     ),
+    "a tag that does not fit": (
+        "size: 3",
+        "size: !!bool x",
+        ["3: zone.size: has a value that YAML cannot read"],
+    ),
+    "an endless number": (
+        "size: 3",
+        f"size: 0x{'f' * 5000}",
+        ["3: zone.size: is a number of more than 256 digits; put it in quotes"],
+    ),
+    "an escape beyond Unicode": (
+        "name: lab",
+        'name: "\\UFFFFFFFF"',
+        ["1: this is not YAML: it holds forbidden characters"],
+    ),
+    "an unknown version of YAML": (
+        "zone:",
+        "%YAML 1.3\n---\nzone:",
+        ["1: %YAML must name version 1.1 or 1.2; remove that line"],
+    ),
+    "a name too long for a file": (
+        "key: id",
+        f"key: {'x' * 300}",
+        [f"24: ssh.key: there is no file {'x' * 300}"],
+    ),
     "broken YAML": (
         "  size: 3",
         "  size: [3",
@@ -511,6 +556,33 @@ def test_all_mistakes_are_told_at_once_in_the_order_of_lines(folder):
         ["24", "ssh.kee"],
         ["28", "rollout.strategy"],
     ]
+
+
+def test_of_very_many_errors_the_first_hundred_are_listed(folder):
+    found = mistakes(folder, GOOD.replace("10.0.0.11,", "1," * 150))
+    assert (len(found), found[-1]) == (101, "and 50 more")
+
+
+def test_numbers_and_booleans_may_be_quoted_or_come_from_variables(folder):
+    more = (
+        "stages: {soak_s: {joined: Q600Q}, interrupt_after_s: Q1.5Q}\n"
+        "plans: {require_signature: QfalseQ}\n"
+        "clones: {subnets: [10.1.0.0/28], size: Q3Q, fence: own}\n"
+    )
+    text = GOOD.replace("size: 3", "size: Q3Q").replace(
+        "kind: podman", "kind: kvm\n  hosts: ['7']\n  vcpus: Q4Q\n  emulated: QtrueQ"
+    )
+    plain = load(write(folder, (text + more).replace("Q", "")), environ={})
+    assert load(write(folder, (text + more).replace("Q", '"')), environ={}) == plain
+    assert plain.platform.hosts == ("7",)
+    text = GOOD.replace("size: 3", "size: ${SIZE}")
+    assert load(write(folder, text), environ={"SIZE": "1"}).zone.size == 1
+
+
+def test_the_settings_of_a_module_keep_their_quotes(folder):
+    platform = "kind: module\n  module: .\n  settings: {a: '1', b: 'true', c: 1}"
+    config = load(write(folder, GOOD.replace("kind: podman", platform)), environ={})
+    assert config.platform.settings == {"a": "1", "b": "true", "c": 1}
 
 
 def test_variables_are_replaced_and_can_be_written_plainly(folder):
