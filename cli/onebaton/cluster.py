@@ -127,7 +127,7 @@ class Cluster:
         self.clock = SystemClock()
         self.reporter = options.reporter
         self.config: ClusterConfig = load(
-            options.config, version=options.version, state=options.state
+            options.config, version=options.version, state=options.state, warn=self.reporter.warn
         )
         if options.clone is not None:
             from onebaton.clone.clone import CONFIG_FILE

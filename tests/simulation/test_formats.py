@@ -119,6 +119,7 @@ def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> Non
     assert zone.run("rollout", "--plan", str(zone.plan)) == 4
     assert "the plan is stale" in zone.err
     assert "rollout.hypervisors.sync" in zone.err
+    assert "expected_seed_s" not in zone.err
     zone.planned()
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
     assert_rolled(zone.cluster, wanted(3))

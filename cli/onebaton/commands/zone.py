@@ -120,9 +120,12 @@ def check(
     """
     from onebaton.config.load import load
     from onebaton.config.schema import ModuleConfig
-    from onebaton.report.console import show_line
+    from onebaton.report.console import open_reporter, show_line
 
-    cluster = load(config, version=version, state=state, files=not without_files)
+    with open_reporter(plain=True) as reporter:
+        cluster = load(
+            config, version=version, state=state, files=not without_files, warn=reporter.warn
+        )
     zone, image = cluster.zone, cluster.image
     show_line(f"ok: {config}")
     show_line(f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}")

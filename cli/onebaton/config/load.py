@@ -21,6 +21,7 @@ from pydantic_core import ErrorDetails
 from pydantic_core.core_schema import ModelSchema
 
 from onebaton.config.schema import (
+    RETIRED_SETTINGS,
     AwsConfig,
     AwsSubnet,
     ClusterConfig,
@@ -79,6 +80,7 @@ def load(
     environ: Mapping[str, str] | None = None,
     files: bool = True,
     examples: bool = False,
+    warn: Callable[[str], None] | None = None,
 ) -> ClusterConfig:
     """Read and check a whole configuration file.
 
@@ -89,6 +91,7 @@ def load(
     :param environ: where ``${NAME}`` is looked up, by default this process's environment.
     :param files: whether the files that it names must be on this machine.
     :param examples: accept the addresses of a file that ``onebaton init`` has just written.
+    :param warn: is given a line for each retired setting in the file.
     :raises ConfigError: if it has mistakes; ``details`` lists them as ``FILE:LINE: KEY: MESSAGE``.
     """
     file = YamlFile(
@@ -101,6 +104,10 @@ def load(
         file.override(data, ("image", "version"), version)
     if state is not None:
         file.override(data, ("state",), state if "://" in state else str(Path(state).absolute()))
+    for name, reason in RETIRED_SETTINGS.items():
+        line = file.remove(data, split_name(name))
+        if line is not None and warn is not None:
+            warn(f"{path}:{line}: {name}: is retired and has no effect ({reason}); remove it")
     _unquote_settings(file, ClusterConfig, data)
     context = {FOLDER: path.absolute().parent, FILES: files}
     config = _validate(file, ClusterConfig, data, context)
@@ -129,10 +136,14 @@ def load_section(path: Path, section: type[S], *, resolution: str) -> S:
 
 def schema() -> dict[str, object]:
     """The file's JSON Schema, for editors."""
-    return {
-        "$schema": "https://json-schema.org/draft/2020-12/schema",
-        **ClusterConfig.model_json_schema(schema_generator=_DescribedSchema),
-    }
+    whole = ClusterConfig.model_json_schema(schema_generator=_DescribedSchema)
+    for name, reason in RETIRED_SETTINGS.items():
+        section, place = _section_at(ClusterConfig, split_name(name))
+        whole["$defs"].get(section.__name__, whole)["properties"][place[-1]] = {
+            "deprecated": True,
+            "description": f"Retired, and ignored with a warning: {reason}.",
+        }
+    return {"$schema": "https://json-schema.org/draft/2020-12/schema", **whole}
 
 
 class _DescribedSchema(GenerateJsonSchema):

@@ -772,6 +772,11 @@ class CloneConfig(Section):
     """Address ranges that its machines may reach besides each other, on port 443 (aws)."""
 
 
+#: Settings of earlier releases, each with why it is not needed. They are accepted with a warning.
+RETIRED_SETTINGS = {
+    "rollout.gates.expected_seed_s": "the time of a seed is estimated from the database's size",
+}
+
 #: Folder of the state, and of what stays on this machine if the state does not.
 DEFAULT_STATE = ".onebaton"
 

@@ -144,14 +144,19 @@ class YamlFile:
 
     def override(self, data: dict[str, object], location: tuple[str, ...], value: str) -> None:
         """Set a value that the command line gave, if the file has the section for it."""
-        inner: object = data
-        for key in location[:-1]:
-            inner = inner.get(key) if isinstance(inner, dict) else None
-        if isinstance(inner, dict):
+        inner = _parent(data, location)
+        if inner is not None:
             inner[location[-1]] = value
             self.lines[location] = _COMMAND_LINE
             self.unreadable.discard(location)
             self.mistakes = {known for known in self.mistakes if known[1] != dotted(location)}
+
+    def remove(self, data: dict[str, object], location: Location) -> int | None:
+        """Remove a value; returns its line, or ``None`` if the file does not have it."""
+        inner = _parent(data, location)
+        if inner is None or inner.pop(str(location[-1]), None) is None:
+            return None
+        return self.lines[location]
 
     def read_unquoted(self, text: str) -> object:
         """The number or boolean that a text is without its quotes; else the text itself."""
@@ -308,6 +313,14 @@ class YamlFile:
         else:
             return self.environ[name]
         return ""
+
+
+def _parent(data: dict[str, object], location: Location) -> dict[str, object] | None:
+    """The mapping that has, or would have, the value of this location."""
+    inner: object = data
+    for key in location[:-1]:
+        inner = inner.get(key) if isinstance(inner, dict) else None
+    return inner if isinstance(inner, dict) else None
 
 
 def dotted(location: Location) -> str:
