@@ -197,6 +197,16 @@ def test_the_module_to_begin_with_passes_its_check(lab: ModuleLab, tmp_path):
     assert any("put yours into it" in line for line in caught.value.details)
 
 
+@pytest.mark.parametrize(
+    "module", sorted(ROOT.glob("tests/simulation/releases/*/module")), ids=lambda m: m.parent.name
+)
+def test_the_module_of_a_release_passes_its_check(lab: ModuleLab, tmp_path, module):
+    released = lab.new_platform(module=module, inventory=())
+    released._folder = tmp_path / "terraform"
+    released.check_contract()
+    assert released.nodes() == ()
+
+
 def test_the_documentation_has_the_rules():
     text = " ".join((ROOT / "docs" / "platforms.md").read_text().replace("`", "").split())
     for number, rule in RULES.items():

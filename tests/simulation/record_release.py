@@ -1,0 +1,76 @@
+"""Record what a release offers and writes, for ``test_releases.py``. Recordings are never changed.
+
+In a checkout of the release::
+
+    RELEASE=$(git rev-parse --short HEAD) pytest tests/simulation/record_release.py
+"""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.cutover import NEXT
+from tests.fakes.simulated.tool import running_zone
+from tests.fakes.wanted import wanted
+from tests.simulation.interface import read_interface
+from tests.simulation.test_plans import rehearse
+
+from onebaton import main
+from onebaton.rollout.progress import priors
+
+
+@pytest.fixture
+def release() -> Path:
+    directory = Path(__file__).parent / "releases" / os.environ["RELEASE"]
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory
+
+
+@pytest.fixture
+def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
+    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+
+
+def keep(zone: Commands, file: Path) -> None:
+    state = {key: content.decode() for key, content in zone.store.content.items()}
+    # The lock names this machine, and the pages of a report are for people.
+    state = {
+        k: v for k, v in state.items() if k != "lock.json" and not k.endswith((".html", ".md"))
+    }
+    text = json.dumps({"plan": zone.plan.read_text(), "state": state}, indent=1)
+    file.write_text(text.replace(str(zone.folder), "FOLDER") + "\n")
+
+
+def test_interface(release: Path):
+    lines = sorted(read_interface())
+    assert lines
+    (release / "interface.txt").write_text("\n".join(lines) + "\n")
+
+
+@pytest.mark.parametrize("platform", ["podman", "aws", "kvm", "module"])
+@pytest.mark.parametrize("form", ["short", "full"])
+def test_init(release: Path, tmp_path: Path, monkeypatch, platform: str, form: str):
+    monkeypatch.chdir(tmp_path)
+    assert main.main(["init", "--platform", platform, *(["--full"] if form == "full" else [])]) == 0
+    (release / f"{platform}-{form}.yaml").write_text((tmp_path / "cluster.yaml").read_text())
+    if platform == "module":
+        (release / "module").mkdir(exist_ok=True)
+        (release / "module" / "main.tf").write_text((tmp_path / "module" / "main.tf").read_text())
+
+
+def test_roll(release: Path, zone: Commands):
+    zone.planned()
+    zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
+    keep(zone, release / "roll-interrupted.json")
+
+
+def test_cut_over(release: Path, zone: Commands):
+    zone.add_image(NEXT)
+    zone.edit("version: 6.10.5", "version: 7.4.0")
+    rehearse(zone)
+    zone.planned("--accept-loss", "document_pool")
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+    priors(zone.store).save(zone.cluster.priors.load())
+    keep(zone, release / "cut-over-done.json")

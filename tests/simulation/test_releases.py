@@ -1,0 +1,127 @@
+"""Whatever was written against a release keeps working.
+
+``releases/`` holds what the code of each release offered and wrote (``record_release.py``).
+"""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.tool import assert_rolled, running_zone
+from tests.fakes.store import MemoryStore
+from tests.fakes.wanted import wanted
+from tests.simulation.interface import REQUIRED, read_interface
+
+from onebaton import main
+from onebaton.config.load import load
+from onebaton.cutover.rehearse import newest_rehearsal
+from onebaton.image.catalogue import Catalogue
+from onebaton.model import PriorPhase
+from onebaton.report.kept import load as load_report
+from onebaton.review import plan_file
+from onebaton.rollout.progress import priors
+from onebaton.state import lock
+
+RELEASES = Path(__file__).parent / "releases"
+each_release = pytest.mark.parametrize("release", sorted(one.name for one in RELEASES.iterdir()))
+#: The same files, described by other types today.
+RETYPED = {
+    # Written around the value, as for every note of the state.
+    "file:channel format",
+    "file:revocation format",
+    # A section in place of a mapping; both keys were always needed.
+    "setting network.generations=a",
+    "setting network.generations=b",
+    "setting network.generations.a required",
+    "setting network.generations.b required",
+}
+RETIRED = "rollout.gates.expected_seed_s: is retired and has no effect"
+
+
+@pytest.fixture(scope="module")
+def interface() -> set[str]:
+    return read_interface()
+
+
+@pytest.fixture
+def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
+    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+
+
+def recorded_interface(release: str) -> set[str]:
+    return set((RELEASES / release / "interface.txt").read_text().splitlines())
+
+
+def put_back(release: str, name: str, store: MemoryStore, plan: Path) -> None:
+    text = (RELEASES / release / name).read_text()
+    recorded = json.loads(text.replace("FOLDER", str(plan.parent)))
+    plan.write_text(recorded["plan"])
+    store.content = {key: content.encode() for key, content in recorded["state"].items()}
+
+
+@each_release
+def test_nothing_of_its_interface_has_disappeared(release: str, interface: set[str]):
+    gone = recorded_interface(release) - interface - RETYPED
+    assert sorted(line for line in gone if not line.endswith(REQUIRED)) == []
+
+
+@each_release
+def test_nothing_that_it_had_requires_more(release: str, interface: set[str]):
+    """A new required key or option would refuse the files and command lines of the release."""
+    recorded = recorded_interface(release)
+    owners = recorded | {line.partition(" ")[0] for line in recorded}
+    new = (line for line in interface - recorded - RETYPED if line.endswith(REQUIRED))
+    owner = re.compile(rf"[ .][^ .]+{REQUIRED}$")
+    assert sorted(line for line in new if owner.sub("", line) in owners) == []
+
+
+@pytest.mark.parametrize(
+    "file", sorted(RELEASES.glob("*/*.yaml")), ids=lambda f: "/".join(f.parts[-2:])
+)
+def test_the_file_of_its_init_is_accepted(file: Path):
+    config = load(file, environ={}, files=False, examples=True)
+    assert config.platform.kind == file.stem.partition("-")[0]
+
+
+def test_config_check_warns_of_a_retired_setting_at_its_line(capsys):
+    file = RELEASES / "6db159e" / "podman-full.yaml"
+    line = file.read_text().partition("expected_seed_s")[0].count("\n") + 1
+    assert main.main(["config", "check", "--without-files", "--config", str(file)]) == 0
+    assert f"warning: {file}:{line}: {RETIRED}" in capsys.readouterr().err
+
+
+def test_a_rollout_warns_once_of_a_retired_setting(zone: Commands):
+    zone.edit("rollout:\n", "rollout:\n  gates: {expected_seed_s: 60}\n")
+    assert zone.run("rollout", "--json") == 0, zone.err
+    assert zone.err.count(RETIRED) == 1
+    assert json.loads(zone.out)["ending"] == "finished"
+
+
+@each_release
+def test_its_interrupted_roll_is_resumed(release: str, zone: Commands):
+    zone.killed("rollout", at="after add_server z-b2")
+    put_back(release, "roll-interrupted.json", zone.store, zone.plan)
+    assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
+    assert zone.run("status") == 0, zone.err
+    assert zone.run("rollout") == 0, zone.err
+    assert_rolled(zone.cluster, wanted(3))
+
+
+@each_release
+def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Path):
+    store, plan = MemoryStore(), tmp_path / "plan.json"
+    put_back(release, "cut-over-done.json", store, plan)
+    artefact = plan_file.read(plan).artefact
+    assert (artefact.cut_way, artefact.asked.accepted) == ("stand-by", ("document_pool",))
+    record = priors(store).load()
+    assert record is not None
+    assert (record.phase, len(record.zone.servers)) == (PriorPhase.SERVED, 3)
+    (image,) = (one for one in Catalogue(store).list() if one.digest == artefact.image.digest)
+    rehearsal = newest_rehearsal(store, image)
+    assert rehearsal is not None
+    assert rehearsal.losses == {"document_pool": "40 → 0"}
+    (run,) = lock.runs(store)
+    assert list(lock.read(store, run))[-1].event == "finished"
+    assert "cut-over:z-b1" in [step.step_id for step in load_report(store, run).steps]
