@@ -230,7 +230,7 @@ class YamlFile:
             mark = error.problem_mark or error.context_mark
             problem = error.problem or error.context or "cannot be understood"
             line = mark.line + 1 if mark else 1
-            self.mistakes.add((line, "", f"this is not YAML: {problem}"))
+            self.mistakes.add((line, "", f"this is not YAML: {problem}{_no_break_hint(text)}"))
         except (YAMLError, ValueError, OverflowError):  # the latter two: an escape beyond Unicode
             self.mistakes.add((1, "", "this is not YAML: it holds forbidden characters"))
         except AssertionError:  # how the library refuses a version
@@ -313,6 +313,14 @@ class YamlFile:
         else:
             return self.environ[name]
         return ""
+
+
+def _no_break_hint(text: str) -> str:
+    """Name the first no-break space outside of comments: text from a web page often has one."""
+    for number, line in enumerate(text.split("\n"), start=1):
+        if "\xa0" in line.partition("#")[0]:
+            return f" (line {number} has a no-break space: replace it by a plain one)"
+    return ""
 
 
 def _parent(data: dict[str, object], location: Location) -> dict[str, object] | None:

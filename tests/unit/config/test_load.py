@@ -507,6 +507,14 @@ CASES = {
         f"key: {'x' * 300}",
         [f"24: ssh.key: there is no file {'x' * 300}"],
     ),
+    "a no-break space": (
+        "name: lab",
+        "name:\xa0lab",
+        [
+            "3: this is not YAML: mapping values are not allowed here (line 2 has a no-break "
+            "space: replace it by a plain one)"
+        ],
+    ),
     "broken YAML": (
         "  size: 3",
         "  size: [3",
