@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from ruamel.yaml import YAML
 from ruamel.yaml.composer import Composer
@@ -55,7 +55,7 @@ class _Extent(NamedTuple):
 class _LimitedComposer(Composer):
     """Builds the nodes of a file, and stops at the first one that exceeds a limit."""
 
-    def __init__(self, loader: YAML) -> None:
+    def __init__(self, loader: YAML | None = None) -> None:
         super().__init__(loader)
         # YAML allows it, and the library's warning quotes the file, which might show a secret.
         self.warn_double_anchors = False
@@ -75,7 +75,6 @@ class _LimitedComposer(Composer):
             problem = f"has more than {MAX_ENTRIES} entries; use fewer"
             raise _LimitError(line, dotted(self._location()), problem)
         self._path.append(index)
-        node: Node
         if isinstance(event, AliasEvent):
             node = super().compose_node(parent, index)
             if id(node) not in self._extents:
@@ -93,7 +92,7 @@ class _LimitedComposer(Composer):
             )
             self._deepest = max(self._deepest, deepest)
         self._path.pop()
-        return node
+        return cast(Node, node)
 
     def _count(self, extent: _Extent, line: int) -> None:
         self._nodes += extent.nodes
