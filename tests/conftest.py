@@ -22,6 +22,8 @@ SHOWN = 300
 
 #: Files of ``tests/e2e`` with zones of their own: the longest ones, never both at the same time.
 ZONES_OF_THEIR_OWN = ("test_clone", "test_cutover")
+#: Files of ``tests/faults`` whose tests build on each other, in a zone of their own.
+FAULTS_WITH_OWN_ZONE = ("test_cut", "test_slow_start")
 
 
 class ByPlace(LoadScopeScheduling):
@@ -32,7 +34,7 @@ class ByPlace(LoadScopeScheduling):
 
     def _split_scope(self, nodeid: str) -> str:
         path = Path(nodeid.partition("::")[0])
-        if path.parent.name == "faults" and path.stem != "test_cut":  # that one has its own zone
+        if path.parent.name == "faults" and path.stem not in FAULTS_WITH_OWN_ZONE:
             return nodeid
         if path.parent.name != "e2e":
             return str(path)

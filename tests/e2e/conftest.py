@@ -24,7 +24,8 @@ OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
 SHORTER = """\
 #!/bin/sh
 set -eu
-printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' > /etc/one/standin.conf
+printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' \\
+  > /etc/one/standin.conf
 echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/sshd_config.d/tests.conf
 sed -i 's|ssh-keygen -A|ssh-keygen -q -t ed25519 -N "" -f /etc/ssh/ssh_host_ed25519_key|' \\
   /etc/systemd/system/onebaton-host-keys.service

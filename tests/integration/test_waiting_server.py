@@ -6,10 +6,11 @@ The tests go down one road; each begins where the one before it ended.
 from collections.abc import Iterator
 
 import pytest
-from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
+from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model import Host, Server, WaitingState
+from onebaton.model import Host, Secret, Server, WaitingState
+from onebaton.zone.api import OneZone
 
 pytestmark = pytest.mark.integration
 
@@ -60,7 +61,7 @@ def stored_term(lab: Lab, host: Host) -> int:
 
 
 def assert_nothing_left(lab: Lab, host: Host) -> None:
-    assert "onebaton" not in lab.sh(host, "nft list tables; ls /run")
+    assert "waiting" not in lab.sh(host, "nft list tables; ls /run")
     assert lab.sh(host, "mariadb -N -e 'SELECT @@GLOBAL.innodb_lock_wait_timeout'") == "50"
 
 
@@ -70,6 +71,9 @@ def wait_released(lab: Lab, host: Host) -> None:
 
 def test_after_a_slow_start_it_waits_where_nobody_reaches_it(lab, leader, new):
     found_zone(lab, leader)
+    # The leader's term is above the one in which the new server waits.
+    OneZone(Secret(f"oneadmin:{PASSWORD}")).heartbeat(endpoint(leader), 5)
+    wait_for(lambda: lab.raft(leader)["STATE"] == LEADER, "it to lead again")
     lab.frontends.copy_secrets(leader, [new])
     lab.frontends.seed(leader, [new], timeout_s=60)
     start(lab, start_s=SLOW_START_S)

@@ -106,6 +106,7 @@ send_heartbeat
 is_following=yes
 echo 'ROLLBACK;' >&"${row[1]}"
 [ ! -e $waiting/one ] || mv -f $waiting/one /var/lock/one/one
-systemctl enable --quiet --no-reload "$unit"
+nft delete table inet onebaton_waiting
+systemctl enable --quiet "$unit"
 start_web_services
 forget_waiting

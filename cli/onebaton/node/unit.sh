@@ -140,7 +140,7 @@ learn_servers() {
 start_and_wait() {
   local begin now
   unmask_unit
-  systemctl disable --quiet --no-reload "$unit"
+  systemctl disable --quiet "$unit"
   systemctl reset-failed "$unit" 2>/dev/null || true
   begin=$(date +%s%N)
   systemctl start --no-block "$unit"
