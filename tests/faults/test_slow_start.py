@@ -24,7 +24,7 @@ def lab() -> Iterator[Lab]:
     with lab_of(
         "faults-slow",
         "fls",
-        "10.201.14",
+        "10.201.16",
         version=NEW,
         bakes=(OLD, NEW, NEXT_SCHEMA),
         start_delay_s=START_DELAY_S,

@@ -175,6 +175,17 @@ def test_one_that_is_too_slow_is_stopped(lab, new):
     assert_nothing_left(lab, new)
 
 
+def test_a_start_that_fails_once_is_repeated(lab, new):
+    lab.sh(
+        new,
+        "cd /etc/systemd/system; mkdir -p opennebula.service.d; printf '[Service]\\nExecStartPre=+"
+        'sh -c "! mkdir /run/failed-once"\' > opennebula.service.d/once.conf',
+    )
+    start(lab)
+    assert lab.frontends.facts(new).waiting is WaitingState.READY
+    assert "failed-once" in lab.sh(new, "ls /run")
+
+
 def test_one_that_does_not_start_is_ended(lab, new):
     lab.sh(new, "mv /usr/bin/oned /usr/bin/oned.away")
     with pytest.raises(StepFailedError, match="ended instead of starting"):

@@ -23,6 +23,7 @@ from tests.fakes.simulated.cutover import (
     through,
     zone,
 )
+from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
 from tests.fakes.simulated.tool import Tool
 from tests.fakes.wanted import SCHEMA
@@ -301,7 +302,7 @@ def test_the_new_node_dies_when_it_may_lead() -> None:
     with pytest.raises(OnebatonError, match="was not taken back") as error:
         Tool(cluster, goal).roll()
     assert "z-b1" in error.value.message
-    assert not cluster.raft.oneds
+    assert not any(can_win(oned.database) for oned in cluster.raft.oneds.values())
     cluster.platform.switch_on("z-b1")
     cluster.machines["z-b1"].reachable = True
     cluster.machines["z-b1"].active = False

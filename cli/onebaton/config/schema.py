@@ -776,6 +776,8 @@ class CloneConfig(Section):
 RETIRED_SETTINGS = {
     "rollout.gates.expected_seed_s": "the time of a seed is estimated from the database's size",
 }
+#: Defaults of earlier releases that were raised since. A plan that was made with one stays valid.
+RAISED_DEFAULTS = {"rollout.timeouts.start_s": (60.0, Timeouts().start_s)}
 
 #: Folder of the state, and of what stays on this machine if the state does not.
 DEFAULT_STATE = ".onebaton"

@@ -72,7 +72,14 @@ echo "SET GLOBAL innodb_lock_wait_timeout = 100000000; SET SESSION wait_timeout 
   START TRANSACTION;
   SELECT 'locked' FROM system_attributes WHERE name = 'RAFT_STATE' FOR UPDATE;" >&"${row[1]}"
 read -r -t 60 -u "${row[0]}" _
-start_and_wait "$port" "$timeout_ms" > /dev/null
+# On an overloaded machine oned gives up if a driver loads too slowly. systemd would try again too.
+for attempt in 1 2 3; do
+  if (start_and_wait "$port" "$timeout_ms" > /dev/null); then break; fi
+  [ $attempt -lt 3 ]
+  systemctl stop --no-block "$unit"
+  kill_processes
+  drop_lock
+done
 oned=$(systemctl show -p MainPID --value "$unit")
 
 # After a fast start it is still in its warm-up, which a heartbeat ends.

@@ -53,9 +53,8 @@ oned_runs() {
   [ -n "$(oned_processes)" ]
 }
 
-kill_oned() {
+kill_processes() {
   local process try
-  end_keeper
   # First oned itself, because systemd takes a moment; then what it has started.
   for process in $(oned_processes); do kill -KILL "${process#/proc/}" 2>/dev/null || true; done
   systemctl kill -s KILL "$unit" 2>/dev/null || true
@@ -67,6 +66,12 @@ kill_oned() {
     sleep 0.05
   done
   systemctl reset-failed "$unit" 2>/dev/null || true
+}
+
+# Kill oned; if it is a waiting server, also end what kept it out of Raft.
+kill_oned() {
+  end_keeper
+  kill_processes
   if [ -d $waiting ] && ! oned_runs; then forget_waiting; fi
 }
 
@@ -147,7 +152,7 @@ start_and_wait() {
   while [ "$(ss -Hltn "sport = :$1" | wc -l)" = 0 ]; do
     now=$(date +%s%N)
     case "$(systemctl show -p ActiveState -p SubState -p Job --value "$unit" | tr '\n' ' ')" in
-      failed*|*auto-restart*) exit 92;;
+      *failed*|*auto-restart*|*deactivating*|*stop-sig*) exit 92;;
       *inactive*)
         [ $(( (now - begin) / 1000000 )) -lt 2000 ] || exit 92;;
     esac

@@ -34,7 +34,7 @@ from cryptography.hazmat.primitives.serialization import (
 from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
-from onebaton.config.schema import RETIRED_SETTINGS, ClusterConfig
+from onebaton.config.schema import RAISED_DEFAULTS, RETIRED_SETTINGS, ClusterConfig
 from onebaton.cutover.cut import CutOver
 from onebaton.errors import (
     ConfigError,
@@ -453,7 +453,12 @@ def settings_of(config: ClusterConfig, folder: Path) -> dict[str, str]:
 def changed_settings(planned: Mapping[str, str], now: Mapping[str, str]) -> tuple[str, ...]:
     """Keys whose values differ. A setting that is newer than the plan counts only if it is set."""
     unset = _digest(None)
-    keys = sorted({*planned, *now} - RETIRED_SETTINGS.keys())
+    raised = {
+        key
+        for key, values in RAISED_DEFAULTS.items()
+        if (planned.get(key), now.get(key)) == tuple(map(_digest, values))
+    }
+    keys = sorted({*planned, *now} - RETIRED_SETTINGS.keys() - raised)
     return tuple(key for key in keys if planned.get(key, unset) != now.get(key, unset))
 
 

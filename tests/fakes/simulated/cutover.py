@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from tests.fakes.simulated.cluster import NORMAL_MS, TRAFFIC, SimulatedCluster, nobody_looks
+from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.standby import MARK
 from tests.fakes.simulated.tool import Tool, running_zone
 from tests.fakes.wanted import SCHEMA, image, rehearsed, wanted
@@ -98,12 +99,12 @@ def assert_served_by_the_new(cluster: SimulatedCluster, goal: Wanted) -> None:
 
 
 def assert_served_by_the_old(cluster: SimulatedCluster) -> None:
-    """The old generation serves as before; no new server runs, and nothing is recorded."""
+    """The old generation serves as before; no new server can lead, and nothing is recorded."""
     rest(cluster)
     leader = cluster.leader
     assert leader is not None
     names = set(old_names(cluster))
-    assert {n for n, o in cluster.raft.oneds.items() if not cluster.is_held(o)} == names
+    assert {n for n, o in cluster.raft.oneds.items() if can_win(o.database)} == names
     assert {s.name for s in cluster.servers.values()} == names
     assert [n for n, m in cluster.machines.items() if m.holds_vip] == [leader.machine]
     assert not cluster.late()

@@ -368,7 +368,7 @@ def test_servers_that_were_started_and_not_listed_are_no_strays_and_join():
     assert_cut_over(lab)
 
 
-def test_a_second_server_that_was_listed_and_does_not_run_is_joined_first():
+def test_a_second_server_that_was_listed_and_does_not_run_is_removed_before_all_else():
     """Of two voters both are needed."""
     lab = zone(next_release(3))
     carry_out(lab, until="join:z-b2")
@@ -376,9 +376,7 @@ def test_a_second_server_that_was_listed_and_does_not_run_is_joined_first():
         step()
     lab.named("z-b2").oned = False
     assert not lab.has_quorum
-    assert ids(plan_of(lab))[0] == "join:z-b2"
-    carry_out(lab)
-    assert_cut_over(lab)
+    assert ids(plan_of(lab)) == ["recover:z-b1"]
 
 
 def test_a_zone_of_two_that_was_never_cut_over_is_refused_as_ever():

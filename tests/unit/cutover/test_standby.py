@@ -88,7 +88,7 @@ def test_without_a_configuration_nothing_is_held():
 
 def test_the_unit_cannot_start_without_its_fence():
     script = shell.script("cutover/hold_prepare.sh", token="t", hooks="/a b", vips="10.0.0.100")
-    before, _, after = script.rpartition("kill_oned; fi")
+    before, _, after = script.rpartition("\nkill_oned\n")
     # What keeps systemd from reviving it comes before what it would revive is killed.
     assert "Restart=no" in before
     assert "list table inet onebaton_held" in before

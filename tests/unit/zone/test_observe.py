@@ -470,4 +470,4 @@ def test_a_stand_by_that_is_held_does_not_speak_for_the_zone():
     list_alone(server(cluster, "b1").database, NEW)
     with pytest.raises(UnavailableError) as caught:
         look(cluster, endpoints=[VIP, NEW.endpoint])
-    assert any("held" in text for text in caught.value.details)
+    assert any("a new server that no zone lists yet" in text for text in caught.value.details)

@@ -8,7 +8,8 @@ to a zone that has one already.
 from collections.abc import Sequence
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Host, RaftState, Server, WaitingState
+from onebaton.model import Host, Member, RaftState, Server, WaitingState
+from onebaton.rollout.steps.proof import require_reached_now
 from onebaton.rollout.steps.step import Site, require_leads
 
 #: The term in which a new server waits. No leader has a lower one.
@@ -43,7 +44,7 @@ def is_waiting_as(
     )
 
 
-def list_server(site: Site, leader: Server, host: Host, server: Server) -> None:
+def list_server(site: Site, leader: Member, host: Host, server: Server) -> None:
     """Add a waiting server to the zone, if it is running and ready at this moment.
 
     It counts for the quorum at once. If the zone has one server, or one that is down, no write is
@@ -51,11 +52,12 @@ def list_server(site: Site, leader: Server, host: Host, server: Server) -> None:
 
     :raises StepFailedError: if it is not ready, or gets another id; it is stopped then.
     """
-    term = require_leads(site, leader).term
+    term = require_leads(site, leader.server).term
     site.frontends.admit(host, term=term)
     try:
+        require_reached_now(site, leader.host, host, server)
         _require_ready(site, server, term)
-        given = site.api.add_server(leader.endpoint, server.name, server.endpoint)
+        given = site.api.add_server(leader.server.endpoint, server.name, server.endpoint)
         if given != server.id:
             raise StepFailedError(
                 f"the zone calls {host.name} server {given}, and it was started as "

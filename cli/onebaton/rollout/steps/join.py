@@ -142,7 +142,7 @@ class Join(Step):
         _require_followed(site, leader, source)
         # Raft would send these records one at a time, while the server counts against the quorum.
         ship_until_level(site, source, host, outside=True)
-        list_server(site, leader, host, own)
+        list_server(site, leader_of(world), host, own)
         began = site.clock.monotonic()
         wait_caught_up(_watching(site, world, host), leader, own)
         waited = site.clock.monotonic() - began

@@ -24,14 +24,12 @@ MAX_LOOKS = 6
 HOOK_S = 10.0
 
 
-def _require_reached(site: Site, leader: Host, host: Host, *, grpc: bool) -> None:
+def _require_reached(site: Site, leader: Host, host: Host, server: Server) -> None:
     """Check that the leader's machine and a new server's reach each other, before that starts.
 
     A server that the leader does not reach stands for election again and again, and deposes it.
-
-    :param grpc: whether the server is listed with a gRPC endpoint, which Raft then uses.
     """
-    ports = (site.port, GRPC_PORT) if grpc else (site.port,)
+    ports = _raft_ports(site, server)
 
     def look() -> bool | str:
         # The new machine first: it announces its address, which another one may have had before.
@@ -48,13 +46,32 @@ def _require_reached(site: Site, leader: Host, host: Host, *, grpc: bool) -> Non
             timeout_s=site.timeouts.election_s,
         )
     except DeadlineError as error:
-        raise StepFailedError(
-            f"{leader.name} and {host.name} do not reach each other; {host.name} would stand for "
-            "election against a healthy leader, and was not started",
-            details=error.details,
-            resolution=f"Let the servers of the zone reach each other's port {_join(ports)} "
-            "(firewalls, security groups, routes), then run the same command again.",
-        ) from error
+        raise _unreached(leader, host, ports, "started", error.details) from error
+
+
+def require_reached_now(site: Site, leader: Host, host: Host, server: Server) -> None:
+    """Check once that the leader's machine reaches a server that is about to be listed."""
+    ports = _raft_ports(site, server)
+    if silent := site.frontends.unreached(leader, host, ports):
+        seen = f"{host.name} does not answer {leader.name} on port {_join(silent)}"
+        raise _unreached(leader, host, ports, "listed", [seen])
+
+
+def _raft_ports(site: Site, server: Server) -> tuple[int, ...]:
+    """Raft uses gRPC if a server is listed with such an endpoint."""
+    return (site.port, GRPC_PORT) if server.grpc else (site.port,)
+
+
+def _unreached(
+    leader: Host, host: Host, ports: Sequence[int], not_done: str, details: Sequence[str]
+) -> StepFailedError:
+    return StepFailedError(
+        f"{leader.name} and {host.name} do not reach each other; {host.name} would stand for "
+        f"election against a healthy leader, and was not {not_done}",
+        details=details,
+        resolution=f"Let the servers of the zone reach each other's port {_join(ports)} "
+        "(firewalls, security groups, routes), then run the same command again.",
+    )
 
 
 def _join(ports: Sequence[int]) -> str:
@@ -388,7 +405,7 @@ def prepare_start(
     :param leading: the leader's machine.
     :param outside: see :func:`ship_until_level`.
     """
-    _require_reached(site, leading, host, grpc=bool(server.grpc))
+    _require_reached(site, leading, host, server)
     require_same_secrets(site, source, host)
     ship_until_level(site, source, host, outside=outside)
     require_parity_before_start(site, source, host, outside=outside)
