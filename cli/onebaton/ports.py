@@ -492,7 +492,8 @@ class StandBy(Protocol):
         """Remove the fence, and restore hooks and unit, while the last batch is brought over.
 
         The old servers are stopped by then. With its present server list, this one still cannot
-        win an election.
+        win an election. If it becomes a candidate in the next seconds, it waits for
+        :meth:`release` before it reads that list, and so does every other reader of the list.
 
         :raises StepFailedError: if no ``oned`` runs there, or another one than was held.
         """

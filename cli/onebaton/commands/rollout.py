@@ -344,6 +344,12 @@ def _answer(report: ReportView) -> Answer:
     return Answer(report, Status.CHANGES_PENDING if report.ending == "waiting" else Status.OK)
 
 
+def _observe_for(cluster: Cluster, plan: Plan) -> World:
+    """Observe; the rate of writes takes time to measure, and matters only for copies to come."""
+    is_copying = any(step.stage in ("provisioned", "prepared") for step in plan.steps)
+    return cluster.observe() if is_copying else cluster.look()
+
+
 def roll(options: Options, *, asks: bool = False) -> ReportView:
     """Carry out a rollout. If a reviewed plan is given, do exactly what it says.
 
@@ -355,6 +361,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
     from onebaton.rollout.stages import is_unfinished
 
     def decide(world: World) -> Plan:
+        nonlocal plan
         plan = plan_roll(wanted, world)
         return guard.decided(world, plan) if guard is not None else plan
 
@@ -396,7 +403,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
         cluster.goals.save(goal)
         with _notifying(cluster, change.run, title) as notify:
             chronicle = change.take_steps(
-                cluster.observe,
+                lambda: _observe_for(cluster, plan),
                 decide,
                 probed="servers",
                 site=replace(cluster.site, reporter=cut),

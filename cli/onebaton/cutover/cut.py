@@ -359,9 +359,7 @@ class Crossing:
     def _bring_ahead(self, record: Prior, index: int) -> None:
         """Migrate the last batch, and compare its rows with the old leader's."""
         site, source = self.site, self.source
-        # Its fence can go meanwhile: its server list alone keeps it from winning an election.
-        loosen = partial(site.standby.loosen, self.host, server=self.server)
-        with self._timed("last records migrated"), meanwhile(loosen) as loosened:
+        with self._timed("last records migrated"), meanwhile(self._loosen) as loosened:
             try:
                 batch = site.standby.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)
@@ -401,11 +399,11 @@ class Crossing:
             left_s = self._time_left(record)
             site.standby.upgrade(self.host, source=self.source, timeout_s=left_s)
 
-    def _release(self) -> None:
-        """Give the held stand-by its real server list, with which it wins its next election.
+    def _loosen(self) -> None:
+        """Remove the stand-by's fence: its server list alone keeps it from winning an election.
 
         It reads the list when it becomes a candidate. So a heartbeat makes it a follower first; one
-        election timeout later it is a candidate again.
+        election timeout later, while the last batch is migrated, it is a candidate again.
         """
 
         def look() -> bool | str:
@@ -417,13 +415,17 @@ class Crossing:
                 )
             return self._send_heartbeat(own.term + 1)
 
+        self.site.wait_for(
+            f"{self.server.name} to hear a heartbeat",
+            look,
+            timeout_s=HEARTBEAT_S,
+            interval_s=LOOK_S,
+        )
+        self.site.standby.loosen(self.host, server=self.server)
+
+    def _release(self) -> None:
+        """Give the held stand-by its real server list, with which it wins its election."""
         with self._timed("stand-by released"):
-            self.site.wait_for(
-                f"{self.server.name} to hear a heartbeat",
-                look,
-                timeout_s=HEARTBEAT_S,
-                interval_s=LOOK_S,
-            )
             self.site.standby.release(self.host, server=self.server)
 
     def _send_heartbeat(self, term: int) -> bool | str:
@@ -522,7 +524,6 @@ class Crossing:
                     f"the copy on {host.name} cannot be used, it is seeded anew: {answer.message}"
                 )
                 site.standby.discard(host)
-        site.standby.settle(self.host)
 
     # What a killed run left
 

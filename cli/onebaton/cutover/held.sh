@@ -36,6 +36,20 @@ free_unit() {
   rmdir --ignore-fail-on-non-empty "${drop_in%/*}" 2>/dev/null || true
 }
 
+# pause_list DATABASE: lock the table of the server list for some seconds, or until release.sh
+# writes a statement to $list_pipe. An oned that becomes a candidate meanwhile waits there, and wins
+# as soon as it has the real list. If the lock ends before that, it reads the harmless one.
+list_pipe=/run/onebaton-list
+pause_list() {
+  rm -f $list_pipe
+  mkfifo -m 600 $list_pipe
+  {
+    echo 'LOCK TABLES zone_pool WRITE;'
+    timeout 4 cat $list_pipe || true
+    rm -f $list_pipe
+  } </dev/null 2>/dev/null | sql "$1" &>/dev/null &
+}
+
 # loosen SERVER: undo all that holds the running oned, except for its server list and lock file.
 # SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Ends with 88 if no oned
 # runs, and with 89 if it is not the one that was held. Units are reloaded only once, as it is slow.

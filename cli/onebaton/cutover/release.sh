@@ -17,9 +17,10 @@ if [ -e /var/lock/one/one.onebaton-held ]; then
   mv -f /var/lock/one/one.onebaton-held /var/lock/one/one
 fi
 put /var/lib/onebaton/ahead <<< released
+if [ -p $list_pipe ]; then echo "$statement;" 1<> $list_pipe; fi
 sql "$database" <<< "$statement"
 # oned reads the list when it becomes a candidate. The tool has it become one again, and it leads
-# after one or two seconds. If it does not lead after ten, the tool has died, and oned is restarted.
+# within two seconds. If it does not lead after ten, the tool has died, and oned is restarted.
 lead="[ -n \"\$(ip -o address show to ${vips%% *}/32)\" ] || {
   systemctl kill -s KILL $unit
   systemctl restart $unit

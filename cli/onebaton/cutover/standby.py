@@ -9,7 +9,6 @@ stand-by"). :mod:`~onebaton.cutover.ahead_copy` keeps the copy current, ``held.s
 import base64
 import json
 import re
-import shlex
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -50,6 +49,7 @@ _CHANGE = re.compile(
 )
 #: The table of the highest ids so far; it holds no objects.
 _COUNTERS = "pool_control"
+_ZONES = "zone_pool"
 #: Shell functions that decide which generation serves.
 _DECISION = shell.script("cutover/decision.sh")
 
@@ -75,6 +75,10 @@ class SshStandBy:
         self._session = session
         self._warn = warn
         self._accepted = accepted
+        #: Statements that write the real server list, made before :meth:`loosen` locked its table.
+        self._real_lists: dict[Host, str] = {}
+        #: Nodes on which a batch has changed the zone's row, so that such a statement may be old.
+        self._changed_zones: set[Host] = set()
 
     # The copy
 
@@ -110,6 +114,8 @@ class SshStandBy:
             if up_to is None:
                 # In a cut-over there is no time for it: the next call does it.
                 copy.make_ready()
+        if _ZONES in rows:
+            self._changed_zones.add(host)
         return Batch(records, rows, reached, migrator_s)
 
     def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
@@ -277,13 +283,17 @@ class SshStandBy:
         OneZone(self._session(), post=door.post).heartbeat(door.endpoint, term)
 
     def loosen(self, host: Host, *, server: Server) -> None:
+        own = self._nodes.own(host)
+        self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
-        text = f"{shell.script('cutover/held.sh')}loosen {shlex.quote(server.known_as)}"
+        text = shell.script("cutover/loosen.sh", server=server.known_as, database=own.name)
         self._nodes.run(host, text, "taking the fence away")
 
     def release(self, host: Host, *, server: Server) -> None:
         own = self._nodes.own(host)
-        statement = object_xml.statement(own, (server,), enabled=True)
+        statement = self._real_lists.pop(host, None)
+        if statement is None or host in self._changed_zones:
+            statement = object_xml.statement(own, (server,), enabled=True)
         text = shell.script(
             "cutover/release.sh", server=server.known_as, database=own.name, vips=self._nodes.vips
         )

@@ -17,6 +17,8 @@
 : "${vips:?}" "${port:?}" "${grpc_port:?}"
 # Number of looks, in all and in the drain; pause between two looks.
 : "${looks:?}" "${looks_in_drain:?}" "${pause_s:?}"
+# The function of unit.sh that ends oned.
+: "${ending:?}"
 source unit.sh
 
 outside="! -i lo -p tcp -m multiport --dports $port,$grpc_port"
@@ -79,4 +81,4 @@ for try in $(seq "$looks"); do
   fi
   sleep "$pause_s"
 done
-end_at_once
+"$ending"

@@ -6,4 +6,4 @@ source unit.sh
 
 mask_unit
 sleep "$after_s"
-end_at_once
+end_in_outage

@@ -176,6 +176,9 @@ echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
             self._end(host, script, timeout_s)
 
     def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+        self._cut_off(host, drain_s, "end_at_once")
+
+    def _cut_off(self, host: Host, drain_s: float, ending: str) -> None:
         look_s = 0.03  # one look for unanswered requests, with the pause after it
         script = shell.script(
             "node/cut_off.sh",
@@ -185,6 +188,7 @@ echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
             looks=f"{drain_s * 5 / look_s:.0f}",
             looks_in_drain=f"{drain_s / look_s:.0f}",
             pause_s=look_s / 3,
+            ending=ending,
         )
         self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
 
@@ -195,7 +199,7 @@ echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
 
         def end(host: Host) -> None:
             if host == leader:
-                self.cut_off_leader(host, drain_s=drain_s)
+                self._cut_off(host, drain_s, "end_in_outage")
             else:
                 self._end(host, follower, drain_s + SHORT_TIMEOUT_S)
 

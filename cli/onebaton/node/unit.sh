@@ -53,11 +53,16 @@ oned_runs() {
   [ -n "$(oned_processes)" ]
 }
 
-kill_processes() {
-  local process try
+send_sigkill() {
+  local process
   # First oned itself, because systemd takes a moment; then what it has started.
   for process in $(oned_processes); do kill -KILL "${process#/proc/}" 2>/dev/null || true; done
   systemctl kill -s KILL "$unit" 2>/dev/null || true
+}
+
+kill_processes() {
+  local try
+  send_sigkill
   for try in $(seq 200); do
     oned_runs || break
     # systemd may not notice the end before TimeoutStopSec is over, if a hook was killed too (seen
@@ -98,16 +103,18 @@ drop_vips() {
 drop_lock() { oned_runs || rm -f /var/lock/one/one; }
 
 # Stop what the leader's hook (vip.sh) has started besides oned.
+# Those that are not installed are errors, and do not keep the others from being stopped.
 stop_leader_services() {
-  local name
-  for name in opennebula-flow.service opennebula-gate.service opennebula-form.service \
-    opennebula-ks.service opennebula-hem.service opennebula-showback.timer; do
-    if systemctl is-active --quiet "$name"; then systemctl stop --no-block "$name"; fi
-  done
+  systemctl stop --no-block opennebula-{flow,gate,form,ks,hem}.service opennebula-showback.timer \
+    2>/dev/null || true
 }
 
 require_gone() {
   if oned_runs; then echo "oned still runs" >&2; exit 98; fi
+  require_no_vip
+}
+
+require_no_vip() {
   local left
   left=$(held_vips)
   if [ -n "$left" ]; then echo "the virtual IP ${left#* } is still there" >&2; exit 98; fi
@@ -120,7 +127,30 @@ end_at_once() {
   drop_lock
   stop_leader_services
   require_gone
-  # The mask has to outlast a loss of power: a server that starts again would be a second leader.
+  sync_mask
+}
+
+# The same in an outage, without waiting a second until systemd has cleaned up after oned.
+end_in_outage() {
+  local try
+  for try in $(seq 200); do
+    send_sigkill
+    if [ -z "$(oned_processes)" ]; then break; fi
+    [ "$try" != 200 ] || { echo "oned still runs" >&2; exit 98; }
+  done
+  # This also ends a start that has not reached oned yet.
+  systemctl stop --no-block "$unit"
+  drop_vips
+  rm -f /var/lock/one/one
+  stop_leader_services
+  require_no_vip
+  sync_mask
+  # See kill_processes.
+  (sleep 3; [ "$(state)" != deactivating ] || systemctl daemon-reload) </dev/null &>/dev/null &
+}
+
+# The mask has to outlast a loss of power: a server that starts again would be a second leader.
+sync_mask() {
   timeout 5 sync "${own%/*}" || true
   if retired; then timeout 5 sync "$retirement" "${retirement%/*}" || true; fi
 }
