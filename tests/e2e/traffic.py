@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from xml.parsers.expat import ExpatError
 
 #: Not 100 and 101, which OneFlow uses.
 DOCUMENT_TYPE = 999
@@ -103,7 +104,8 @@ class Clients:
             proxies[target] = proxy
             try:
                 problem = work(proxy)
-            except (OSError, http.client.HTTPException, xmlrpc.client.Error) as error:
+            # A server that is killed may close the connection after its headers.
+            except (OSError, http.client.HTTPException, xmlrpc.client.Error, ExpatError) as error:
                 problem = type(error).__name__
                 proxies.pop(target)
             if problem is None:

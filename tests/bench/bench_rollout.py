@@ -1,0 +1,91 @@
+"""A roll and a cut-over as clients see them, under writes; on real packages with ``ONEBATON_REPO``.
+
+One zone of three servers is rolled from 6.10.0 to 6.10.5, filled with virtual machines, and cut
+over to 7.4.0. Figures are printed, and not judged: only a lost write fails.
+
+    python -m tests.bench.bench_rollout --machines 10000
+"""
+
+import argparse
+import re
+import sys
+import time
+from pathlib import Path
+
+from tests.e2e.conftest import LATEST, NEW, OLD, remove_machines, wait_whole
+from tests.e2e.lab import ROOT, Lab
+from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
+
+LAB = Lab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
+WRITES_HZ = 20.0
+CUT = ("--version", LATEST, "--accept-loss", "document_pool")
+#: For a command in which the migrator may take most of the time.
+LONG_S = 3600.0
+
+
+def start_s(address: str) -> float:
+    """Seconds from the last start of a node's ``oned`` to its open API."""
+    began = LAB.sh(address, "systemctl show opennebula --value -p InactiveExitTimestampMonotonic")
+    return LAB.started_at(address) - int(began) / 1e6
+
+
+def measure(name: str, generation: str, *options: str) -> list[str]:
+    """Run a rollout under writes; its figures, a line each."""
+    traffic = LAB.traffic(
+        document_type=SERVICE_TYPE, vip_writes_hz=WRITES_HZ, member_writes_hz=0.2, reads_hz=2.0
+    )
+    traffic.start()
+    try:
+        time.sleep(3)
+        began = time.monotonic()
+        said = LAB.onebaton("rollout", *options, timeout_s=LONG_S, capture=True)
+        took_s = time.monotonic() - began
+        time.sleep(3)
+    finally:
+        traffic.stop()
+    addresses, writes = LAB.addresses(generation), traffic.writes["vip"]
+    LAB.require_none_lost(addresses, traffic)
+    starts = ", ".join(f"{start_s(address):.0f}" for address in addresses)
+    return [
+        f"{name}: {took_s:.0f} s in all; starts of oned {starts} s",
+        f"  write downtime {writes.longest_gap()[0]:.2f} s",
+        f"  {traffic.rate():.1f} acknowledged writes a second, none lost",
+        f"  {sum(writes.failures.values())} failed writes through the virtual IP",
+        *(f"  {line}" for line in re.findall(r"time without redundancy: \d+ s", said)),
+    ]
+
+
+def fill(machines: int) -> None:
+    """Create one virtual machine, and copy it beneath the servers, the same on each."""
+    LAB.call(LAB.vip, "one.vm.allocate", 'NAME="tiny"\nCPU=0.1\nMEMORY=32', True)
+    # Only what was there is rehearsed.
+    LAB.call(LAB.vip, "one.document.allocate", DOCUMENT.format("before"), SERVICE_TYPE)
+    wait_whole(LAB)
+    statements = Path(__file__).with_name("copy_machine.sql").read_text()
+    for address in LAB.addresses("b"):
+        LAB.sh(address, f"mariadb opennebula <<'SQL'\nSET @machines = {machines};\n{statements}SQL")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--machines", type=int, default=10_000)
+    machines = parser.parse_args().machines
+    LAB.prepare(version=NEW)
+    LAB.onebaton("destroy", "--yes")
+    for version in (OLD, NEW, LATEST):
+        LAB.onebaton("bake", "--version", version)
+    try:
+        LAB.onebaton("bootstrap", "--version", OLD)
+        print(*measure(f"roll {OLD} → {NEW}", "b"), sep="\n", flush=True)  # noqa: T201 - the result
+        fill(machines)
+        LAB.onebaton("rehearse", "--keep", *CUT, timeout_s=LONG_S)
+        LAB.onebaton("rollout", "--until", "held", *CUT, timeout_s=LONG_S)
+        name = f"cut-over {NEW} → {LATEST}, {machines} VMs, from the stage held"
+        print(*measure(name, "a", *CUT), sep="\n", flush=True)  # noqa: T201 - the result
+    finally:
+        remove_machines(LAB)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
