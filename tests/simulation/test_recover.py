@@ -90,6 +90,15 @@ def test_a_recovery_that_was_killed_is_resumed(moment: str) -> None:
     assert_served_by_the_new(cluster, goal)
 
 
+def test_a_leader_that_did_not_come_up_in_a_recovery_is_started_by_the_next_run() -> None:
+    goal = goal_of()
+    cluster = stalled(goal)
+    assert let_die(cluster, Tool(cluster, goal).roll, "after restart_alone")
+    cluster.kill("z-b1")
+    assert go_on(cluster, goal) == []
+    assert_served_by_the_new(cluster, goal)
+
+
 def test_status_describes_the_leader_and_the_waiting_server() -> None:
     goal = goal_of()
     view = status_view(Tool(stalled(goal), goal).observe(), Vip(VIP, 24, "eth0"), 0.0)

@@ -518,7 +518,10 @@ class Crossing:
             # This comes last, because a copy with notes counts as incomplete.
             site.standby.settle(host)
 
-        for host, answer in on_each(self.others, complete).items():
+        with meanwhile(partial(site.standby.settle, self.host)) as settled:
+            answers = on_each(self.others, complete)
+        settled.result()
+        for host, answer in answers.items():
             if isinstance(answer, OnebatonError):
                 site.reporter.warn(
                     f"the copy on {host.name} cannot be used, it is seeded anew: {answer.message}"

@@ -10,7 +10,7 @@
 #           log again. Then the row is released, the firewall rules go, and the unit is enabled.
 #
 # If anything else happens, oned is stopped and masked.
-: "${vips:?}" "${address:?}" "${port:?}" "${database:?}" "${timeout_ms:?}"
+: "${vips:?}" "${address:?}" "${port:?}" "${database:?}" "${timeout_ms:?}" "${attempts:?}"
 # A server that the zone lists is admitted after this many seconds, even if onebaton was killed.
 : "${patience_s:?}"
 source unit.sh
@@ -72,10 +72,9 @@ echo "SET GLOBAL innodb_lock_wait_timeout = 100000000; SET SESSION wait_timeout 
   START TRANSACTION;
   SELECT 'locked' FROM system_attributes WHERE name = 'RAFT_STATE' FOR UPDATE;" >&"${row[1]}"
 read -r -t 60 -u "${row[0]}" _
-# On an overloaded machine oned gives up if a driver loads too slowly. systemd would try again too.
-for attempt in 1 2 3; do
+for attempt in $(seq "$attempts"); do
   if (start_and_wait "$port" "$timeout_ms" > /dev/null); then break; fi
-  [ $attempt -lt 3 ]
+  [ "$attempt" -lt "$attempts" ]
   systemctl stop --no-block "$unit"
   kill_processes
   drop_lock

@@ -15,6 +15,8 @@ from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
 
 SHORT_TIMEOUT_S = 30.0
+#: On an overloaded machine ``oned`` gives up if a driver loads too slowly.
+START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
 ADMIT_AFTER_S = 60
 #: Seconds between two looks while waiting.
@@ -61,16 +63,28 @@ class OnedService:
     # Starting oned
 
     def start(self, host: Host, *, timeout_s: float) -> None:
+        for attempt in range(1, START_ATTEMPTS + 1):
+            seen = self._try_start(host, timeout_s)
+            if seen is None:
+                return
+            if attempt == START_ATTEMPTS:
+                raise self._failed_start(host, seen)
+            script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=1)
+            self._run_slow(host, script, "ending a start that failed")
+
+    def _try_start(self, host: Host, timeout_s: float) -> Mapping[str, str] | None:
+        """Start the unit and wait for its API; the unit's state if ``oned`` ends instead."""
         deadline = self.clock.monotonic() + timeout_s
         script = shell.script("node/start.sh", address=host.address)
-        self._run(host, script, "starting opennebula.service")
+        self._run_slow(host, script, "starting opennebula.service")
         while True:
             seen = self._look(host)
             if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
-                return
+                return None
             ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
-            if ended or (seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")):
-                raise self._failed_start(host, seen)
+            is_idle = seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")
+            if ended or is_idle:
+                return seen
             self._wait(deadline, f"oned on {host.name} to start", seen["SubState"])
 
     def start_waiting(
@@ -86,6 +100,7 @@ class OnedService:
             port=self.config.zone.port,
             database=database.name,
             timeout_ms=f"{(self.config.rollout.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
+            attempts=START_ATTEMPTS,
             patience_s=ADMIT_AFTER_S,
         )
         script = shell.script(
@@ -99,7 +114,7 @@ class OnedService:
             keeper=keeper,
         )
         stdin = "".join(f"{statement}\n" for statement in statements).encode()
-        self._run(host, script, "starting oned as a waiting server", stdin=stdin)
+        self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)
 
     def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
         deadline = self.clock.monotonic() + timeout_s
@@ -134,7 +149,7 @@ class OnedService:
             "node/lead_alone.sh", vips=self._vips, database=database.name, server=server.known_as
         )
         stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
-        self._run(host, script, "restarting oned as the only server", stdin=stdin)
+        self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
 
     def _look(self, host: Host) -> dict[str, str]:
         """The unit's state; ``listening`` counts sockets on the API's port."""
@@ -229,6 +244,11 @@ echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
 
     def _run(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> str:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
+
+    def _run_slow(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> None:
+        """Run a script that reloads systemd, which is slow on a machine where a start is."""
+        timeout_s = SHORT_TIMEOUT_S + self.config.rollout.timeouts.start_s
+        self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what)
 
     def _wait(self, deadline: float, what: str, seen: str) -> None:
         """Report what is waited for, and sleep; DeadlineError if the deadline is over."""

@@ -28,7 +28,7 @@ mask_unit() {
 unmask_unit() {
   # systemd ends a start after 90 s by default. onebaton has a deadline of its own.
   mkdir -p /run/systemd/system/$unit.d
-  printf '[Service]\nTimeoutStartSec=infinity\n' > /run/systemd/system/$unit.d/onebaton-start.conf
+  printf '[Service]\nTimeoutStartSec=1h\n' > /run/systemd/system/$unit.d/onebaton-start.conf
   if retired; then
     rm -f "$retirement"
     rmdir --ignore-fail-on-non-empty "${retirement%/*}"

@@ -10,12 +10,19 @@ source sql.sh
 
 waiting=/run/onebaton-waiting
 
+# Set $pid to the process of keep_waiting.sh; fail if it has ended.
+find_keeper() {
+  local groups=''
+  { read -r pid < $waiting/pid && read -r -d '' groups < "/proc/$pid/cgroup"; } 2>/dev/null || true
+  [[ $groups == *onebaton-waiting* ]]
+}
+
 # Print the state: "abandoned" if nothing holds the term down any more, nothing if no server waits.
 waiting_state() {
-  local pid='' state=''
+  local pid state=''
   [ -d $waiting ] || return 0
-  { read -r state < $waiting/state; read -r pid < $waiting/pid; } 2>/dev/null || true
-  if [ -d "/proc/${pid:-none}" ]; then echo "$state"; else echo abandoned; fi
+  { read -r state < $waiting/state; } 2>/dev/null || true
+  if find_keeper; then echo "$state"; else echo abandoned; fi
 }
 
 set_waiting_state() {
@@ -39,9 +46,8 @@ restore_lock_wait() {
 }
 
 end_keeper() {
-  local pid=''
-  { read -r pid < $waiting/pid; } 2>/dev/null || return 0
-  [ "$pid" = $$ ] || kill -KILL "$pid" 2>/dev/null || true
+  local pid
+  if find_keeper && [ "$pid" != $$ ]; then kill -KILL "$pid" 2>/dev/null || true; fi
 }
 
 # Remove the firewall rules and the directory. oned has to be a follower, or gone.

@@ -197,7 +197,8 @@ class Observer:
         served = self.prior is not None and self.prior.phase is PriorPhase.SERVED
         if self.prior is not None and (cutting or (served and self.for_rollback)):
             return self.prior.zone, ""
-        if (stored := self._read_stalled_zone(was_cut=served)) is not None:
+        new_leader = self.prior.node if self.prior is not None and served else None
+        if (stored := self._read_stalled_zone(new_leader)) is not None:
             return stored, ""
         resolution = (
             "Check the zone's virtual IP and the network in the configuration, and that "
@@ -211,27 +212,33 @@ class Observer:
             resolution=resolution,
         )
 
-    def _read_stalled_zone(self, *, was_cut: bool) -> Zone | None:
+    def _read_stalled_zone(self, first: str | None) -> Zone | None:
         """The zone in the database of a leader that hangs without a quorum, if there is one.
 
-        :param was_cut: also take a zone's only server while it starts, as it does in a recovery.
+        :param first: node of the last cut-over's first server. Its zone is also taken if that has
+            no other server, as in a recovery that was interrupted.
         """
         world = observe_nodes(self.platform, self.frontends)
         facts = {node: world.node_facts.get(node.spec.name) for node in world.nodes}
-        running = {n: f for n, f in facts.items() if f and f.oned_active and not f.asks_nobody}
         down = {
             node.spec.address
             for node, seen in facts.items()
-            if node.state is not NodeState.RUNNING or (seen is not None and node not in running)
+            if node.state is not NodeState.RUNNING
+            or (seen is not None and (seen.asks_nobody or not seen.oned_active))
         }
-        for node, seen in running.items():
-            if seen.database is None:
+        for node, seen in facts.items():
+            if seen is None or not (seen.holds_vip or node.spec.name == first):
                 continue
-            zone = self.frontends.stored_zone(node.host)
+            try:
+                zone = self.frontends.stored_zone(node.host)
+            except OnebatonError:
+                continue
             listed = {server.address for server in zone.servers}
             # Of two servers the second may run and still not confirm writes.
             lacks_quorum = len(listed) == 2 or len(listed - down) < majority(len(listed))
-            if (seen.holds_vip and lacks_quorum) or (was_cut and listed == {node.spec.address}):
+            hangs = seen.holds_vip and seen.oned_active and lacks_quorum
+            is_alone = node.spec.name == first and listed == {node.spec.address}
+            if hangs or (is_alone and not seen.oned_masked):
                 return zone
         return None
 

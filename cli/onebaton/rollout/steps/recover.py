@@ -21,9 +21,9 @@ STALLED_S = 2.0
 
 
 def find_recovery(world: World) -> "Recover | None":
-    """The step for a zone of two without a quorum, or for its only server that is restarting."""
+    """The step for a zone of two without a quorum, or for its only server if that is down."""
     match world.members:
-        case (only,) if only.raft is None and only.facts is not None and only.facts.oned_active:
+        case (only,) if only.raft is None and only.facts is not None and not only.facts.oned_masked:
             return Recover(only.server, None)
         case (one, other) if (leader := world.stalled_leader) is not None:
             return Recover(leader.server, (other if leader is one else one).server)
