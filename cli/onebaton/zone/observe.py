@@ -227,7 +227,9 @@ class Observer:
             or (seen is not None and (seen.asks_nobody or not seen.oned_active))
         }
         for node, seen in facts.items():
-            if seen is None or not (seen.holds_vip or node.spec.name == first):
+            may_lead = seen is not None and seen.holds_vip and seen.oned_active
+            may_start = seen is not None and node.spec.name == first and not seen.oned_masked
+            if not (may_lead or may_start):
                 continue
             try:
                 zone = self.frontends.stored_zone(node.host)
@@ -236,9 +238,7 @@ class Observer:
             listed = {server.address for server in zone.servers}
             # Of two servers the second may run and still not confirm writes.
             lacks_quorum = len(listed) == 2 or len(listed - down) < majority(len(listed))
-            hangs = seen.holds_vip and seen.oned_active and lacks_quorum
-            is_alone = node.spec.name == first and listed == {node.spec.address}
-            if hangs or (is_alone and not seen.oned_masked):
+            if (may_lead and lacks_quorum) or (may_start and listed == {node.spec.address}):
                 return zone
         return None
 
