@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from tests.fakes.simulated.machines import Checksums, FakeFrontEnds
+from tests.fakes.simulated.machines import Checksums, FakeFrontEnds, raise_freeze_errors
 from tests.fakes.simulated.raft import Oned
 
-from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
+from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.model import Host, LogPosition, RaftState, Secret, Server, WaitingState
 
 if TYPE_CHECKING:
@@ -27,13 +27,19 @@ class SimulatedFrontEnds(FakeFrontEnds):
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:
         deadline = self._cluster.clock.now() + timeout_s
-        while not self.machines[host.name].ready:
+        while not self._is_ready(host):
             if self._cluster.clock.now() >= deadline:
                 raise DeadlineError(
-                    f"waited in vain for {host.name} to be ready", resolution="Look at it."
+                    f"timed out waiting for {host.name} to be ready", resolution="Look at it."
                 )
             self._cluster.clock.sleep(1.0)
-        super().wait_ready(host, timeout_s=timeout_s)
+
+    def _is_ready(self, host: Host) -> bool:
+        try:
+            self._asked("wait_ready", host)
+        except UnavailableError:
+            return False
+        return True
 
     def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
         for target in targets:
@@ -46,10 +52,12 @@ class SimulatedFrontEnds(FakeFrontEnds):
                     oned.secrets = self.machines[target.name].secrets
 
     def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+        self._check_seed(source, targets)
         for target in targets:
             with self._cluster.change(f"drop {target.name}"):
-                self._refuse_running(self.machines[target.name], target)
-                self.machines[target.name].database = None
+                machine = self._asked("seed", target)
+                self._refuse_running(machine, target)
+                machine.database, machine.seed, machine.enabled = None, None, False
         for target in targets:
             with self._cluster.change(f"load {target.name}", after_s=1.0):
                 super().seed(source, [target], timeout_s=timeout_s)
@@ -84,6 +92,8 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 break
             self._cluster.clock.sleep(LOOK_S)
         ours, theirs = (taken.get(host) or self.table_checksums(host) for host in (one, other))
+        if ours[0].last_applied != theirs[0].last_applied:
+            return (ours[0], {}), (theirs[0], {})
         return ours, theirs
 
     def configure(
@@ -113,10 +123,6 @@ class SimulatedFrontEnds(FakeFrontEnds):
     def set_password(self, host: Host, user: str, password: Secret) -> None:
         with self._cluster.change(f"set_password {host.name}"):
             super().set_password(host, user, password)
-
-    def start_now(self, host: Host) -> None:
-        """A start that nobody waits for, and that is none of the tool's changes."""
-        super().start(host, timeout_s=0)
 
     def start(self, host: Host, *, timeout_s: float) -> None:
         with self._cluster.change(f"start {host.name}", before_s=5.0):
@@ -188,7 +194,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
 
     def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
         """The machines one after the other, and the tool may die between them."""
-        lost: list[str] = []
+        errors: list[OnebatonError] = []
         for host in (leader, *others):
             with self._cluster.change(f"freeze {host.name}", after_s=0.1):
                 oned = self._cluster.raft.oneds.get(host.name)
@@ -196,7 +202,6 @@ class SimulatedFrontEnds(FakeFrontEnds):
                     self._cluster.raft.replicate(oned)
                 try:
                     super().freeze(host, [], drain_s=drain_s)
-                except UnavailableError as error:
-                    lost.append(error.message)
-        if lost:
-            raise UnavailableError("; ".join(lost))
+                except OnebatonError as error:
+                    errors.append(error)
+        raise_freeze_errors(errors)

@@ -1,16 +1,18 @@
 """Front-end machines in memory, behind :class:`onebaton.ports.FrontEnds`.
 
 A machine has a database with a log and the tables that its applied records made, secrets, a
-unit and addresses. Every rule that the real adapter keeps is kept here: what it refuses is
-refused, what it replaces is replaced, and shipping begins after the last applied record.
+unit and addresses. ``tests/contract/test_frontends_port.py`` holds these machines and the real
+adapter to the same behaviour.
 """
 # ruff: noqa: ARG002 - deadlines cost nothing here
 
 import re
 import zlib
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from functools import lru_cache
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
@@ -92,6 +94,14 @@ class FakeDatabase:
         }
 
 
+class SeedState(Enum):
+    """What became of a machine's last complete seed."""
+
+    LOADED = auto()
+    SET_ASIDE = auto()
+    HALF_MIGRATED = auto()
+
+
 @dataclass
 class FakeMachine:
     """One machine; tests change its fields.
@@ -104,9 +114,12 @@ class FakeMachine:
     :param server_id: of its ``oned.conf``.
     :param requires: schema its ``oned`` was built for.
     :param stuck: its ``oned`` does not end, whatever is done.
+    :param seed: ``None`` if it was never seeded.
     :param stage: how far a copy is that is migrated ahead; ``None`` if there is none.
     :param warm: the warm database of such a copy.
     :param fenced: nothing but ssh gets in or out.
+    :param held_as: the server and the election timeout of a held ``oned``.
+    :param held_oned: the ``oned`` that was started for this; a restart makes another one.
     :param given_up: on a new node: the old servers were told to start again; ``None`` while
         nothing is decided.
     :param returns: on an old server: when it starts again, and the new node that it asks before.
@@ -133,9 +146,12 @@ class FakeMachine:
     next_servers: frozenset[str] | None = None
     disk_free_bytes: int = 10**10
     stuck: bool = False
+    seed: SeedState | None = None
     stage: AheadStage | None = None
     warm: FakeDatabase | None = None
     fenced: bool = False
+    held_as: tuple[Server, int] | None = None
+    held_oned: object = None
     parked_at: float | None = None
     given_up: bool | None = None
     returns: tuple[float, str] | None = None
@@ -203,6 +219,29 @@ def list_alone(database: FakeDatabase, server: Server) -> None:
     database.tables[ZONE_POOL] = {ZONE: row_of([server, *others])}
 
 
+def _learn_servers(machine: FakeMachine) -> None:
+    if machine.next_servers is not None:
+        machine.known_servers, machine.next_servers = machine.next_servers, None
+
+
+def find_machine(machines: dict[str, FakeMachine], host: Host) -> FakeMachine:
+    """The machine that ssh reaches, or the error of ssh."""
+    machine = machines.get(host.name)
+    if machine is None or not machine.reachable or not machine.ready:
+        raise UnavailableError(f"{host.name} does not answer over ssh")
+    if not machine.trusted:
+        raise RefusedError(f"{host.name} shows another ssh host key than the one known")
+    return machine
+
+
+def raise_freeze_errors(errors: Sequence[OnebatonError]) -> None:
+    """Raise one error for all servers that did not stop, if there are any."""
+    if errors:
+        is_known = all(isinstance(error, StepFailedError) for error in errors)
+        kind = StepFailedError if is_known else UnavailableError
+        raise kind("; ".join(error.message for error in errors))
+
+
 def _ahead(machine: FakeMachine) -> Ahead | None:
     if machine.stage is None:
         return None
@@ -216,6 +255,7 @@ class FakeFrontEnds:
     :param ended: told when it has ended, with whether it was cut off.
     :param before: called with method and machine before each call; what it raises is the answer.
     :ivar calls: every call made: method, machine.
+    :ivar zone_name: noted on every machine that is configured.
     """
 
     def __init__(
@@ -228,6 +268,7 @@ class FakeFrontEnds:
     ) -> None:
         self.machines = machines
         self.calls: list[tuple[str, str]] = []
+        self.zone_name = "z"
         self.before = before
         self._started = started
         self._ended = ended
@@ -248,7 +289,9 @@ class FakeFrontEnds:
             database=known.position if known else None,
             schema=known.schema if known else None,
             secret_digest=None if machine.secrets is None else f"digest of {machine.secrets}",
-            known_servers=(outside and machine.next_servers) or machine.known_servers,
+            known_servers=(machine.next_servers or frozenset())
+            if outside
+            else machine.known_servers,
             disk_free_bytes=machine.disk_free_bytes,
             election_timeout_ms=machine.election_timeout_ms,
             ahead=_ahead(machine),
@@ -287,16 +330,23 @@ class FakeFrontEnds:
         lost = [one for one in changes if one.blocks(accepted)]
         if lost:
             raise RefusedError(f"changed configuration files do not fit: {lost}")
+        fitting = tuple(one for one in changes if not one.misfit)
         for target in targets:
-            self._asked("inherit_configuration", target).changes = changes
+            self._asked("inherit_configuration", target).changes = fitting
 
     def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+        database = self._check_seed(source, targets)
+        for target in targets:
+            machine = self.machines[target.name]
+            machine.database, machine.seed = deepcopy(database), SeedState.LOADED
+            machine.enabled = False
+
+    def _check_seed(self, source: Host, targets: Sequence[Host]) -> FakeDatabase:
+        """The source's database, if a seed of all targets can begin."""
         database = self._database(self._asked("seed", source), source)
-        machines = [self._asked("seed", target) for target in targets]
-        for target, machine in zip(targets, machines, strict=True):
-            self._refuse_running(machine, target)
-        for machine in machines:
-            machine.database = deepcopy(database)
+        for target in targets:
+            self._refuse_running(self._asked("seed", target), target)
+        return database
 
     def log_position(self, host: Host) -> LogPosition:
         return self._database(self._asked("log_position", host), host).position
@@ -342,7 +392,7 @@ class FakeFrontEnds:
         machine = self._asked("configure", host)
         if machine.package_version is None:
             raise StepFailedError(f"{host.name} has no oned.conf")
-        machine.server_id = server_id
+        machine.server_id, machine.cluster = server_id, self.zone_name
         machine.election_timeout_ms = election_timeout_ms
         machine.next_servers = frozenset(server.known_as for server in servers)
 
@@ -353,11 +403,17 @@ class FakeFrontEnds:
         machine.database = FakeDatabase(machine.requires)
 
     def set_password(self, host: Host, user: str, password: Secret) -> None:
+        if "\n" in password.reveal() or not password.reveal():
+            raise RefusedError("the password of oneadmin is empty or has several lines")
         self._asked("set_password", host).secrets = f"{user}:{password.reveal()}"
 
     def unreached(self, source: Host, target: Host, ports: Sequence[int]) -> tuple[int, ...]:
-        self._asked("unreached", source)
-        if not self.reaches(source, target):
+        machine = self._asked("unreached", source)
+        if machine.fenced:
+            return tuple(ports)
+        if machine.waiting is not None:
+            return ()  # its own firewall refuses the connections
+        if not self.reaches(source, target) or self.machines[target.name].fenced:
             return tuple(ports)
         return tuple(port for port in ports if port in self.machines[target.name].closed_ports)
 
@@ -369,12 +425,12 @@ class FakeFrontEnds:
         machine = self._asked("start", host)
         if machine.package_version is None:
             raise StepFailedError(f"opennebula.service is not installed on {host.name}")
-        machine.masked = False
-        machine.enabled = True
-        if machine.active:
-            return
-        if machine.next_servers is not None:
-            machine.known_servers, machine.next_servers = machine.next_servers, None
+        machine.masked, machine.enabled = False, True
+        if not machine.active:
+            _learn_servers(machine)
+            self._launch(machine, host)
+
+    def _launch(self, machine: FakeMachine, host: Host) -> None:
         if machine.database is None or machine.database.schema != machine.requires:
             raise StepFailedError(f"oned on {host.name} ended instead of starting")
         if not machine.database.log:
@@ -391,16 +447,18 @@ class FakeFrontEnds:
         database = self._database(machine, host)
         if future:
             database.tables[ZONE_POOL] = {ZONE: row_of(future)}
+            machine.known_servers = frozenset()
+        else:
+            _learn_servers(machine)
+        machine.masked = machine.enabled = False
         try:
-            FakeFrontEnds.start(self, host, timeout_s=0)
+            self._launch(machine, host)
         except StepFailedError:
             machine.masked = True  # wait_admissible reports it
-        else:
-            machine.waiting = WaitingState.STARTING
-        machine.enabled = False
+            return
+        machine.waiting = WaitingState.STARTING
         if future:
             list_alone(database, server)
-            machine.known_servers, machine.next_servers = frozenset(), machine.known_servers
 
     def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
         machine = self._asked("wait_admissible", host)
@@ -415,7 +473,7 @@ class FakeFrontEnds:
         if machine.waiting not in (WaitingState.READY, WaitingState.ADMITTED):
             raise StepFailedError(f"oned on {host.name} is not ready to be admitted to the zone")
         machine.waiting = WaitingState.ADMITTED
-        if machine.next_servers is not None:
+        if machine.next_servers is not None and not can_win(self._database(machine, host)):
             stamped = (re.sub(r"#\d+", f"#{term}", one) for one in machine.next_servers)
             machine.next_servers = frozenset(stamped)
 
@@ -426,12 +484,17 @@ class FakeFrontEnds:
         database.tables[ZONE_POOL] = {ZONE: row}
         database.append(database.position.term, (ZONE_POOL, ZONE, row), apply=False)
         machine.next_servers = frozenset({server.known_as})
-        FakeFrontEnds.start(self, host, timeout_s=0)
+        self.start_now(host)
+
+    def start_now(self, host: Host) -> None:
+        """A start that nobody waits for: an ``oned`` that ends at once is no error."""
+        with suppress(StepFailedError):
+            FakeFrontEnds.start(self, host, timeout_s=0)
 
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:
         machine = self._asked("note_known", host)
-        if host.address in {server.address for server in servers} and machine.next_servers:
-            machine.known_servers, machine.next_servers = machine.next_servers, None
+        if host.address in {server.address for server in servers}:
+            _learn_servers(machine)
         for server in servers:
             if server.known_as in machine.known_servers:
                 listed = replace(server, foreseen_in=None).known_as
@@ -439,9 +502,9 @@ class FakeFrontEnds:
 
     def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
         machine = self._asked("stop", host)
-        self._end(machine, host, cut_off=mask)
         machine.masked = machine.masked or mask
         machine.enabled = machine.enabled and not machine.masked
+        self._end(machine, host, cut_off=mask)
 
     def note_parked(self, host: Host, at: float | None) -> None:
         self._asked("note_parked", host).parked_at = at
@@ -452,17 +515,15 @@ class FakeFrontEnds:
         self._end(machine, host, cut_off=True)
 
     def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
-        lost: list[str] = []
+        errors: list[OnebatonError] = []
         for host in (leader, *others):
             try:
                 machine = self._asked("freeze", host)
-            except UnavailableError as error:
-                lost.append(error.message)
-                continue
-            machine.masked, machine.enabled = True, False
-            self._end(machine, host, cut_off=True)
-        if lost:
-            raise UnavailableError("; ".join(lost))
+                machine.masked, machine.enabled = True, False
+                self._end(machine, host, cut_off=True)
+            except OnebatonError as error:
+                errors.append(error)
+        raise_freeze_errors(errors)
 
     def _end(self, machine: FakeMachine, host: Host, *, cut_off: bool) -> None:
         if machine.stuck:
@@ -476,16 +537,11 @@ class FakeFrontEnds:
         self.calls.append((method, host.name))
         if self.before is not None:
             self.before(method, host.name)
-        machine = self.machines.get(host.name)
-        if machine is None or not machine.reachable or not machine.ready:
-            raise UnavailableError(f"{host.name} does not answer over ssh")
-        if not machine.trusted:
-            raise RefusedError(f"{host.name} shows another ssh host key than the one known")
-        return machine
+        return find_machine(self.machines, host)
 
     @staticmethod
     def _database(machine: FakeMachine, host: Host) -> FakeDatabase:
-        if machine.database is None:
+        if machine.database is None or not machine.database.log:
             raise StepFailedError(f"{host.name} has no database")
         return machine.database
 

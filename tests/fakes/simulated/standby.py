@@ -16,13 +16,15 @@ from tests.fakes.simulated.machines import (
     Checksums,
     FakeDatabase,
     FakeMachine,
+    SeedState,
+    find_machine,
     list_alone,
     row_of,
     ship,
 )
-from tests.fakes.simulated.raft import SETTINGS
+from tests.fakes.simulated.raft import SETTINGS, Oned
 
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
     AheadStage,
     Batch,
@@ -41,7 +43,9 @@ if TYPE_CHECKING:
 
 #: Tables that the migrator changes each row of.
 CHANGED = frozenset({"template_pool", "document_pool"})
-#: What it leaves in each.
+#: Tables that only the probe writes to; their rows are not counted.
+PROBED = frozenset({"document_pool", "document_content"})
+#: What the migrator leaves in each changed row.
 MARK = "7:"
 #: So long after its release a server that does not lead is started anew.
 LEAD_S = 10.0
@@ -78,8 +82,15 @@ class FakeStandBy:
             machine = self._asked(host)
             if machine.active:
                 raise RefusedError(f"oned runs on {host.name}")
-            if machine.stage is None:
+            if machine.stage is AheadStage.RELEASED:
+                raise RefusedError(f"{host.name} was released and may have taken writes")
+            is_aside = machine.seed is SeedState.SET_ASIDE and machine.stage is not None
+            if not is_aside:
+                if machine.seed is None or machine.database is None:
+                    raise RefusedError(f"{host.name} holds no complete seed to set aside")
                 machine.warm, machine.database = machine.database, None
+                machine.seed = SeedState.SET_ASIDE
+            self._named.pop(host.name, None)
             machine.stage = AheadStage.WARM
         with self._cluster.change(f"migrate copy {host.name}", before_s=4.0):
             machine = self._asked(host)
@@ -101,20 +112,14 @@ class FakeStandBy:
             warm, ahead = self._warm(machine, host), machine.database
             if ours is None or ahead is None:
                 raise StepFailedError(f"no copy to follow {source.name} with on {host.name}")
-            before = warm.applied
             records = ship(ours, warm, host.name, up_to=up_to)
-            named = {warm.log[index][1][:2] for index in range(before + 1, warm.applied + 1)}
         with self._cluster.change(f"bring over {host.name}"):
-            self._fail_migrator(host)
-            # What an interrupted batch shipped is still noted as changed.
-            named |= self._named.get(host.name, set()) if ahead.applied < before else set()
-            named |= {
-                ahead_key
-                for index in range(ahead.applied + 1, warm.applied + 1)
-                if (ahead_key := warm.log[index][1][:2])
-            }
+            # This includes the rows that an interrupted batch has shipped.
+            named = {warm.log[index][1][:2] for index in range(ahead.applied + 1, warm.applied + 1)}
+            if named:
+                self._fail_migrator(host)
+                self._named[host.name] = named
             self._put_in_place(machine, warm, ahead, named)
-            self._named[host.name] = named
             if host.name in self.faults.rows and named:
                 table, key = min(named)
                 warm.tables[table][key] = "another"
@@ -137,9 +142,8 @@ class FakeStandBy:
         ahead.applied = warm.applied
 
     def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
-        ours = self._asked(source).database
+        ours = self._own(self._asked(source), source)
         theirs = self._warm(self._asked(host), host)
-        assert ours is not None
         return tuple(
             sorted(
                 {
@@ -161,63 +165,95 @@ class FakeStandBy:
         server: Server,
         election_timeout_ms: int,
         outside: Sequence[str],
-        timeout_s: float,  # noqa: ARG002 - part of the interface
+        timeout_s: float,
     ) -> bool:
-        oned = self._cluster.raft.oneds.get(host.name)
-        if oned is not None and oned.settings != oned.database.tables.get(SETTINGS, {}):
+        assert outside
+        machine, token = self._asked(host), (server, election_timeout_ms)
+        if machine.stage not in (AheadStage.MIGRATED, AheadStage.HELD):
+            raise RefusedError(f"{host.name} holds no copy migrated ahead")
+        if (machine.server_id, machine.election_timeout_ms) != (server.id, election_timeout_ms):
+            raise StepFailedError(f"oned.conf of {host.name} is not the one to be held")
+        if machine.active and not self._is_held(machine, host, token):
             with self._cluster.change(f"end held {host.name}"):
-                self._asked(host).active = False
-                self._cluster.ended(host, cut_off=True)
+                self._end(self._asked(host), host)
         with self._cluster.change(f"hold {host.name}", before_s=5.0):
             machine = self._asked(host)
-            assert outside
-            assert machine.server_id == server.id
-            assert machine.election_timeout_ms == election_timeout_ms
-            if machine.active and machine.stage is AheadStage.HELD:
+            if self._is_held(machine, host, token):
+                machine.stage = AheadStage.HELD
                 return False
-            if machine.waiting is not None:
-                machine.active = False
-                self._cluster.ended(host, cut_off=True)
-            if machine.active or machine.stage not in (AheadStage.MIGRATED, AheadStage.HELD):
-                raise RefusedError(f"{host.name} holds no copy migrated ahead")
+            self._end(machine, host)
             database = self._own(machine, host)
+            list_alone(database, server)
+            machine.fenced, machine.enabled, machine.masked = True, False, False
+            machine.held_as = token
             if host.name in self.faults.starts or database.schema != machine.requires:
                 raise StepFailedError(f"oned on {host.name} ended instead of starting")
-            list_alone(database, server)
-            machine.fenced, machine.active, machine.masked = True, True, False
-            machine.stage = AheadStage.HELD
+            machine.active = True
             self._cluster.started(host)
+            machine.held_oned = self._cluster.raft.oneds[host.name]
+            self._wait_answering(host, timeout_s)
+            machine.stage = AheadStage.HELD
         return True
 
-    def held_status(self, host: Host) -> RaftStatus | None:
+    def _is_held(self, machine: FakeMachine, host: Host, token: tuple[Server, int]) -> bool:
+        """Whether the ``oned`` that was held for this token runs, with the present settings."""
+        oned = self._cluster.raft.oneds.get(host.name)
+        return (
+            oned is not None
+            and oned is machine.held_oned
+            and machine.fenced
+            and machine.held_as == token
+            and oned.settings == oned.database.tables.get(SETTINGS, {})
+        )
+
+    def _wait_answering(self, host: Host, timeout_s: float) -> None:
+        clock = self._cluster.clock
+        deadline = clock.now() + timeout_s
+        while self._find_answering(host) is None:
+            if not self._asked(host).active:
+                raise StepFailedError(f"oned on {host.name} ended instead of starting")
+            if clock.now() >= deadline:
+                self._end(self._asked(host), host)
+                raise DeadlineError(f"oned on {host.name} did not answer within {timeout_s:g} s")
+            clock.sleep(0.5)
+
+    def _find_answering(self, host: Host) -> Oned | None:
+        """The ``oned`` that answers on its own node, where no firewall applies."""
         self._asked(host)
         oned = self._cluster.raft.oneds.get(host.name)
-        is_open = oned is not None and self._cluster.raft.is_open(oned)
-        return oned.status if is_open else None
+        return oned if oned is not None and oned.opens_at <= self._cluster.raft.now else None
+
+    def _end(self, machine: FakeMachine, host: Host) -> None:
+        if machine.stuck:
+            raise StepFailedError(f"oned on {host.name} did not come to its end")
+        was_active, machine.active, machine.holds_vip = machine.active, False, False
+        if was_active:
+            self._cluster.ended(host, cut_off=True)
+
+    def held_status(self, host: Host) -> RaftStatus | None:
+        oned = self._find_answering(host)
+        return None if oned is None else oned.status
 
     def heartbeat(self, host: Host, term: int) -> None:
         with self._cluster.change(f"heartbeat on {host.name}", before_s=0.1):
-            self._asked(host)
-            oned = self._cluster.raft.oneds.get(host.name)
+            oned = self._find_answering(host)
             if oned is None:
                 raise UnavailableError(f"oned on {host.name} does not answer")
             self._cluster.raft.heartbeat(oned, term)
 
     def loosen(self, host: Host, *, server: Server) -> None:
         with self._cluster.change(f"loosen {host.name}"):
-            machine = self._asked(host)
-            if machine.stage not in (AheadStage.HELD, AheadStage.RELEASED):
-                raise RefusedError(f"nothing is held on {host.name}")
+            machine = self._running(host)
+            if machine.fenced and self._cluster.raft.oneds[host.name] is not machine.held_oned:
+                raise StepFailedError(f"oned on {host.name} was started anew since it was held")
             machine.fenced, machine.enabled, machine.masked = False, True, False
-            machine.known_servers = frozenset({server.known_as})
+            machine.known_servers, machine.next_servers = frozenset({server.known_as}), None
 
     def release(self, host: Host, *, server: Server) -> None:
         if self._asked(host).fenced:
             self.loosen(host, server=server)
         with self._cluster.change(f"release {host.name}", before_s=0.1):
-            machine = self._asked(host)
-            if machine.stage not in (AheadStage.HELD, AheadStage.RELEASED):
-                raise RefusedError(f"nothing is held on {host.name}")
+            machine = self._running(host)
             _release(machine, host)
             machine.stage = AheadStage.RELEASED
             _list(self._own(machine, host), server)
@@ -233,11 +269,14 @@ class FakeStandBy:
         return f"key of {host.name}"
 
     def safeguard(self, old: Host, new: Host, *, host_keys: str, after_s: float) -> bool:
-        assert host_keys == f"key of {new.name}"
         with self._cluster.change(f"safeguard {old.name}", before_s=0.1):
-            self._asked(old).returns = (self._cluster.clock.now() + after_s, new.name)
+            machine, asked = self._asked(old), self._cluster.machines.get(new.name)
+            is_trusted = host_keys == f"key of {new.name}"
+            machine.returns = (
+                (self._cluster.clock.now() + after_s, new.name) if is_trusted else None
+            )
             self._safeguarded.add(old.name)
-        return True
+        return is_trusted and asked is not None and asked.reachable and asked.ready
 
     def relieve(self, old: Host) -> None:
         with self._cluster.change(f"relieve {old.name}"):
@@ -272,23 +311,30 @@ class FakeStandBy:
 
     def list_alone(self, host: Host, *, server: Server) -> None:
         with self._cluster.change(f"list alone {host.name}"):
-            machine = self._asked(host)
-            if machine.active:
-                raise RefusedError(f"oned runs on {host.name}")
-            _list(self._own(machine, host), server)
+            _list(self._own(self._asked(host), host), server)
 
     def upgrade(
         self,
         host: Host,
         *,
-        source: Host | None = None,  # noqa: ARG002 - part of the interface
+        source: Host | None = None,
         timeout_s: float,  # noqa: ARG002 - part of the interface
     ) -> OnedbRun:
         with self._cluster.change(f"upgrade {host.name}", before_s=2.0):
             machine = self._asked(host)
+            if machine.active:
+                raise RefusedError(f"oned runs on {host.name}")
+            if machine.seed is SeedState.HALF_MIGRATED:
+                raise RefusedError(f"a migration on {host.name} was begun and did not end well")
             database = self._own(machine, host)
             if database.schema != machine.requires:
+                seed, machine.seed = machine.seed, SeedState.HALF_MIGRATED
                 machine.database = self._migrated(database, host)
+                machine.seed = seed
+        if source is not None:
+            before, after = (_count_rows(self._own(self._asked(h), h)) for h in (source, host))
+            if lost := [table for table in before if after.get(table, 0) < before[table]]:
+                raise StepFailedError(f"the migration loses rows of {', '.join(lost)}")
         return OnedbRun(0, 2.0, 50_000_000, ())
 
     def written_since(self, host: Host, index: int) -> Written:
@@ -299,31 +345,35 @@ class FakeStandBy:
                 objects[table] = objects.get(table, 0) + 1
         total = sum(objects.values())
         moment = self._cluster.clock.now() if total else None
-        return Written(total, moment, moment, objects)
+        return Written(total, moment, moment, objects, purged=min(database.log) > index + 1)
 
     def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
         rows = self._own(self._asked(host), host).tables.get("vm_pool", {})
-        return {int(key): VirtualMachine(*row.split()) for key, row in rows.items() if row}
+        found = {int(key): VirtualMachine(*row.split(" ")) for key, row in rows.items() if row}
+        return {number: vm for number, vm in found.items() if vm.state != "DONE"}
 
     def settle(self, host: Host) -> None:
         with self._cluster.change(f"settle {host.name}"):
             machine = self._asked(host)
+            if machine.fenced:
+                raise RefusedError(f"oned is held on {host.name}")
             machine.warm, machine.stage = None, None
 
     def discard(self, host: Host) -> None:
         with self._cluster.change(f"discard {host.name}"):
             machine = self._asked(host)
-            if machine.active:
-                machine.active, machine.holds_vip = False, False
-                self._cluster.ended(host, cut_off=True)
-            machine.masked, machine.enabled, machine.fenced = True, False, False
-            machine.given_up = True
+            machine.masked, machine.enabled = True, False
+            self._end(machine, host)
+            machine.given_up, machine.fenced, machine.parked_at = True, False, None
             machine.warm, machine.stage, machine.database = None, None, None
 
     def _asked(self, host: Host) -> FakeMachine:
-        machine = self._cluster.machines.get(host.name)
-        if machine is None or not machine.reachable or not machine.ready:
-            raise UnavailableError(f"{host.name} does not answer over ssh")
+        return find_machine(self._cluster.machines, host)
+
+    def _running(self, host: Host) -> FakeMachine:
+        machine = self._asked(host)
+        if not machine.active:
+            raise StepFailedError(f"oned does not run any more on {host.name}")
         return machine
 
     def _migrated(self, database: FakeDatabase, host: Host) -> FakeDatabase:
@@ -372,6 +422,12 @@ class FakePriors:
 def migrated(table: str, value: str) -> str:
     """A row after the migrator."""
     return f"{MARK}{value}" if table in CHANGED and value else value
+
+
+def _count_rows(database: FakeDatabase) -> dict[str, int]:
+    """Rows that a migrator has to keep, by table; a deleted row is empty."""
+    tables = database.tables.items()
+    return {name: sum(map(bool, rows.values())) for name, rows in tables if name not in PROBED}
 
 
 def _release(machine: FakeMachine, host: Host) -> None:
