@@ -378,6 +378,8 @@ class SshFrontEnds(OnedService, FrontEnds):
     def note_known(self, host: Host, servers: Sequence[Server]) -> None:
         learn = f"{shell.script('node/unit.sh')}learn_servers"
         lines = [learn for server in servers if server.address == host.address]
+        # A server that onebaton has not started, or that waits outside of the zone, has no file.
+        lines.append(f"[ -e {KNOWN_SERVERS} ] || exit 0")
         for server in servers:
             listed = replace(server, foreseen_in=None).known_as
             lines.append(f"sed -i 's/{server.known_as}\\b/{listed}/' {KNOWN_SERVERS}")
