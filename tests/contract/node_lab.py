@@ -125,6 +125,10 @@ class NodeLab(ABC):
             f"{host.name} to lead",
         )
 
+    def wait_frozen(self, host: Host) -> None:
+        """A freeze returns before systemd has seen the end of ``oned``."""
+        self.wait_for(lambda: self.read_unit(host) == {"masked"}, f"{host.name} to be inactive")
+
     def server(self, host: Host) -> Server:
         """The entry of a machine in the zone's server list."""
         return Server(self.hosts.index(host), host.name, endpoint(host))

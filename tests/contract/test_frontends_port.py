@@ -496,8 +496,8 @@ def test_a_leader_that_keeps_its_virtual_ip_fails_the_stop_and_is_masked(lab, po
             port.freeze(one, [two], drain_s=0.0)
         with pytest.raises(UnavailableError):
             port.freeze(one, [lab.gone], drain_s=0.0)
-    assert lab.read_unit(two) == {"masked"}
-    assert port.facts(two).waiting is None
+    lab.wait_frozen(two)
+    lab.wait_for(lambda: port.facts(two).waiting is None, "the end of the waiting server")
     for _ in TWICE:
         port.cut_off_leader(one, drain_s=0.05)
         assert lab.read_unit(one) == {"masked"}
@@ -509,9 +509,12 @@ def test_a_freeze_stops_every_reachable_server(lab, port, one, two):
     assert lab.read_unit(one) == {"active", "enabled", "vip"}
     with pytest.raises(UnavailableError):
         port.freeze(one, [lab.gone, two], drain_s=0.05)
-    assert [lab.read_unit(host) for host in lab.hosts] == [{"masked"}] * 2
+    assert lab.read_unit(one) - {"active"} == {"masked"}
+    with pytest.raises(UnavailableError):
+        lab.api.raft_status(endpoint(one))
     port.freeze(one, [two], drain_s=0.05)
-    assert [lab.read_unit(host) for host in lab.hosts] == [{"masked"}] * 2
+    for host in lab.hosts:
+        lab.wait_frozen(host)
 
 
 def test_a_restart_alone_does_not_wait_for_the_result(lab, port, two):

@@ -314,6 +314,7 @@ def test_a_discarded_server_is_masked_and_has_no_database(lab, port, new):
 
 
 def test_a_database_that_is_no_seed_is_not_set_aside(lab, port, old):
+    lab.wait_frozen(old)
     with pytest.raises(RefusedError, match="no complete seed"):
         port.begin(old, timeout_s=TIMEOUT_S)
     lab.frontends.start(old, timeout_s=TIMEOUT_S)
@@ -355,7 +356,6 @@ def test_each_change_is_brought_over_once(lab, port, old, new):
     assert batch.migrator_s > 0
     assert follow(lab, middle.last_applied) == Batch(0, {}, middle, 0.0)
     assert lab.frontends.facts(new).database == middle
-    assert port.differing_rows(old, new) == ()
 
 
 def test_the_rows_of_a_failed_batch_come_with_the_next(lab, port, old, new):
@@ -370,6 +370,7 @@ def test_the_rows_of_a_failed_batch_come_with_the_next(lab, port, old, new):
 
 
 def test_a_differing_row_is_still_found_after_an_empty_batch(lab, port, old, new):
+    assert port.differing_rows(old, new) == ()
     lab.corrupt_rows(old)
     assert port.differing_rows(old, new) == (TABLE,)
     assert follow(lab).records == 0
@@ -497,6 +498,8 @@ def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new
 def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new):
     host_keys = port.open_decision(new)
     lab.frontends.freeze(old, [], drain_s=0.0)
+    lab.wait_frozen(old)
+    port.loosen(new, server=lab.server(new))
     for _ in TWICE:
         port.release(new, server=lab.server(new))
     assert port.safeguard(old, new, host_keys=host_keys, after_s=0)
