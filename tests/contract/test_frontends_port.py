@@ -411,6 +411,8 @@ def test_foreseen_servers_become_known_only_in_their_term(lab, port, one, two):
         assert known == {leader.known_as, lab.server(two).known_as, third.known_as}
     for _ in TWICE:
         port.note_known(two, [third])
+        port.wait_admissible(two, timeout_s=TIMEOUT_S)
+        assert port.facts(two).oned_active
         assert f"2@{lab.gone.address}" in port.facts(two).known_servers
 
 

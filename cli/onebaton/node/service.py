@@ -128,8 +128,11 @@ class OnedService:
                     "slow, raise rollout.timeouts.start_s. Then run the same command again.",
                 )
             self.reporter.progress(f"waiting for oned on {host.name} to start")
-        if state not in (WaitingState.READY.value, WaitingState.ADMITTED.value):
-            seen = self._look(host)
+        if state in (WaitingState.READY.value, WaitingState.ADMITTED.value):
+            return
+        seen = self._look(host)
+        # A member that has admitted itself is no waiting server any more.
+        if state or seen["ActiveState"] != "active":
             self.cut_off_leader(host, drain_s=0.0)
             raise self._failed_start(host, seen)
 

@@ -145,8 +145,18 @@ end_in_outage() {
   stop_leader_services
   require_no_vip
   sync_mask
-  # See kill_processes.
-  (sleep 3; [ "$(state)" != deactivating ] || systemctl daemon-reload) </dev/null &>/dev/null &
+  clean_up_later </dev/null &>/dev/null &
+}
+
+# What kill_processes waits for. It does no harm to an oned that was started again meanwhile.
+clean_up_later() {
+  local try
+  for try in $(seq 20); do
+    sleep 0.5
+    [ "$(state)" = deactivating ] || break
+    [ "$try" != 6 ] || systemctl daemon-reload
+  done
+  systemctl reset-failed "$unit"
 }
 
 # The mask has to outlast a loss of power: a server that starts again would be a second leader.

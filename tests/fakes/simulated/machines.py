@@ -462,7 +462,7 @@ class FakeFrontEnds:
 
     def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
         machine = self._asked("wait_admissible", host)
-        if machine.waiting is None:
+        if machine.waiting is None and not machine.active:
             FakeFrontEnds.cut_off_leader(self, host, drain_s=0.0)
             raise StepFailedError(f"oned on {host.name} ended instead of starting")
         if machine.waiting is WaitingState.STARTING:

@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NoReturn
 
 import pytest
 from tests.fakes.clock import VirtualClock
@@ -55,6 +56,9 @@ class Machines:
     def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
         self.asked += hosts
         return {h.name: self.facts.get(h.name, "no answer over ssh") for h in hosts}
+
+    def stored_zone(self, host: Host) -> NoReturn:
+        raise UnavailableError(f"MariaDB does not answer on {host.name}")
 
 
 class Nodes:
