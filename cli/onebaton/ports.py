@@ -386,8 +386,8 @@ class FrontEnds(Protocol):
 
         The leader is stopped as by :meth:`cut_off_leader`. The others are masked at the same time,
         and killed only after the drain, so that requests in progress can still be committed. Some
-        of the servers may be stopped already. systemd is not waited for: for some seconds, facts may
-        still show a unit as active.
+        of the servers may be stopped already. systemd is not waited for: for some seconds, facts
+        may still show a unit as active.
 
         :raises StepFailedError: if ``oned`` or the virtual IP is still there on one of them.
         :raises UnavailableError: if one of them cannot be reached; the others are stopped anyway.
