@@ -155,6 +155,32 @@ def test_a_record_between_its_effect_and_its_mark_is_no_difference(pair):
     assert one.last_applied in (0, 1)
 
 
+def test_a_saturated_server_that_is_caught_before_many_marks_is_no_difference(pair):
+    def mark(database, index: int) -> None:
+        _do(database, f"UPDATE logdb SET applied = 1 WHERE log_index = {index}")
+
+    def begin(index: int) -> None:
+        _do(pair[0], _log(pair[0], index, applied=False), _document(index))
+
+    def write() -> None:
+        # The first node is always one record ahead of its mark, until the end.
+        for index in range(1, 11):
+            time.sleep(0.1)
+            if index < 10:
+                begin(index + 1)
+            _do(pair[1], _log(pair[1], index, applied=False), _document(index))
+            for database in pair:
+                mark(database, index)
+
+    begin(1)
+    writer = threading.Thread(target=write)
+    writer.start()
+    (_, ours), (_, theirs) = raft_log.of_two(*pair)
+    writer.join()
+    assert ours == theirs
+    assert ours["document_pool"]
+
+
 def test_a_lasting_difference_is_told_although_nothing_settles(pair, monkeypatch):
     monkeypatch.setattr(raft_log, "PATIENCE_S", 0.5)
     for database in pair:

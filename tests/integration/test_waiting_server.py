@@ -18,6 +18,13 @@ CANDIDATE, FOLLOWER, LEADER = 1, 2, 3
 TIMEOUT_MS = 1000
 #: The lab's warm-up is 1 s, so that a server stands for election long before its API opens.
 SLOW_START_S = 7
+#: As the real ``oned`` on an overloaded machine, once: a driver is too slow, and it never ends.
+GIVES_UP = """#!/bin/sh
+mkdir /run/one/gave-up || exec /usr/bin/oned.real "$@"
+sleep 0.1
+echo "[Z0][DrM][E]: Unable to start driver 'auth_exe'" >> /var/log/one/oned.log
+exec sleep 600
+"""
 
 
 @pytest.fixture(scope="module")
@@ -184,6 +191,18 @@ def test_a_start_that_fails_once_is_repeated(lab, new):
     start(lab)
     assert lab.frontends.facts(new).waiting is WaitingState.READY
     assert "failed-once" in lab.sh(new, "ls /run")
+
+
+@pytest.mark.parametrize("waits", [True, False], ids=["waiting", "plain"])
+def test_a_start_that_oned_gave_up_without_ending_is_repeated(lab, new, waits):
+    lab.frontends.stop(new, mask=False, timeout_s=60)
+    lab.sh(new, f"mv /usr/bin/oned /usr/bin/oned.real; cat > /usr/bin/oned <<'SH'\n{GIVES_UP}SH")
+    lab.sh(new, "chmod 755 /usr/bin/oned; rm -rf /run/one/gave-up")
+    if waits:
+        start(lab)
+    else:
+        lab.frontends.start(new, timeout_s=60)
+    assert "gave-up" in lab.sh(new, "mv /usr/bin/oned.real /usr/bin/oned; ls /run/one")
 
 
 def test_one_that_does_not_start_is_ended(lab, new):

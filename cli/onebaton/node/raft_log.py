@@ -11,7 +11,7 @@ import binascii
 import struct
 import time
 import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -292,9 +292,9 @@ OWN_ATTRIBUTE = "RAFT_STATE"
 #: Seconds to wait for a settled snapshot. Under steady writes a follower is settled for some
 #: milliseconds after each heartbeat (BROADCAST_TIMEOUT_MS, 500 by default).
 PATIENCE_S = 5.0
-#: Different sums at this many indexes count without a settled snapshot. A single one may come
-#: from a record that was not marked yet: one in twenty or so does under steady writes.
-DOUBTS = 4
+#: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
+#: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
+DOUBTS = 24
 #: Seconds between two snapshots.
 PAUSE_S = 0.002
 #: Checksums by table; ``None`` where MariaDB had none.
@@ -358,9 +358,9 @@ def of_two(
     """Checksums of two databases at the same log index, while writes go on.
 
     The one that is behind is looked at again until it reaches the other's snapshot, because under
-    many writes a follower may lag all the time. Different sums count if both snapshots are settled,
-    if they differ at several indexes, or if they still differ at one index after more time than any
-    record takes to be marked.
+    many writes a follower may lag all the time. A table that was equal once is not read again, and
+    keeps those sums. Different sums count if both snapshots are settled, if they differ at many
+    indexes, or if they still differ at one index after more time than any record takes to be marked.
 
     :returns: two different positions without sums, if the indexes were never the same.
     """
@@ -368,6 +368,9 @@ def of_two(
     with one.session(timeout_s=timeout_s) as ours, other.session(timeout_s=timeout_s) as theirs:
         deadline = time.monotonic() + PATIENCE_S
         doubts: dict[int, float] = {}
+        our_sums: Sums = {}
+        their_sums: Sums = {}
+        equal: set[str] = set()
         here, there = _snapshot(ours), _snapshot(theirs)
         while True:
             if here.last_applied != there.last_applied:
@@ -379,8 +382,11 @@ def of_two(
                 else:
                     there = _snapshot(theirs)
                 continue
-            results = (here, _sums(ours)), (there, _sums(theirs))
-            if results[0][1] == results[1][1] or (_settled(here) and _settled(there)):
+            our_sums |= _sums(ours, but=equal)
+            their_sums |= _sums(theirs, but=equal)
+            equal = {name for name, _ in our_sums.items() & their_sums.items()}
+            results = (here, our_sums), (there, their_sums)
+            if our_sums == their_sums or (_settled(here) and _settled(there)):
                 return results
             now = time.monotonic()
             first = doubts.setdefault(here.last_applied, now)
@@ -401,9 +407,9 @@ def _settled(position: LogPosition) -> bool:
     return position.last_index == position.last_applied
 
 
-def _sums(session: Session) -> Sums:
+def _sums(session: Session, *, but: Collection[str] = ()) -> Sums:
     what = "comparing tables"
-    names = [name for (name,) in session.rows(_TABLES_SQL, what=what)]
+    names = [name for (name,) in session.rows(_TABLES_SQL, what=what) if name not in but]
     wanted = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
     sums = _read_sums(session.rows(_checksum_sql(wanted), what=what)) if wanted else {}
     if "system_attributes" in names:

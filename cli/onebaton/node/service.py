@@ -67,10 +67,10 @@ class OnedService:
             seen = self._try_start(host, timeout_s)
             if seen is None:
                 return
-            if attempt == START_ATTEMPTS:
-                raise self._failed_start(host, seen)
             script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=1)
             self._run_slow(host, script, "ending a start that failed")
+            if attempt == START_ATTEMPTS:
+                raise self._failed_start(host, seen)
 
     def _try_start(self, host: Host, timeout_s: float) -> Mapping[str, str] | None:
         """Start the unit and wait for its API; the unit's state if ``oned`` ends instead."""
@@ -83,7 +83,7 @@ class OnedService:
                 return None
             ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
             is_idle = seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")
-            if ended or is_idle:
+            if ended or is_idle or "given_up" in seen:
                 return seen
             self._wait(deadline, f"oned on {host.name} to start", seen["SubState"])
 
@@ -155,17 +155,15 @@ class OnedService:
         self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
 
     def _look(self, host: Host) -> dict[str, str]:
-        """The unit's state; ``listening`` counts sockets on the API's port."""
-        script = f"""systemctl show -p ActiveState,SubState,Result,Job opennebula.service
-echo "listening=$(ss -Hltn 'sport = :{self.config.zone.port}' | wc -l)" """
+        """What ``look_start.sh`` prints."""
+        script = shell.script("node/look_start.sh", port=self.config.zone.port)
         printed = self._run(host, script, "looking at opennebula.service")
         pairs = dict(line.split("=", 1) for line in printed.splitlines() if "=" in line)
         # Older versions of systemd leave out empty values.
         return {"Job": "", "Result": "", **pairs}
 
     def _failed_start(self, host: Host, seen: Mapping[str, str]) -> StepFailedError:
-        """Stop the unit, so that systemd does not start it again later, and say why it failed."""
-        self._run(host, "systemctl stop --no-block opennebula.service || true", "giving up a start")
+        """Say why a start failed."""
         said = self._run(host, LOG_SCRIPT, "reading oned.log")
         resolution = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
         if "Cannot start oned, opening lock file" in said:

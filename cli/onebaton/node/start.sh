@@ -14,6 +14,7 @@ if ! oned_runs; then
   drop_lock
   forget_waiting
   learn_servers
+  touch "$start_mark"
 fi
 systemctl start --no-block "$unit"
 start_web_services

@@ -181,13 +181,23 @@ learn_servers() {
   [ ! -e $known.next ] || mv -f $known.next $known
 }
 
+# Whether oned has given up the start that began when $start_mark was touched. If it is a candidate
+# by then, it never ends, and systemd does not notice (docs/opennebula.md, "Starting a server").
+start_mark=/run/onebaton-start
+has_given_up() {
+  local log=/var/log/one/oned.log
+  [ $log -nt $start_mark ] && tail -n 200 $log |
+    awk '/Starting OpenNebula/ { found = 0 } /Unable to start driver/ { found = 1 } END { exit !found }'
+}
+
 # start_and_wait PORT TIMEOUT_MS: start the disabled unit, wait for its API, and print ms=….
 start_and_wait() {
-  local begin now
+  local begin now look=0
   unmask_unit
   systemctl disable --quiet "$unit"
   systemctl reset-failed "$unit" 2>/dev/null || true
   begin=$(date +%s%N)
+  touch $start_mark
   systemctl start --no-block "$unit"
   while [ "$(ss -Hltn "sport = :$1" | wc -l)" = 0 ]; do
     now=$(date +%s%N)
@@ -197,6 +207,7 @@ start_and_wait() {
         [ $(( (now - begin) / 1000000 )) -lt 2000 ] || exit 92;;
     esac
     [ $(( (now - begin) / 1000000 )) -lt "$2" ] || exit 91
+    if [ $((++look % 8)) = 0 ] && has_given_up; then exit 92; fi
     # Each look starts five processes, which compete with the start on a busy machine.
     sleep 0.25
   done

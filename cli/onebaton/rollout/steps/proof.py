@@ -19,7 +19,7 @@ from onebaton.rollout.steps.step import Site, require_leads
 from onebaton.zone.probe import CHECK_PREFIX
 
 #: How often a comparison with a stopped copy is repeated while the source has records pending.
-MAX_LOOKS = 6
+MAX_LOOKS = 12
 #: Seconds that the vendor's hook spends with one virtual IP before it takes the next.
 HOOK_S = 10.0
 
@@ -328,13 +328,14 @@ def require_parity_brought(
     The source's tables are read first. Then the copy is brought to exactly the log index that they
     had, so this works while the zone is written to. If the source was read after a record's SQL and
     before the record was marked as applied, it holds more than its index says. So a difference
-    counts only if no record was pending, or if it stays.
+    counts only if no record was pending, or if the same table differs every time.
 
     :param target: name of the copy, for messages.
     :param bring: applies the log to the copy, up to an index.
     :param read: returns position and checksums of the copy.
     :param but: tables that are not compared.
     """
+    equal = {*but}
     for look in range(MAX_LOOKS):
         position, ours = site.frontends.table_checksums(source)
         bring(position.last_applied)
@@ -345,7 +346,8 @@ def require_parity_brought(
                 f"{position.last_applied}",
                 resolution="Run the same command again.",
             )
-        differing = [table for table in differing_tables(ours, theirs) if table not in but]
+        differing = [table for table in differing_tables(ours, theirs) if table not in equal]
+        equal |= ours.keys() - differing
         if not differing:
             return
         settled = position.last_index == position.last_applied
