@@ -360,7 +360,7 @@ def of_two(
     The one that is behind is looked at again until it reaches the other's snapshot, because under
     many writes a follower may lag all the time. A table that was equal once is not read again, and
     keeps those sums. Different sums count if both snapshots are settled, if they differ at many
-    indexes, or if they still differ at one index after more time than any record takes to be marked.
+    indexes, or if they differ at one index for longer than any record takes to be marked.
 
     :returns: two different positions without sums, if the indexes were never the same.
     """
