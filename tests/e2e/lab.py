@@ -43,8 +43,7 @@ image:
   repository:
     url: {repository}
   scripts: [{scripts}]
-platform:
-  kind: podman
+platform: {platform}
 network:
   subnet: {net}.0/24
   generations:
@@ -125,10 +124,16 @@ class Lab:
             scripts=", ".join(str(path) for path in scripts),
             a=", ".join(self.addresses("a")),
             b=", ".join(self.addresses("b")),
+            platform=json.dumps(self.platform),
             strategy=self.strategy,
             rollout=rollout,
         )
         (self.folder / "cluster.yaml").write_text(text)
+
+    @property
+    def platform(self) -> dict[str, object]:
+        """The section ``platform`` of the configuration."""
+        return {"kind": "podman"}
 
     def addresses(self, generation: str) -> list[str]:
         """Addresses of a generation's nodes."""
