@@ -132,6 +132,10 @@ test-faults: setup ## Real faults in two zones of this machine, then the tests t
 	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
 	@$(tell)
 
+.PHONY: test-kvm
+test-kvm: setup ## Roll a zone of three emulated virtual machines; no other target runs it
+	@$(BIN)/pytest tests/kvm --capture=no
+
 bench: setup ## Ratios measured in one run
 	@for bench in tests/bench/bench_*.py; do \
 	    $(BIN)/python -m "tests.bench.$$(basename "$$bench" .py)"; done

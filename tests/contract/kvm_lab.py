@@ -9,6 +9,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
@@ -94,6 +95,23 @@ def host(folder: Path, *, real: bool = False) -> Iterator[str]:
             pool = ["pool-create-as", "default", "dir", "--target", str(folder / "pool")]
             subprocess.run(["virsh", "--connect", address, *pool], check=True, capture_output=True)
         yield address
+
+
+@contextmanager
+def bridge(name: str, subnet: IPv4Network) -> Iterator[None]:
+    """A network that this machine shares with virtual machines, at the subnet's first address."""
+
+    def ip(*words: str, check: bool = True) -> None:
+        subprocess.run(["ip", *words], check=check, capture_output=True, timeout=30)
+
+    ip("link", "delete", name, check=False)
+    ip("link", "add", name, "type", "bridge")
+    try:
+        ip("address", "add", f"{subnet[1]}/{subnet.prefixlen}", "dev", name)
+        ip("link", "set", name, "up")
+        yield
+    finally:
+        ip("link", "delete", name)
 
 
 class KvmLab(ModuleLab):

@@ -3,12 +3,11 @@
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
 from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
-from tests.contract.kvm_lab import host
+from tests.contract.kvm_lab import bridge, host
 from tests.fakes.reporter import ListReporter
 
 from onebaton.cluster import SystemClock
@@ -37,21 +36,6 @@ cat /etc/resolv.conf
 """
 
 
-@pytest.fixture
-def bridge() -> Iterator[str]:
-    """A network that this machine shares with virtual machines."""
-
-    def ip(*words: str, check: bool = True) -> None:
-        subprocess.run(["ip", *words], check=check, capture_output=True)
-
-    ip("link", "delete", BRIDGE, check=False)
-    ip("link", "add", BRIDGE, "type", "bridge")
-    ip("address", "add", f"{SUBNET[1]}/{SUBNET.prefixlen}", "dev", BRIDGE)
-    ip("link", "set", BRIDGE, "up")
-    yield BRIDGE
-    ip("link", "delete", BRIDGE)
-
-
 def wait_for(ssh: Ssh, node: Host) -> str:
     """What a node says of itself once it has booted."""
     end = time.monotonic() + BOOT_S
@@ -64,7 +48,7 @@ def wait_for(ssh: Ssh, node: Host) -> str:
             time.sleep(1)
 
 
-def test_a_disk_boots_as_a_node(tmp_path: Path, bridge: str):
+def test_a_disk_boots_as_a_node(tmp_path: Path):
     packages, images, reporter = tmp_path / "packages", tmp_path / FOLDER, ListReporter()
     subprocess.run([sys.executable, STANDIN, packages], check=True, timeout=300)
     podman = Podman(tmp_path / "podman")
@@ -78,11 +62,11 @@ def test_a_disk_boots_as_a_node(tmp_path: Path, bridge: str):
 
     key = tmp_path / "key"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key)], check=True)
-    with host(tmp_path / "host", real=True) as address:
+    with bridge(BRIDGE, SUBNET), host(tmp_path / "host", real=True) as address:
         settings = schema.KvmConfig(
             kind="kvm",
             hosts=(address,),
-            bridge=bridge,
+            bridge=BRIDGE,
             memory_mib=1024,
             disk_gib=8,
             emulated=True,
