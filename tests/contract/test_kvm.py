@@ -2,8 +2,9 @@
 
 import pytest
 from tests.contract.kvm_lab import KvmLab, host, kvm_lab
+from tests.contract.module_lab import programs
 
-from onebaton.errors import StepFailedError
+from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.model import NodeState
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
@@ -26,6 +27,19 @@ def test_nodes_of_a_generation_are_on_different_hosts(lab: KvmLab):
     specs = [lab.spec(1), lab.spec(2)]
     lab.platform.apply(specs)
     assert [lab.host_of(spec.name) for spec in specs] == lab.hosts
+
+
+def test_a_booting_node_is_reported_by_name_with_the_reason(lab: KvmLab, tmp_path):
+    spec, reason = lab.spec(1), "error: Guest agent is not responding"
+    lab.platform.apply([spec])
+    (node,) = lab.platform.nodes()
+    with (
+        programs(tmp_path / "bin", {"virsh": f"#!/bin/sh\necho '{reason}' >&2\nexit 1\n"}),
+        pytest.raises(UnavailableError, match=f"guest agent of {spec.name} ") as caught,
+    ):
+        lab.platform.host_key(node.instance)
+    # The wait for a boot shows the last detail, for minutes.
+    assert caught.value.details[-1] == reason
 
 
 def test_a_machine_of_somebody_else_is_left_alone(lab: KvmLab):

@@ -90,20 +90,21 @@ class KvmPlatform(ModulePlatform):
     def host_key(self, machine: str) -> str:
         """Read the key through the machine's guest agent, not over the network."""
         told = self._terraform.outputs().get("nodes") or {}
-        host = next((node["host"] for node in told.values() if node["instance"] == machine), None)
-        if host is None:
+        name = next((name for name in told if told[name]["instance"] == machine), None)
+        if name is None:
             raise UnavailableError(
                 f"there is no machine {machine}",
                 resolution="Run the same command again: a machine that is gone is made anew.",
             )
+        host = told[name]["host"]
         try:
             handle = _ask_agent(host, machine, "guest-file-open", path=HOST_KEY)
             read = _ask_agent(host, machine, "guest-file-read", handle=handle)
             _ask_agent(host, machine, "guest-file-close", handle=handle)
         except process.ProgramError as error:
             raise UnavailableError(
-                f"{machine} does not tell its ssh host key yet",
-                details=error.details,
+                f"the guest agent of {name} does not report its ssh host key yet",
+                details=error.completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
                 resolution="See on its console whether it boots (virsh console), then run the same "
                 "command again.",
             ) from error
