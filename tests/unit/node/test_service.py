@@ -1,6 +1,14 @@
-"""What is told of a start that failed."""
+"""The deadline of a start, and what is reported of one that failed."""
 
-from onebaton.node.service import explain_end
+import pytest
+from tests.fakes.clock import VirtualClock
+from tests.fakes.cluster_config import cluster_config
+from tests.fakes.reporter import ListReporter
+
+from onebaton.errors import DeadlineError
+from onebaton.model import Host
+from onebaton.node.service import OnedService, explain_end
+from onebaton.process import Completed
 
 LOG = """\
 Sun Nov 22 14:56:34 2026 [Z0][ONE][I]: Starting OpenNebula 6.10.0
@@ -29,3 +37,25 @@ def test_without_errors_the_last_lines_are_told_without_secrets():
 def test_a_password_with_the_signs_of_the_dump_is_not_told_either():
     told = explain_end("DB=BACKEND=mysql,PASSWD=hun,ter]2,SERVER=localhost")
     assert told == ["DB=BACKEND=mysql,PASSWD=***,SERVER=localhost"]
+
+
+class SlowSystemd:
+    """A node on which the script that starts the unit takes 45 s."""
+
+    has_started = False
+
+    def run(self, host: Host, script: str, *, timeout_s: float, what: str, **_: object):
+        if "systemctl start" in script:
+            if timeout_s < 45:
+                raise DeadlineError(f"{what} did not end within {timeout_s:g} s")
+            self.has_started = True
+        return Completed((), 0, "ActiveState=active\nlistening=1\n", "")
+
+
+def test_a_slow_systemd_gets_the_whole_deadline_of_a_start():
+    node = SlowSystemd()
+    service = OnedService(node, cluster_config(), ListReporter(), VirtualClock())
+    service.start(Host("lab-a1", "10.0.0.11"), timeout_s=60)
+    assert node.has_started
+    with pytest.raises(DeadlineError, match="within 40 s"):
+        service.start(Host("lab-a1", "10.0.0.11"), timeout_s=40)
