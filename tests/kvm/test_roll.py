@@ -15,12 +15,12 @@ NET, BRIDGE = "10.201.82", "onebaton-roll"
 #: `make clean` destroys the zones directly below .cache. This one's host ends with the test.
 FOLDER = ROOT / ".cache" / "kvm" / "zone"
 #: Three emulated machines that boot at the same time share two cores.
-TIMEOUTS = "  timeouts: {boot_s: 600}\n"
+TIMEOUTS = "  timeouts: {boot_s: 900}\n"
 
 
 def test_a_roll_of_virtual_machines_loses_nothing(tmp_path: Path):
     with bridge(BRIDGE, IPv4Network(f"{NET}.0/24")), host(tmp_path, real=True) as address:
         lab = EmulatedKvmLab(FOLDER, "kvm", NET, strategy="one-by-one", host=address, bridge=BRIDGE)
         with with_disks(lab, (OLD, NEW), rollout=TIMEOUTS):
-            bootstrap_and_roll(lab, writes_hz=2.0, timeout_s=2400)
+            bootstrap_and_roll(lab, writes_hz=2.0, timeout_s=3000)
         assert lab.virsh("vol-list", "default").split() == []
