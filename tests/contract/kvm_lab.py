@@ -83,7 +83,10 @@ def host(folder: Path, *, real: bool = False) -> Iterator[str]:
             [*apart, "sh", "-c", START_REAL if real else START, str(folder)],
             ["virsh", "--connect", address, "event", "--event", "lifecycle", "--loop"],
         ):
-            process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            # ^C must not reach the host: a test still has to destroy its machines there.
+            process = subprocess.Popen(
+                argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
+            )
             closing.callback(process.wait, 20)
             closing.callback(process.kill)
             end = time.monotonic() + 20
