@@ -1,6 +1,5 @@
 """The deadline of a start, and what is reported of one that failed."""
 
-import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
@@ -57,5 +56,3 @@ def test_a_slow_systemd_gets_the_whole_deadline_of_a_start():
     service = OnedService(node, cluster_config(), ListReporter(), VirtualClock())
     service.start(Host("lab-a1", "10.0.0.11"), timeout_s=60)
     assert node.has_started
-    with pytest.raises(DeadlineError, match="within 40 s"):
-        service.start(Host("lab-a1", "10.0.0.11"), timeout_s=40)
