@@ -35,7 +35,7 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 
 until = $(if $(UNTIL),--until $(UNTIL))
 
-.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift demo test test-faults test-schedules unit lint bench docs release clean
+.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift demo test test-faults test-real test-schedules unit lint bench docs release clean
 
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -132,9 +132,13 @@ test-faults: setup ## Real faults in two zones of this machine, then the tests t
 	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
 	@$(tell)
 
-.PHONY: test-kvm
 test-kvm: setup ## Roll a zone of three emulated virtual machines; no other target runs it
 	@$(BIN)/pytest tests/kvm --capture=no
+
+# The tests share one zone, so the first failure ends the run.
+test-real: setup ## The acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL)
+	@$(BIN)/python -m tests.real.packages
+	@$(BIN)/pytest tests/real --exitfirst --verbose --durations 0 --durations-min 20
 
 bench: setup ## Ratios measured in one run
 	@for bench in tests/bench/bench_*.py; do \

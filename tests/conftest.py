@@ -17,6 +17,9 @@ os.environ.pop("COLUMNS", None)
 # Collecting garbage is a third of what Terraform and its providers do.
 os.environ.setdefault("GOGC", "400")
 
+#: Needs real OpenNebula packages, and is collected only when it is named: ``make test-real``.
+collect_ignore = ["real"]
+
 #: How much of each line of an error a failed test shows, in characters: a command may be a script.
 SHOWN = 300
 

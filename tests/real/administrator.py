@@ -1,0 +1,84 @@
+"""What the zone's administrator does: runs onebaton, and edits ``cluster.yaml``."""
+
+import contextlib
+import secrets
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from ruamel.yaml import YAML
+from tests.e2e.running import Outcome, run
+from tests.real.estate import Estate
+from tests.real.images import SCRIPTS
+from tests.real.packages import Packages
+
+#: Exit statuses of onebaton.
+CHANGES, REFUSED = 3, 4
+
+
+@dataclass(frozen=True)
+class Administrator:
+    """Uses only the command line and the configuration file.
+
+    :param transcript: file to which each command and its output are appended.
+    """
+
+    estate: Estate
+    packages: Packages
+    transcript: Path
+
+    @property
+    def config(self) -> Path:
+        return self.estate.folder / "cluster.yaml"
+
+    def onebaton(self, *words: str, status: int = 0) -> Outcome:
+        """Run a command on the cluster, and require its exit status."""
+        return self._run(self.estate.command(*words), status)
+
+    def adopt(self) -> Outcome:
+        """Write ``cluster.yaml`` with ``onebaton adopt``, then complete it."""
+        estate = self.estate
+        outcome = self._run(
+            [
+                str(Path(sys.executable).parent / "onebaton"),
+                *("adopt", estate.vips[0], "--out", str(self.config), "--force"),
+                *("--password-file", str(estate.folder / "oneadmin_password")),
+                *("--ssh-key", str(estate.folder / "ssh_key")),
+            ],
+            status=0,
+        )
+        password = estate.folder / "backup_password"
+        password.touch(0o600)
+        password.write_text(secrets.token_hex(16))
+        with self._edit() as settings:
+            image = settings["image"]
+            image["repository"] = self.packages.repository(image["version"])
+            # A bake starts oned once, on the image's own configuration.
+            image["scripts"] = [str(SCRIPTS / "disable_marketplaces.sh")]
+            settings["network"]["generations"] = {name: estate.addresses(name) for name in "ab"}
+            settings["rollout"] = {"hypervisors": {"sync": True}}
+            settings["backup"] = {"repository": "backups", "password": {"file": password.name}}
+            settings["state"] = "state"
+        return outcome
+
+    def choose_release(self, version: str) -> None:
+        """Set the release and its repository."""
+        with self._edit() as settings:
+            settings["image"]["version"] = version
+            settings["image"]["repository"] = self.packages.repository(version)
+
+    @contextlib.contextmanager
+    def _edit(self) -> Iterator[dict]:
+        yaml = YAML()
+        settings = yaml.load(self.config)
+        yield settings
+        yaml.dump(settings, self.config)
+
+    def _run(self, argv: list[str], status: int) -> Outcome:
+        outcome = run(argv)
+        text = f"$ {' '.join(argv)}\n{outcome.err}{outcome.out}exit status {outcome.status}\n\n"
+        with self.transcript.open("a") as file:
+            file.write(text)
+        assert outcome.status == status, text
+        return outcome

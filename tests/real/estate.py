@@ -1,0 +1,81 @@
+"""The lab's machines: three hand-built front-ends, onebaton's nodes, and a hypervisor."""
+
+import shlex
+import time
+from pathlib import Path
+
+from tests.e2e.containers import run_in, running_containers
+from tests.e2e.lab import Lab
+from tests.real.images import SCRIPTS
+
+#: The generation of the front-ends that onebaton did not create.
+HAND_BUILT = "hand-built"
+#: Host names, with the last number of their addresses.
+FRONT_ENDS = {"fe1": 5, "fe2": 6, "fe3": 7}
+MACHINES = {**FRONT_ENDS, "kvm1": 50}
+
+
+class Estate(Lab):
+    """A lab whose methods also reach the machines that onebaton did not create."""
+
+    @property
+    def hypervisor(self) -> str:
+        """The hypervisor's address."""
+        return f"{self.net}.{MACHINES['kvm1']}"
+
+    def addresses(self, generation: str) -> list[str]:
+        if generation == HAND_BUILT:
+            return [f"{self.net}.{number}" for number in FRONT_ENDS.values()]
+        return super().addresses(generation)
+
+    def front_ends(self) -> list[str]:
+        """Addresses of all generations, whether their machines exist or not."""
+        return [address for one in (HAND_BUILT, "a", "b") for address in self.addresses(one)]
+
+    def running(self) -> list[str]:
+        """Addresses of the running front-end machines of all generations."""
+        containers = running_containers()
+        return [address for address in self.front_ends() if self._container(address) in containers]
+
+    def vip_holders(self) -> list[str]:
+        """Addresses of the machines that have the virtual IP."""
+        return [address for address in self.running() if self.held_by(address)]
+
+    def _container(self, address: str) -> str:
+        for name, number in MACHINES.items():
+            if address == f"{self.net}.{number}":
+                return f"{self.name}-{name}"
+        return super()._container(address)
+
+    def run_script(self, address: str, name: str, **variables: object) -> str:
+        """Run a file of ``scripts`` as root on a machine, and return its output."""
+        exports = "".join(f"export {k}={shlex.quote(str(v))}\n" for k, v in variables.items())
+        script = exports + (SCRIPTS / name).read_text()
+        return run_in(self._container(address), "bash -s", stdin=script, timeout_s=300).stdout
+
+    def copy(self, source: str, target: str, *paths: str) -> None:
+        """Copy files between machines, with their owners and permissions."""
+        members = shlex.join(path.removeprefix("/") for path in paths)
+        archive = self.sh(source, f"set -o pipefail; tar -C / -cf - {members} | base64")
+        run_in(self._container(target), "base64 -d | tar -C / -xpf -", stdin=archive, timeout_s=60)
+
+    def start_times(self, since: float) -> list[float]:
+        """Seconds from ``systemctl start`` to the open API, of each server's latest start.
+
+        :param since: earlier starts are left out; monotonic seconds.
+        """
+        times = []
+        for address in self.running():
+            shown = "systemctl show opennebula --value -p InactiveExitTimestampMonotonic"
+            began, ready = int(self.sh(address, shown)) / 1e6, self.started_at(address)
+            if since <= began < ready <= time.monotonic():
+                times.append(ready - began)
+        return times
+
+    def save_logs(self, directory: Path) -> None:
+        """Keep the logs of all running machines."""
+        directory.mkdir(parents=True, exist_ok=True)
+        containers = running_containers()
+        for address in (*self.front_ends(), self.hypervisor):
+            if (name := self._container(address)) in containers:
+                (directory / f"{name}.log").write_text(self.run_script(address, "print_logs.sh"))

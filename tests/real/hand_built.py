@@ -1,0 +1,88 @@
+"""Builds the zone that the suite adopts, and its hypervisor, without onebaton."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from tests.e2e.conftest import wait_whole
+from tests.e2e.running import wait_until
+from tests.real.estate import HAND_BUILT, MACHINES, Estate
+from tests.real.images import FRONT_END, HYPERVISOR, PODMAN, build_image, repository_mount
+from tests.real.packages import Packages
+
+DUMP = "/var/tmp/zone.sql"
+
+
+def build_zone(estate: Estate, packages: Packages) -> None:
+    """Start the machines, and wait until the three servers have a leader."""
+    _start_machines(estate, packages)
+    first, *others = servers = estate.addresses(HAND_BUILT)
+    for address in servers:
+        estate.run_script(address, "configure_front_end.sh", VIP=estate.vips[0])
+    estate.run_script(
+        first,
+        "create_zone.sh",
+        SESSION=estate.session,
+        ZONE=estate.name,
+        SERVERS=" ".join(servers),
+        DUMP=DUMP,
+    )
+    estate.copy(first, estate.hypervisor, "/var/lib/one/.ssh")
+    for address in others:
+        estate.copy(first, address, "/var/lib/one/.ssh", "/var/lib/one/.one", DUMP)
+        estate.run_script(address, "load_database.sh", DUMP=DUMP)
+
+    def start(address: str) -> None:
+        estate.run_script(address, "start_server.sh", SERVER_ID=servers.index(address))
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(start, servers))
+    wait_whole(estate, HAND_BUILT, timeout_s=300)
+    # A server that led for a moment keeps the address until its hook has announced it for 10 s.
+    wait_until(
+        "one holder of the virtual IP",
+        lambda: estate.vip_holders() == [estate.leader()],
+        timeout_s=120,
+        interval_s=1,
+    )
+
+
+def remove_hand_built(name: str) -> None:
+    """Remove the machines of ``build_zone`` in the lab of this name, if they exist."""
+    for machine in MACHINES:
+        PODMAN.remove(f"{name}-{machine}")
+
+
+def _start_machines(estate: Estate, packages: Packages) -> None:
+    front_end, hypervisor = (build_image(role, packages) for role in (FRONT_END, HYPERVISOR))
+    # With this name and label, onebaton puts its nodes into the same network.
+    network = f"onebaton-{estate.name}"
+    PODMAN.run(["network", "rm", network], timeout_s=30, check=False)
+    PODMAN.run(
+        [
+            *("network", "create", "--disable-dns", "--subnet", f"{estate.net}.0/24"),
+            *("--label", f"onebaton.cluster={estate.name}", network),
+        ],
+        timeout_s=30,
+    )
+    addresses = {machine: f"{estate.net}.{number}" for machine, number in MACHINES.items()}
+    for machine, address in addresses.items():
+        PODMAN.run(
+            [
+                *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),
+                *("--systemd=always", "--network", network, "--ip", address),
+                *("--cap-add", "NET_ADMIN,NET_RAW", *repository_mount(packages)),
+                *(hypervisor if address == estate.hypervisor else front_end, "/sbin/init"),
+            ],
+            timeout_s=120,
+        )
+    key = (estate.folder / "ssh_key.pub").read_text()
+    for address in addresses.values():
+        _wait_for_boot(estate, address)
+        estate.run_script(address, "enable_ssh.sh", PUBLIC_KEY=key)
+
+
+def _wait_for_boot(estate: Estate, address: str) -> None:
+    def has_booted() -> bool:
+        state = estate.sh(address, "systemctl is-system-running || true").strip()
+        return state in ("running", "degraded")
+
+    wait_until(f"the boot of {address}", has_booted, timeout_s=180, interval_s=0.5)

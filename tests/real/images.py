@@ -1,0 +1,93 @@
+"""Container images of the hand-built machines, cached until their packages or scripts change."""
+
+import hashlib
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.e2e.lab import ROOT
+from tests.fakes.reporter import ListReporter
+from tests.real.packages import FIRST, FRONT_END_PACKAGES, HYPERVISOR_PACKAGES, KEY, Packages
+
+from onebaton.platform.podman_images import Podman, PodmanBuild
+
+SCRIPTS = Path(__file__).parent / "scripts"
+PODMAN = Podman(ROOT / ".cache" / "podman")
+#: Where a machine sees a local repository. onebaton reads the packaged configuration from it.
+MOUNTED_REPOSITORY = "/srv/packages"
+BUILD_TIMEOUT_S = 1200.0
+
+
+@dataclass(frozen=True)
+class Role:
+    """A kind of machine.
+
+    :param scripts: run in the image after the packages are installed.
+    """
+
+    name: str
+    packages: tuple[str, ...]
+    scripts: tuple[str, ...]
+
+
+FRONT_END = Role("front-end", FRONT_END_PACKAGES, ("disable_marketplaces.sh",))
+HYPERVISOR = Role(
+    "hypervisor",
+    (
+        *HYPERVISOR_PACKAGES,
+        *("libvirt-daemon-system", "libvirt-clients", "qemu-system-x86", "qemu-utils"),
+        *("bc", "iptables", "libxml2-utils", "pciutils", "python3", "rsync"),
+    ),
+    ("configure_hypervisor.sh",),
+)
+
+
+def repository_mount(packages: Packages) -> list[str]:
+    """Arguments of ``podman run`` that make a local repository available."""
+    if packages.is_remote:
+        return []
+    return ["--volume", f"{packages.location}:{MOUNTED_REPOSITORY}:ro"]
+
+
+def build_image(role: Role, packages: Packages) -> str:
+    """Return the name of a role's image, and build it unless it is cached."""
+    base = PodmanBuild("mmdebstrap:bookworm", PODMAN, ROOT / ".cache", ListReporter())
+    scripts = [(SCRIPTS / name).read_text() for name in ("install_packages.sh", *role.scripts)]
+    variables = {"VERSION": FIRST, "PACKAGES": " ".join(role.packages), **_apt_source(packages)}
+    inputs = repr((base.reference, scripts, variables, packages.release(FIRST)))
+    repository = f"localhost/onebaton-real-{role.name}"
+    image = f"{repository}:{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
+    listed = ["images", "--format", "{{.Repository}}:{{.Tag}}", repository]
+    cached = PODMAN.run(listed, timeout_s=60).stdout.split()
+    if image in cached:
+        return image
+
+    base.prepare()
+    builder = f"onebaton-real-build-{role.name}"
+    environment = [f"--env={name}={value}" for name, value in variables.items()]
+    try:
+        PODMAN.run(
+            [
+                *("run", "--detach", "--replace", "--name", builder, *repository_mount(packages)),
+                *(base.reference, "sleep", f"{BUILD_TIMEOUT_S:.0f}"),
+            ],
+            timeout_s=60,
+        )
+        for script in scripts:
+            PODMAN.run(
+                ["exec", *environment, builder, "sh", "-c", script],
+                timeout_s=BUILD_TIMEOUT_S,
+                what=f"building the image of the {role.name}",
+            )
+        PODMAN.run(["commit", "--quiet", builder, image], timeout_s=600)
+    finally:
+        PODMAN.remove(builder, check=False)
+    for outdated in cached:
+        PODMAN.run(["image", "rm", outdated], timeout_s=60, check=False)
+    return image
+
+
+def _apt_source(packages: Packages) -> dict[str, str]:
+    if not packages.is_remote:
+        return {"SOURCE": f"file:{MOUNTED_REPOSITORY} ./", "KEY": ""}
+    url = packages.repository(FIRST)["url"]
+    return {"SOURCE": f"{url} stable opennebula", "KEY": KEY.read_text()}
