@@ -52,3 +52,4 @@ nav:
   - How it works:
       - Architecture: architecture.md
       - Facts about OpenNebula: opennebula.md
+      - Tests on real OpenNebula: real-tests.md

@@ -360,6 +360,8 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
     from onebaton.rollout.progress import goal_of
     from onebaton.rollout.stages import is_unfinished
 
+    plan: Plan
+
     def decide(world: World) -> Plan:
         nonlocal plan
         plan = plan_roll(wanted, world)

@@ -44,7 +44,7 @@ class SlowSystemd:
     has_started = False
 
     def run(self, _host: Host, script: str, *, timeout_s: float, what: str, **_: object):
-        if "systemctl start" in script:
+        if script.startswith("# node/start.sh"):
             if timeout_s < 45:
                 raise DeadlineError(f"{what} did not end within {timeout_s:g} s")
             self.has_started = True
