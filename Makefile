@@ -35,7 +35,7 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 
 until = $(if $(UNTIL),--until $(UNTIL))
 
-.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift demo test test-faults test-real test-schedules unit lint bench docs release clean
+.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift demo test test-faults test-kvm test-real test-schedules unit lint bench docs release clean
 
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

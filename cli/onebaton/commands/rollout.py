@@ -344,12 +344,6 @@ def _answer(report: ReportView) -> Answer:
     return Answer(report, Status.CHANGES_PENDING if report.ending == "waiting" else Status.OK)
 
 
-def _observe_for(cluster: Cluster, plan: Plan) -> World:
-    """Observe; the rate of writes takes time to measure, and matters only for copies to come."""
-    is_copying = any(step.stage in ("provisioned", "prepared") for step in plan.steps)
-    return cluster.observe() if is_copying else cluster.look()
-
-
 def roll(options: Options, *, asks: bool = False) -> ReportView:
     """Carry out a rollout. If a reviewed plan is given, do exactly what it says.
 
@@ -360,10 +354,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
     from onebaton.rollout.progress import goal_of
     from onebaton.rollout.stages import is_unfinished
 
-    plan: Plan
-
     def decide(world: World) -> Plan:
-        nonlocal plan
         plan = plan_roll(wanted, world)
         return guard.decided(world, plan) if guard is not None else plan
 
@@ -405,7 +396,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
         cluster.goals.save(goal)
         with _notifying(cluster, change.run, title) as notify:
             chronicle = change.take_steps(
-                lambda: _observe_for(cluster, plan),
+                cluster.look,
                 decide,
                 probed="servers",
                 site=replace(cluster.site, reporter=cut),
