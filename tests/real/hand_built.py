@@ -1,7 +1,5 @@
 """Builds the zone that the suite adopts, and its hypervisor, without onebaton."""
 
-from concurrent.futures import ThreadPoolExecutor
-
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import wait_until
 from tests.real.estate import HAND_BUILT, MACHINES, Estate
@@ -17,24 +15,19 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     first, *others = servers = estate.addresses(HAND_BUILT)
     for address in servers:
         estate.run_script(address, "configure_front_end.sh", VIP=estate.vips[0])
+    estate.run_script(first, "set_password.sh", SESSION=estate.session)
+    estate.run_script(first, "start_server.sh", SERVER_ID=-1)
     estate.run_script(
-        first,
-        "create_zone.sh",
-        SESSION=estate.session,
-        ZONE=estate.name,
-        SERVERS=" ".join(servers),
-        DUMP=DUMP,
+        first, "create_zone.sh", ZONE=estate.name, SERVERS=" ".join(servers), DUMP=DUMP
     )
     estate.copy(first, estate.hypervisor, "/var/lib/one/.ssh")
     for address in others:
         estate.copy(first, address, "/var/lib/one/.ssh", "/var/lib/one/.one", DUMP)
         estate.run_script(address, "load_database.sh", DUMP=DUMP)
-
-    def start(address: str) -> None:
-        estate.run_script(address, "start_server.sh", SERVER_ID=servers.index(address))
-
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(start, servers))
+    for server_id, address in enumerate(servers):
+        estate.run_script(address, "start_server.sh", SERVER_ID=server_id)
+    for address in servers:
+        estate.run_script(address, "unfence.sh")
     wait_whole(estate, HAND_BUILT, timeout_s=300)
     # A server that led for a moment keeps the address until its hook has announced it for 10 s.
     wait_until(

@@ -1,14 +1,12 @@
 #!/bin/sh
-# Creates the database on the first front-end, lists all SERVERS (addresses) in the zone ZONE, and
-# writes the result to DUMP. SESSION is oneadmin's name and password. oned is stopped afterwards.
+# Names the zone ZONE and lists all SERVERS (addresses) in it, on a running server without Raft.
+# Then stops that server, and writes its database to DUMP.
 set -eu
-: "${SESSION:?}" "${ZONE:?}" "${SERVERS:?}" "${DUMP:?}"
+: "${ZONE:?}" "${SERVERS:?}" "${DUMP:?}"
 
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@" </dev/null; }
 
 cd /
-printf '%s\n' "$SESSION" >/var/lib/one/.one/one_auth
-systemctl start opennebula.service
 as_oneadmin onezone rename 0 "$ZONE"
 number=0
 for address in $SERVERS; do
