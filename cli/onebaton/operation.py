@@ -260,10 +260,13 @@ class ServerProbe:
         self._probe.follow({server.name: server.endpoint for server in servers})
 
     def before(self, step: Step) -> None:
-        """Stop probing the server that this step stops: its silence is no outage of the zone."""
+        """Choose the probe's rate, and stop probing a server that this step stops on purpose."""
         from onebaton.rollout.steps.hand_over import HandOver
         from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 
+        self._probe.expects_downtime = (
+            isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
+        )
         match step:
             case (
                 Retire(server=server)

@@ -7,7 +7,7 @@ answer raises :class:`~onebaton.errors.UnavailableError`, never a vendor's excep
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
@@ -234,6 +234,9 @@ class FrontEnds(Protocol):
         :raises RefusedError: if the machine has another host key than it should.
         """
 
+    def secret_digest(self, host: Host) -> str | None:
+        """The digest of the node's secrets that its facts have too, at a fraction of their cost."""
+
     def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
         """Give the targets the source's ``/var/lib/one/.one`` and ``/var/lib/one/.ssh``."""
 
@@ -331,9 +334,12 @@ class FrontEnds(Protocol):
             can ask no server for a vote.
         """
 
-    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+    def wait_admissible(
+        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+    ) -> None:
         """Wait until a waiting server has started. If it does not, it is stopped and masked.
 
+        :param meanwhile: called every few seconds while it starts.
         :raises StepFailedError: if ``oned`` ends instead, with what it said.
         :raises DeadlineError: if it takes too long.
         """

@@ -106,7 +106,7 @@ def run(
         threads.append(_feeder(process.stdin, stdin))
     try:
         try:
-            status = process.wait(timeout_s)
+            status = _wait(process, timeout_s)
         except subprocess.TimeoutExpired:
             raise DeadlineError(
                 f"{what or argv[0]} did not end within {timeout_s:g} s",
@@ -155,7 +155,7 @@ class Pipe:
             with contextlib.suppress(BrokenPipeError):
                 self.process.stdin.close()
         try:
-            status = self.process.wait(timeout_s)
+            status = _wait(self.process, timeout_s)
         except subprocess.TimeoutExpired:
             raise DeadlineError(
                 f"{what} did not end within {timeout_s:g} s",
@@ -247,6 +247,16 @@ def _feeder(stream: IO[bytes], text: str | bytes) -> threading.Thread:
     return thread
 
 
+def _wait(process: "subprocess.Popen[bytes]", timeout_s: float) -> int:
+    """As ``Popen.wait``, which polls if it has a timeout, and so notices the end up to 50 ms late."""
+    waiter = threading.Thread(target=process.wait, daemon=True, name="wait")
+    waiter.start()
+    waiter.join(timeout_s)
+    if process.returncode is None:
+        raise subprocess.TimeoutExpired(process.args, timeout_s)
+    return process.returncode
+
+
 def _end(process: "subprocess.Popen[bytes]") -> None:
     """End a program and everything that it started, by SIGTERM first."""
     for sign, patience_s in ((signal.SIGTERM, 5.0), (signal.SIGKILL, 5.0)):
@@ -255,7 +265,7 @@ def _end(process: "subprocess.Popen[bytes]") -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, sign)
         with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(patience_s)
+            _wait(process, patience_s)
 
 
 def _tail(said: str) -> list[str]:

@@ -19,16 +19,13 @@ from tests.e2e.running import PATIENCE_S, run, wait_until
 OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
 #: Run at the end of a bake: shortens what the stand-in does slowly because the real one does.
 #: Only the stand-in reads this file. Raft's own times stay as they are.
-#: It also spares sshd an RSA key at each boot and its costliest key exchange at each login, which
-#: together took 6 % of these tests' processor time.
+#: It also spares sshd its costliest key exchange at each login.
 SHORTER = """\
 #!/bin/sh
 set -eu
 printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' \\
   > /etc/one/standin.conf
 echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/sshd_config.d/tests.conf
-sed -i 's|ssh-keygen -A|ssh-keygen -q -t ed25519 -N "" -f /etc/ssh/ssh_host_ed25519_key|' \\
-  /etc/systemd/system/onebaton-host-keys.service
 """
 
 

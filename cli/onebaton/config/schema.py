@@ -448,7 +448,7 @@ class ProbeConfig(Section):
     """Send these requests."""
     rate_hz: float = Field(default=10.0, gt=0, le=100)
     """Reads per second through the virtual IP and each server, and writes through the virtual
-    IP."""
+    IP. Outside of the hand-over and the cut, a fifth of them is sent while all are answered."""
     member_write_rate_hz: float = Field(default=1.0, gt=0, le=100)
     """Writes per second through each server. Each write is a log record on all servers."""
     timeout_s: Seconds = 2.0

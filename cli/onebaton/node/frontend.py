@@ -4,6 +4,7 @@ import base64
 import os
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import PurePosixPath
 from secrets import token_hex
 
@@ -25,6 +26,7 @@ from onebaton.node.mariadb import literal
 from onebaton.node.seed import Seeding
 from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
 from onebaton.node.ssh import Ssh
+from onebaton.parallel import on_all
 from onebaton.ports import FrontEnds
 
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
@@ -140,22 +142,26 @@ class SshFrontEnds(OnedService, FrontEnds):
         script = shell.script("node/pack_secrets.sh")
         return self._read_archive(host, script, f"reading the secrets of {host.name}")
 
-    def _write_secrets(self, packed: bytes, target: Host) -> str:
+    def _write_secrets(self, packed: bytes, target: Host) -> str | None:
         """Unpack an archive of secrets; returns their digest."""
-        return self.ssh.run(
+        done = self.ssh.run(
             target,
             shell.script("node/unpack_secrets.sh"),
             stdin=packed,
             timeout_s=SECRETS_TIMEOUT_S,
             what="putting secrets in place",
-        ).stdout
+        )
+        return done.stdout.strip() or None
+
+    def secret_digest(self, host: Host) -> str | None:
+        script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
+        return self._run(host, script, "reading a digest").strip() or None
 
     def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
         packed = self._read_secrets(source)
-        script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
-        digest = self._run(source, script, "reading a digest")
-        for target in targets:
-            if self._write_secrets(packed, target) != digest:
+        digest = self.secret_digest(source)
+        for target, written in on_all(targets, partial(self._write_secrets, packed)).items():
+            if written != digest:
                 raise StepFailedError(
                     f"the secrets of {target.name} are not those of {source.name} after copying",
                     details=["SHA-256 over /var/lib/one/.one differs"],

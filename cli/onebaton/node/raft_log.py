@@ -209,6 +209,8 @@ def _replay(target: Client, script: str, records: Sequence[Record], timeout_s: f
 
 #: Lines of a replay script before the first record's; each record takes one line.
 _HEAD_LINES = 4
+#: With a lock, because a waiting server replaces its own list when it is ready.
+_HOLD_LIST = " SELECT body INTO @own FROM zone_pool FOR UPDATE;"
 
 
 def replay_script(records: Sequence[Record], encoding: str, *, keep_list: bool = False) -> str:
@@ -222,7 +224,7 @@ def replay_script(records: Sequence[Record], encoding: str, *, keep_list: bool =
     head = [
         f"SET NAMES {encoding};",
         f"SET @sqlcmd = '', @faulty = '{FAULTY_STATEMENT}';",
-        f"START TRANSACTION;{' SELECT body INTO @own FROM zone_pool;' if keep_list else ''}",
+        f"START TRANSACTION;{_HOLD_LIST if keep_list else ''}",
         "DELIMITER $$",
     ]
     lines = [*head, *(_statement(record) for record in records), "DELIMITER ;"]

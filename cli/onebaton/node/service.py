@@ -1,6 +1,6 @@
 """Starts and stops ``oned`` on front-end machines, over ssh."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
@@ -116,9 +116,11 @@ class OnedService:
         stdin = "".join(f"{statement}\n" for statement in statements).encode()
         self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)
 
-    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+    def wait_admissible(
+        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+    ) -> None:
         deadline = self.clock.monotonic() + timeout_s
-        script = shell.script("node/look_waiting.sh", seconds=2)
+        script = shell.script("node/look_waiting.sh", seconds=3)
         while (state := self._run(host, script, "waiting for oned").strip()) == "starting":
             if self.clock.monotonic() > deadline:
                 self.cut_off_leader(host, drain_s=0.0)
@@ -128,6 +130,7 @@ class OnedService:
                     "slow, raise rollout.timeouts.start_s. Then run the same command again.",
                 )
             self.reporter.progress(f"waiting for oned on {host.name} to start")
+            meanwhile()
         if state in (WaitingState.READY.value, WaitingState.ADMITTED.value):
             return
         seen = self._look(host)

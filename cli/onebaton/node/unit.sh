@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Functions for opennebula.service on a front-end. All can be repeated.
 #
-# They may end the script, with a status that node/frontend.py and node/ssh.py know: 91 oned did not
+# They may end the script, with a status that node/service.py and node/ssh.py know: 91 oned did not
 # answer in time, 92 it ended instead of answering, 98 oned or the virtual IP is still there.
 source waiting.sh
 
@@ -192,24 +192,26 @@ has_given_up() {
 
 # start_and_wait PORT TIMEOUT_MS: start the disabled unit, wait for its API, and print ms=….
 start_and_wait() {
-  local begin now look=0
+  local begin now seen look=0
   unmask_unit
   systemctl disable --quiet "$unit"
   systemctl reset-failed "$unit" 2>/dev/null || true
   begin=$(date +%s%N)
   touch $start_mark
   systemctl start --no-block "$unit"
-  while [ "$(ss -Hltn "sport = :$1" | wc -l)" = 0 ]; do
+  # Looks compete with the start on a busy machine, so systemd is asked only at every eighth.
+  while [ -z "$(ss -Hltn "sport = :$1")" ]; do
+    sleep 0.25
+    [ $((++look % 8)) = 0 ] || continue
     now=$(date +%s%N)
-    case "$(systemctl show -p ActiveState -p SubState -p Job --value "$unit" | tr '\n' ' ')" in
+    seen=$(systemctl show -p ActiveState -p SubState -p Job "$unit")
+    case $seen in
       *failed*|*auto-restart*|*deactivating*|*stop-sig*) exit 92;;
-      *inactive*)
-        [ $(( (now - begin) / 1000000 )) -lt 2000 ] || exit 92;;
+      # While it waits for the units before it, it is inactive and has a job.
+      *inactive*) [[ $seen == *Job=[1-9]* ]] || exit 92;;
     esac
     [ $(( (now - begin) / 1000000 )) -lt "$2" ] || exit 91
-    if [ $((++look % 8)) = 0 ] && has_given_up; then exit 92; fi
-    # Each look starts five processes, which compete with the start on a busy machine.
-    sleep 0.25
+    if has_given_up; then exit 92; fi
   done
   echo "ms=$(( ($(date +%s%N) - begin) / 1000000 ))"
 }

@@ -424,6 +424,11 @@ class PodmanPlatform(TerraformPlatform):
         shown = self._podman.run(["network", "ls", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
         return parse_networks(shown.stdout)
 
+    def nodes(self) -> tuple[Node, ...]:
+        # Every observation asks this, and needs no networks.
+        resources, containers = self._terraform.resources(), self._containers()
+        return take_inventory(resources, containers, (), cluster=self._cluster).nodes()
+
     def _inventory(self) -> Inventory:
         return take_inventory(
             self._terraform.resources(),

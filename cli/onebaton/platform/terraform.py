@@ -158,6 +158,9 @@ class Terraform:
         self._reporter = reporter
         self._backend = backend
         self._prepared = False
+        self._is_checked = False
+        #: What ``state pull`` printed, by the content of the local state file at that time.
+        self._pulled: dict[bytes, str] = {}
         # Empty variables override those that the user may have set for other projects.
         # CHECKPOINT_DISABLE keeps Terraform from looking for new versions.
         self._env = {
@@ -176,9 +179,12 @@ class Terraform:
 
     def check(self) -> None:
         """Check that Terraform is installed and new enough; raises UnavailableError if not."""
+        if self._is_checked:
+            return
         argv = [self._program, "version", "-json"]
         shown = process.run(argv, timeout_s=QUERY_TIMEOUT_S, env=self._env)
         require_version(shown.stdout, locks=self._backend is not None)
+        self._is_checked = True
 
     def prepare(self) -> None:
         """Copy the module to the working folder, and run ``terraform init`` there once.
@@ -246,8 +252,17 @@ class Terraform:
         noted = self._folder / ".terraform" / "terraform.tfstate"
         if self._backend is not None or noted.exists():
             self.prepare()
-        elif not self._folder.is_dir():
+            return self._pull()
+        try:
+            content = (self._folder / "terraform.tfstate").read_bytes()
+        except FileNotFoundError:
             return ""
+        # Every observation reads the state. OpenTofu may have encrypted the file.
+        pulled = self._pulled.get(content) or self._pull()
+        self._pulled = {content: pulled}
+        return pulled
+
+    def _pull(self) -> str:
         return self._run("state pull", timeout_s=QUERY_TIMEOUT_S).stdout
 
     def forget(self, address: str) -> None:

@@ -68,8 +68,8 @@ def headline(view: ReportView) -> str:
     said = [f"{versions[0]} → {versions[-1]}" if is_upgrade else view.title]
     kinds = {step.step_id.partition(":")[0] for step in view.steps}
     terms = [sample.term for sample in view.samples if sample.term is not None]
-    # New zones, and the servers that lead after a cut-over or a rollback, have terms of their own.
-    if terms and not {"found", "cut-over", "reinstate"} & kinds:
+    # New zones, and the servers that lead after a cut-over, rollback or recovery, count terms anew.
+    if terms and not {"found", "cut-over", "reinstate", "recover"} & kinds:
         # Each election begins a new term.
         count = terms[-1] - terms[0]
         said.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))

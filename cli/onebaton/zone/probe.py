@@ -3,6 +3,9 @@
 Requests start at fixed times and do not wait for the answer before, so that a slow answer does not
 hide a gap. Only a few may be unanswered at a time, because ``oned`` serves few connections
 (docs/opennebula.md, "Calls").
+
+At its full rate the probe loads the zone as much as many clients do. So while no downtime is
+expected, it skips most requests to a target that answers them all.
 """
 
 import heapq
@@ -47,19 +50,30 @@ class Ledger:
     worth_s: float = math.inf
     counts: Counter[bool] = field(default_factory=Counter)
     end: float | None = None
+    #: Whether the last request was answered well.
+    is_well: bool = field(init=False, default=False)
+    _last_answer: float = field(init=False)
+    #: As ``_last_answer``, or the time of a later request that was skipped.
     _last_good: float = field(init=False)
     _longest: list[tuple[float, float]] = field(init=False, default_factory=list)
 
     def __post_init__(self) -> None:
-        self._last_good = self.begin
+        self._last_good = self._last_answer = self.begin
 
     def take(self, at: float, *, is_good: bool) -> None:
         """Count an answer, or a missing one, in the order of time; ignored after the end."""
         if self.end is None:
             self.counts[is_good] += 1
+            self.is_well = is_good
             if is_good:
                 self._longest = heapq.nlargest(KEPT_GAPS, self.gaps(at), key=_length)
-                self._last_good = at
+                self._last_answer = at
+            # After a failure, the requests that were skipped before it may have failed too.
+            self._last_good = self._last_answer
+
+    def skip(self, at: float) -> None:
+        """A request was not sent: the probe's own pause is no gap."""
+        self._last_good = at
 
     def close(self, at: float) -> None:
         """End: the time since the last good answer counts as a gap."""
@@ -104,6 +118,8 @@ PREFIX = "onebaton-probe-"
 #: Reads, or writes, to one target that may be unanswered at a time. The leader gets four times as
 #: many, through the VIP and its own endpoint, and has to answer its followers as well.
 MAX_UNANSWERED = 3
+#: While no downtime is expected, one of this many requests is sent to a target that answers.
+CALM_FACTOR = 5
 #: Longest sleep, in seconds, after which a thread looks whether it has to end.
 SLICE_S = 0.1
 #: Seconds that a call may exceed its time limit.
@@ -138,6 +154,9 @@ class _Lane:
     due: float
     document: int | None = None
     written: int = 0
+    unanswered: int = 0
+    #: Requests that were skipped since the last one that was sent.
+    skipped: int = 0
     #: Held while the document is created.
     making: threading.Lock = field(default_factory=threading.Lock)
 
@@ -149,6 +168,7 @@ class Probe:
         address without a machine does not answer, and waiting longer would lengthen the gap.
     :param rate_hz: reads a second through each target, and writes through the VIP.
     :param member_write_rate_hz: writes a second through each other target.
+    :ivar expects_downtime: if not, these rates apply only to targets that answer late or fail.
     """
 
     def __init__(
@@ -167,6 +187,7 @@ class Probe:
         self._rate_hz = rate_hz
         self._member_write_rate_hz = member_write_rate_hz
         self._timeout_s = timeout_s
+        self.expects_downtime = True
         self._lock = threading.Lock()
         self._lanes: list[_Lane] = []
         self._threads: list[threading.Thread] = []
@@ -269,8 +290,20 @@ class Probe:
                 lane.due = due + lane.period_s
             while lane.ledger.end is None and (left := due - self._clock.monotonic()) > 0:
                 self._clock.sleep(min(left, SLICE_S))
-            if lane.ledger.end is None:
+            if lane.ledger.end is None and self._take_turn(lane):
                 self._ask(lane)
+
+    def _take_turn(self, lane: _Lane) -> bool:
+        """Whether the request that is due now is sent."""
+        with self._lock:
+            is_calm = not self.expects_downtime and lane.ledger.is_well and not lane.unanswered
+            if is_calm and lane.skipped < CALM_FACTOR - 1:
+                lane.skipped += 1
+                lane.ledger.skip(self._clock.monotonic())
+                return False
+            lane.skipped = 0
+            lane.unanswered += 1
+            return True
 
     def _ask(self, lane: _Lane) -> None:
         try:
@@ -282,6 +315,7 @@ class Probe:
         except OnebatonError:
             is_good = False
         with self._lock:
+            lane.unanswered -= 1
             lane.ledger.take(self._clock.monotonic(), is_good=is_good)
 
     def _write(self, lane: _Lane) -> None:

@@ -1,5 +1,6 @@
 """Machines over ssh in a simulated cluster, behind :class:`onebaton.ports.FrontEnds`."""
 
+import itertools
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
@@ -142,12 +143,18 @@ class SimulatedFrontEnds(FakeFrontEnds):
             if host.name in self._cluster.faults.bad_apply:
                 self.damage(host.name)
 
-    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
-        machine = self._asked("wait_admissible", host)
+    def wait_admissible(
+        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+    ) -> None:
+        machine, looks = self._asked("wait_admissible", host), itertools.count(1)
+
+        def has_started(_oned: Oned) -> bool:
+            if machine.waiting is WaitingState.STARTING and next(looks) % 20 == 0:
+                meanwhile()
+            return machine.waiting is not WaitingState.STARTING
+
         try:
-            self._wait_started(
-                host, lambda _oned: machine.waiting is not WaitingState.STARTING, timeout_s
-            )
+            self._wait_started(host, has_started, timeout_s)
         except (DeadlineError, StepFailedError):
             self.cut_off_leader(host, drain_s=0.0)
             raise

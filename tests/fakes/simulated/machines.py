@@ -313,6 +313,9 @@ class FakeFrontEnds:
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:
         self._asked("wait_ready", host)
 
+    def secret_digest(self, host: Host) -> str | None:
+        return self.facts(host).secret_digest
+
     def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
         secrets = self._asked("copy_secrets", source).secrets
         if secrets is None:
@@ -460,7 +463,9 @@ class FakeFrontEnds:
         if future:
             list_alone(database, server)
 
-    def wait_admissible(self, host: Host, *, timeout_s: float) -> None:
+    def wait_admissible(
+        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+    ) -> None:
         machine = self._asked("wait_admissible", host)
         if machine.waiting is None and not machine.active:
             FakeFrontEnds.cut_off_leader(self, host, drain_s=0.0)

@@ -1,9 +1,11 @@
 """The step that stops the old leader, and has a chosen new server elected."""
 
 from dataclasses import dataclass, replace
+from functools import partial
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import Health, Host, Member, Quorum, RaftState, Server, World
+from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import (
     leads,
@@ -79,9 +81,8 @@ class HandOver(Step):
             return False
         new, old_host = member_named(world, self.to_server), host_of(world, self.from_server)
         require_parity(site, old_host, new.host)
-        for other in world.members:
-            if other.server not in (self.from_server, new.server):
-                require_parity(site, new.host, other.host)
+        others = [m.host for m in world.members if m.host not in (old_host, new.host)]
+        on_all(others, partial(require_parity, site, new.host))
         return True
 
     def _is_begun(self, site: Site, world: World) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
@@ -24,7 +25,7 @@ from onebaton.model import (
     World,
     grpc_endpoint,
 )
-from onebaton.parallel import on_all
+from onebaton.parallel import on_all, on_each
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.admission import is_waiting_as, list_server, start_outside
 from onebaton.rollout.steps.proof import (
@@ -136,7 +137,13 @@ class Join(Step):
         own, servers = coming[0], (*listed, *coming)
         if not is_waiting_as(site, host, own, servers, steered=self.steered):
             self._start_together(site, world, listed, coming)
-        site.frontends.wait_admissible(host, timeout_s=site.timeouts.start_s)
+        # The records of a slow start are shipped during it. A failure shows in the node's own join.
+        ship = partial(site.frontends.ship_log, source, keep_list=True)
+        site.frontends.wait_admissible(
+            host,
+            timeout_s=site.timeouts.start_s,
+            meanwhile=partial(on_each, self._starting(world), ship),
+        )
         # With other secrets it would reject the leader's calls, and force an election.
         require_same_secrets(site, source, host)
         _require_followed(site, leader, source)
@@ -185,6 +192,11 @@ class Join(Step):
             (Server(-1, name, at, grpc_endpoint(at, version), term) for name, at in endpoints),
         )
 
+    def _starting(self, world: World) -> list[Host]:
+        """Its machine, and those that are started at the same time."""
+        names = (self.node, *(spec.name for spec in self.later if self.together))
+        return [host_named(world, name) for name in names]
+
     def _start_together(
         self, site: Site, world: World, listed: Sequence[Server], coming: Sequence[Server]
     ) -> None:
@@ -203,10 +215,9 @@ class Join(Step):
             steered = self.steered and host.name == self.node
             start_outside(site, host, its[host.name], servers, steered=steered)
 
-        names = (self.node, *(spec.name for spec in self.later if self.together))
-        hosts = [host_named(world, name) for name in names]
+        hosts = self._starting(world)
         on_all(hosts, prepare)
-        site.reporter.progress(f"starting oned on {', '.join(names)}")
+        site.reporter.progress(f"starting oned on {', '.join(host.name for host in hosts)}")
         on_all(hosts, start)
 
 

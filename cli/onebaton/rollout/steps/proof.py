@@ -14,7 +14,8 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model import GRPC_PORT, FrontEndFacts, Host, LogPosition, RaftState, Server
+from onebaton.model import GRPC_PORT, FrontEndFacts, Host, LogPosition, RaftState, Server, World
+from onebaton.parallel import on_all
 from onebaton.rollout.steps.step import Site, require_leads
 from onebaton.zone.probe import CHECK_PREFIX
 
@@ -169,7 +170,7 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
         return True
 
     site.wait_for(
-        f"{member.name} to catch up", look, timeout_s=site.timeouts.catch_up_s, interval_s=0.3
+        f"{member.name} to catch up", look, timeout_s=site.timeouts.catch_up_s, interval_s=0.1
     )
 
 
@@ -234,28 +235,29 @@ def wait_one_vip_holder(site: Site, expected: Host) -> None:
     )
 
 
-def require_same_secrets(site: Site, source: Host, target: Host) -> None:
-    """Compare two nodes' secrets: a listed server with others deposes the leader
+def require_same_secrets(site: Site, source: Host, *targets: Host) -> None:
+    """Compare the secrets of nodes: a listed server with others deposes the leader
     (docs/opennebula.md, "Secrets")."""
-    ours, theirs = (site.frontends.facts(host).secret_digest for host in (source, target))
-    if ours is None or ours != theirs:
-        raise StepFailedError(
-            f"the secrets in /var/lib/one/.one of {target.name} are not those of {source.name}",
-            resolution="Run the same command again: it seeds the node anew.",
-        )
+    digests = on_all([source, *targets], site.frontends.secret_digest)
+    for target in targets:
+        if digests[source] is None or digests[target] != digests[source]:
+            raise StepFailedError(
+                f"the secrets in /var/lib/one/.one of {target.name} are not those of {source.name}",
+                resolution="Run the same command again: it seeds the node anew.",
+            )
 
 
 class TablesDifferError(StepFailedError):
     """Two databases have different contents at the same log index."""
 
 
-def require_good_source(site: Site, source: Host) -> None:
+def require_good_source(site: Site, world: World, source: Host) -> None:
     """Check that a follower's database equals the leader's, before anything is copied from it.
 
     It may differ unnoticed, because a record whose SQL failed is marked as applied
     (docs/opennebula.md, "Joining").
     """
-    leader = site.observe().leader
+    leader = world.leader
     if leader is None or leader.host.name == source.name:
         return
     require_parity(

@@ -1,6 +1,7 @@
 """Steps for nodes outside of the zone: provision, seed, and destroy them."""
 
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from onebaton.errors import RefusedError
 from onebaton.model import (
@@ -10,6 +11,7 @@ from onebaton.model import (
     World,
     short_name,
 )
+from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
 from onebaton.rollout.steps.step import (
@@ -63,9 +65,8 @@ class Provision(Step):
     def verify(self, site: Site, world: World) -> None:
         """Wait until every node has booted, answers over ssh, and runs its database."""
         names = {spec.name for spec in self.nodes}
-        for node in site.platform.nodes():
-            if node.spec.name in names:
-                site.frontends.wait_ready(node.host, timeout_s=site.timeouts.boot_s)
+        hosts = [node.host for node in site.platform.nodes() if node.spec.name in names]
+        on_all(hosts, partial(site.frontends.wait_ready, timeout_s=site.timeouts.boot_s))
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,9 +113,8 @@ class Seed(Step):
         """
         source = host_named(world, self.source)
         targets = [host_named(world, name) for name in self.targets]
-        require_good_source(site, source)
-        for target in targets:
-            facts = site.frontends.facts(target)
+        require_good_source(site, world, source)
+        for target, facts in on_all(targets, site.frontends.facts).items():
             if facts.ahead is not None:
                 site.standby.discard(target)
             elif facts.oned_active:
@@ -125,8 +125,8 @@ class Seed(Step):
 
     def verify(self, site: Site, world: World) -> None:
         """Compare the digests of the secrets: a server with other ones deposes the leader."""
-        for name in self.targets:
-            require_same_secrets(site, host_named(world, self.source), host_named(world, name))
+        targets = (host_named(world, name) for name in self.targets)
+        require_same_secrets(site, host_named(world, self.source), *targets)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from onebaton.model import (
     majority,
     short_name,
 )
-from onebaton.rollout.situation import Situation
+from onebaton.rollout.situation import Situation, put_away
 from onebaton.rollout.steps.proof import require_put_away, wait_leads
 from onebaton.rollout.steps.step import (
     SOME_TIME,
@@ -65,7 +65,10 @@ class Retire(FollowerStep):
     def apply(self, site: Site, world: World) -> None:
         host, leader = host_of(world, self.server), leader_of(world).server
         _wait_held_by_others(site, leader, self.server)
-        site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
+        # The hand-over has stopped the old leader already.
+        is_stopped = any(m.host == host and put_away(m) for m in world.members)
+        if not is_stopped or host.name in world.vip_holders:
+            site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
         require_put_away(host, site.frontends.facts(host))
         require_leads(site, leader)
         site.api.delete_server(leader.endpoint, self.server.id)
