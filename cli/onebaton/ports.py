@@ -448,6 +448,12 @@ class StandBy(Protocol):
             record cannot be replayed.
         """
 
+    def prime(self, source: Host, host: Host, *, timeout_s: float) -> AbstractContextManager[None]:
+        """Make the next :meth:`follow` in this block short: start its migrator, and ship the log.
+
+        :param timeout_s: for the whole block.
+        """
+
     def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
         """Tables in which rows that the last :meth:`follow` brought differ between both machines.
 
@@ -563,8 +569,11 @@ class StandBy(Protocol):
     def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
         """All virtual machines by id, except for those in the state DONE."""
 
+    def mark_complete(self, host: Host) -> None:
+        """Note that the migrated copy has the last record: from now on it is the node's seed."""
+
     def settle(self, host: Host) -> None:
-        """Remove what only the cut-over needed: warm and batch databases, notes.
+        """Remove what only the cut-over needed: warm and batch databases, notes; if any.
 
         :raises RefusedError: if ``oned`` is held there still.
         """

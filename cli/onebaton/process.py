@@ -248,7 +248,7 @@ def _feeder(stream: IO[bytes], text: str | bytes) -> threading.Thread:
 
 
 def _wait(process: "subprocess.Popen[bytes]", timeout_s: float) -> int:
-    """As ``Popen.wait``, which polls if it has a timeout, and so notices the end up to 50 ms late."""
+    """As ``Popen.wait``, which polls if it has a timeout, and so may return 50 ms late."""
     waiter = threading.Thread(target=process.wait, daemon=True, name="wait")
     waiter.start()
     waiter.join(timeout_s)

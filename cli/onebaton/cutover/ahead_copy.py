@@ -20,11 +20,12 @@ import hashlib
 import re
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Self
 
+from onebaton.cutover.migrator import Migrator, start_migrator
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun
@@ -53,7 +54,7 @@ _AS_THEY_ARE = (
 )
 #: The zone's settings, such as the default quotas. ``oned`` reads them only when it starts.
 SETTINGS = "system_attributes"
-_ZONES = "zone_pool"
+ZONES = "zone_pool"
 _DOCUMENTS = "document_pool"
 #: Keys in one statement of a comparison.
 _CHUNK = 1000
@@ -350,9 +351,16 @@ class AheadCopy:
         statements.append(f"REPLACE INTO `{names.notes}`.{READY} VALUES ({BATCH_EXISTS})")
         self.session.rows(";\n".join(statements), what=what)
 
-    def bring(self) -> tuple[dict[str, int], float]:
+    def start_migrator(self) -> AbstractContextManager[Migrator]:
+        """Start the next batch's migrator. No other migrator gets this batch's database."""
+        self.make_ready()
+        self._use_batch()
+        return start_migrator(self.nodes, self.host, self.names.batch, timeout_s=self.left_s)
+
+    def bring(self, started: Migrator | None = None) -> tuple[dict[str, int], float]:
         """Bring all rows with open notes over.
 
+        :param started: the batch's migrator, if it was started ahead.
         :returns: number of rows by table, with deleted ones, and seconds that the migrator took.
         :raises StepFailedError: if the migrator fails, or its result does not fit into the copy.
         """
@@ -361,14 +369,14 @@ class AheadCopy:
         tables = _followed(warm)
         opened, used = self._notes(tables)
         changed = [table for table in tables if table.name in opened]
-        if not changed:
+        if not changed and started is None:
             return {}, 0.0
         what = "bringing changed rows over"
         self.session.rows(_AS_THEY_ARE, what=what)
-        self.make_ready()
-        self._commit(exchange_sql(names, changed, names.warm, names.batch), what)
-        self._use_batch()
-        seconds = self._upgrade(names.batch).seconds
+        with nullcontext(started) if started else self.start_migrator() as migrator:
+            self._commit(exchange_sql(names, changed, names.warm, names.batch), what)
+            with self._keeping_rows(names.batch):
+                seconds = migrator.finish(timeout_s=self.left_s).seconds
         (come,) = read_tables(self.session, names.batch)
         concerned = [*opened, *(name for name in come if name not in warm)]
         if made := self._follow_migrator(concerned, come, migrated):
@@ -429,15 +437,15 @@ class AheadCopy:
             if not set(table.key) <= set(table.shape):
                 raise self._misfit(f"the key of {table.name} is not what it was")
         put = exchange_sql(self.names, fitting, self.names.batch, self.names.migrated)
-        if any(table.name == _ZONES for table in fitting):
+        if any(table.name == ZONES for table in fitting):
             put += self._keep_own_list()
         return put
 
     def _keep_own_list(self) -> list[str]:
         """Statements that put this node's own server list and state back into the zones' rows."""
         rows = self.session.rows(
-            f"SELECT s.oid, HEX(s.body), HEX(t.body) FROM `{self.names.batch}`.{_ZONES} AS s "
-            f"JOIN `{self.names.migrated}`.{_ZONES} AS t ON s.oid = t.oid",
+            f"SELECT s.oid, HEX(s.body), HEX(t.body) FROM `{self.names.batch}`.{ZONES} AS s "
+            f"JOIN `{self.names.migrated}`.{ZONES} AS t ON s.oid = t.oid",
             what="reading the server lists",
         )
         statements = []
@@ -445,9 +453,9 @@ class AheadCopy:
             try:
                 body = object_xml.with_own_part(bytes.fromhex(come), bytes.fromhex(own))
             except ValueError as error:
-                raise self._misfit(f"row {oid} of {_ZONES}: {error}") from None
+                raise self._misfit(f"row {oid} of {ZONES}: {error}") from None
             statements.append(
-                f"UPDATE `{self.names.migrated}`.{_ZONES} SET body = {literal(body)} "
+                f"UPDATE `{self.names.migrated}`.{ZONES} SET body = {literal(body)} "
                 f"WHERE oid = {int(oid)}"
             )
         return statements
@@ -549,12 +557,17 @@ class AheadCopy:
         self.session.rows(text, what=what, private=True)
 
     def _upgrade(self, database: str) -> OnedbRun:
+        with self._keeping_rows(database):
+            return self.nodes.upgrade(self.host, database, way="beside", timeout_s=self.left_s)
+
+    @contextmanager
+    def _keeping_rows(self, database: str) -> Iterator[None]:
+        """Refuse a migration in this block that drops rows, unless that was accepted."""
         ask = partial(self.session.rows, what="counting rows")
         before = count_rows(ask, database) if self.accepted is not None else {}
-        run = self.nodes.upgrade(self.host, database, way="beside", timeout_s=self.left_s)
+        yield
         if self.accepted is not None:
             require_rows_kept(before, count_rows(ask, database), self.accepted, self.host)
-        return run
 
     def _require_same_shape(self, name: str, come: Tables, migrated: Tables) -> None:
         one, other = come.get(name), migrated.get(name)

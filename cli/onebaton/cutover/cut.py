@@ -15,7 +15,7 @@ small intervals, and reports how long it took.
 """
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NoReturn
@@ -188,15 +188,18 @@ class CutOver(Step):
             record = None
         if record is not None and (problem := crossing.why_hopeless(record)) is not None:
             crossing.take_back(record, problem, harmless=record.cut_index is None)
-        if record is None or leads(site, crossing.leader):
-            crossing.come_near()
+        if record is not None and not leads(site, crossing.leader):
+            crossing.cross(record)
+            return
+        crossing.come_near()
+        with crossing.primed():
             old = list(crossing.old.values())
             safeguard(site, old, crossing.host, after_s=crossing.allowed_s)
             record = replace(crossing.prior, phase=PriorPhase.CUTTING, began_at=site.clock.now())
             accepted = tuple(sorted(site.accepted))
             record = replace(record, cut_index=None, served_at=None, accepted=accepted)
             site.priors.save(record)
-        crossing.cross(record)
+            crossing.cross(record)
 
     def verify(self, site: Site, world: World) -> str:
         """Wait until only the new server's machine holds the virtual IP."""
@@ -278,11 +281,27 @@ class Crossing:
         # leader that uses an old one.
         site.frontends.copy_secrets(source, [self.host, *self.others])
         if self.way == "stand-by":
-            start_followers(site, source, self.server, self.others)
+            start_followers(site, self.server, self.others)
             wait = partial(site.frontends.wait_admissible, timeout_s=site.timeouts.start_s)
             on_all(self.others, wait)
-            hold(site, source, self.host, self.server, production=list(self.old))
+            hold(site, source, self.host, self.server, production=[*self.old], others=self.others)
         self.require_ready()
+
+    @contextmanager
+    def primed(self) -> Iterator[None]:
+        """Start the migrators of the last batches, which run in this block."""
+        site = self.site
+        hosts = (self.host, *self.others) if self.way == "stand-by" else ()
+        timeout_s = self.allowed_s + 2 * site.timeouts.catch_up_s
+        with ExitStack() as migrators:
+
+            def prime(host: Host) -> None:
+                migrators.enter_context(site.standby.prime(self.source, host, timeout_s=timeout_s))
+
+            site.reporter.progress("starting the migrators of the last batch")
+            on_all(hosts, prime)
+            require_leads(site, self.leader)
+            yield
 
     # The outage
 
@@ -313,8 +332,8 @@ class Crossing:
             except OnebatonError as error:
                 self.take_back(record, error, harmless=False)
         record = self._serve(record)
-        on_each(list(self.old.values()), self.site.standby.relieve)
-        self._complete_others(record)
+        with meanwhile(partial(on_each, [*self.old.values()], self.site.standby.relieve)):
+            self._complete_others(record)
 
     def _freeze(self) -> None:
         """Stop and mask all old servers; from here on no write is acknowledged."""
@@ -515,13 +534,9 @@ class Crossing:
             batch = site.standby.follow(self.source, host, up_to=index, timeout_s=timeout_s)
             _require_reached(host, batch.reached.last_applied, index)
             require_parity_before_start(site, self.host, host, outside=True)
-            # This comes last, because a copy with notes counts as incomplete.
-            site.standby.settle(host)
+            site.standby.mark_complete(host)
 
-        with meanwhile(partial(site.standby.settle, self.host)) as settled:
-            answers = on_each(self.others, complete)
-        settled.result()
-        for host, answer in answers.items():
+        for host, answer in on_each(self.others, complete).items():
             if isinstance(answer, OnebatonError):
                 site.reporter.warn(
                     f"the copy on {host.name} cannot be used, it is seeded anew: {answer.message}"

@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError
 from onebaton.model import (
-    GRPC_PORT,
     Ahead,
     AheadStage,
     FrontEndFacts,
@@ -117,7 +117,8 @@ class Hold(Step):
         host, servers = host_named(world, self.node), world.zone.servers
         server = server_to_be(site, host, world.zone, world)
         source = host_named(world, self.source)
-        start_followers(site, source, server, [host_named(world, name) for name in self.others])
+        others = [host_named(world, name) for name in self.others]
+        start_followers(site, server, others)
         hold(site, source, host, server, production=servers)
 
     def verify(self, site: Site, world: World) -> None:
@@ -135,14 +136,16 @@ def server_to_be(site: Site, host: Host, old: Zone, world: World) -> Server:
     return servers_to_come(old.servers, (alone,))[0]
 
 
-def follow_closely(site: Site, source: Host, host: Host) -> None:
+def follow_closely(site: Site, source: Host, host: Host, *others: Host) -> None:
     """Bring changes over in batches, until one is tiny or they become no smaller.
 
+    :param others: further copies, which get a batch in each round too.
     :raises StepFailedError: if the zone writes faster than it can be followed.
     """
 
     def bring() -> int:
-        batch = site.standby.follow(source, host, timeout_s=site.timeouts.catch_up_s)
+        follow = partial(site.standby.follow, source, timeout_s=site.timeouts.catch_up_s)
+        batch = on_all([host, *others], follow)[host]
         site.reporter.progress(
             f"{batch.records} log records brought over to {host.name}, "
             f"{batch.migrator_s:.1f} s of it in the migrator"
@@ -154,19 +157,26 @@ def follow_closely(site: Site, source: Host, host: Host) -> None:
 
 
 def hold(
-    site: Site, source: Host, host: Host, server: Server, *, production: Sequence[Server]
+    site: Site,
+    source: Host,
+    host: Host,
+    server: Server,
+    *,
+    production: Sequence[Server],
+    others: Sequence[Host] = (),
 ) -> None:
     """Run the next release on its copy, level with the zone and unable to win an election.
 
     This is repeated right before the cut. A stand-by that runs already goes on running, unless
     something changed that ``oned`` only reads when it starts, such as the default quotas: then it
-    is started anew, and goes through its warm-up before the old generation stops.
+    is restarted, and goes through its warm-up before the old generation stops.
 
     :param server: its entry in the server list after the cut.
     :param production: servers that it must not reach; it must not reach their virtual IP either.
+    :param others: further copies to keep level.
     """
     for _ in range(MAX_STARTS):
-        follow_closely(site, source, host)
+        follow_closely(site, source, host, *others)
         site.configure(host, server.id, (server,), steered=True)
         is_new = site.standby.hold(
             host,
@@ -180,28 +190,23 @@ def hold(
             return
 
 
-def start_followers(site: Site, source: Host, leader: Server, hosts: Sequence[Host]) -> None:
-    """Update the other migrated copies, and begin to start waiting servers on them, if none run.
+def start_followers(site: Site, leader: Server, hosts: Sequence[Host]) -> None:
+    """Begin to start waiting servers on the other migrated copies, where none run.
 
     So the new zone is redundant seconds after the cut, however long a start takes.
 
     :param leader: the only server of the new zone right after the cut.
     """
-    joining = (
-        Server(
-            -1,
-            host.name,
-            site.endpoint(host.address),
-            grpc=f"{host.address}:{GRPC_PORT}" if leader.grpc else "",
-            foreseen_in=0,
-        )
-        for host in hosts
-    )
-    coming = dict(zip(hosts, servers_to_come((leader,), joining), strict=True))
+
+    def entry(host: Host) -> Server:
+        """As the leader's entry, at this machine's address."""
+        grpc = leader.grpc.replace(leader.address, host.address)
+        return Server(-1, host.name, site.endpoint(host.address), grpc, foreseen_in=0)
+
+    coming = dict(zip(hosts, servers_to_come((leader,), map(entry, hosts)), strict=True))
     servers = (leader, *coming.values())
 
     def start(host: Host) -> None:
-        follow_closely(site, source, host)
         if not is_waiting_as(site, host, coming[host], servers, steered=False):
             start_outside(site, host, coming[host], servers, steered=False)
 

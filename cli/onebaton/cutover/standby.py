@@ -11,12 +11,13 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
-from onebaton.cutover.ahead_copy import AheadCopy, count_rows, require_rows_kept
+from onebaton.cutover.ahead_copy import ZONES, AheadCopy, count_rows, require_rows_kept
+from onebaton.cutover.migrator import Migrator
 from onebaton.cutover.new_nodes import AGAIN, LONG_TIMEOUT_S, SHORT_TIMEOUT_S, NewNodes, body_of
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
@@ -49,7 +50,6 @@ _CHANGE = re.compile(
 )
 #: The table of the highest ids so far; it holds no objects.
 _COUNTERS = "pool_control"
-_ZONES = "zone_pool"
 #: Shell functions that decide which generation serves.
 _DECISION = shell.script("cutover/decision.sh")
 
@@ -77,8 +77,9 @@ class SshStandBy:
         self._accepted = accepted
         #: Statements that write the real server list, made before :meth:`loosen` locked its table.
         self._real_lists: dict[Host, str] = {}
-        #: Nodes on which a batch has changed the zone's row, so that such a statement may be old.
-        self._changed_zones: set[Host] = set()
+        #: Whether a node's last batch changed the zone's row, so that such a statement may be old.
+        self._is_zone_changed: dict[Host, bool] = {}
+        self._migrators: dict[Host, Migrator] = {}
 
     # The copy
 
@@ -108,15 +109,25 @@ class SshStandBy:
             records = raft_log.ship(
                 asked, copy.session, warn=self._warn, up_to=up_to, timeout_s=copy.left_s
             )
-            rows, migrator_s = copy.bring()
+            rows, migrator_s = copy.bring(self._migrators.pop(host, None))
             reached = raft_log.position(copy.session)
             self._require_level(host, copy.session, reached)
             if up_to is None:
                 # In a cut-over there is no time for it: the next call does it.
                 copy.make_ready()
-        if _ZONES in rows:
-            self._changed_zones.add(host)
+        self._is_zone_changed[host] = ZONES in rows
         return Batch(records, rows, reached, migrator_s)
+
+    @contextmanager
+    def prime(self, source: Host, host: Host, *, timeout_s: float) -> Iterator[None]:
+        with ExitStack() as primed:
+            with self._both(source, host, timeout_s) as (asked, copy):
+                migrator = primed.enter_context(copy.start_migrator())
+                migrator.wait_loaded()
+                raft_log.ship(asked, copy.session, warn=self._warn, timeout_s=copy.left_s)
+            self._migrators[host] = migrator
+            primed.callback(self._migrators.pop, host, None)
+            yield
 
     def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
         with self._both(source, host, LONG_TIMEOUT_S) as (asked, copy):
@@ -292,7 +303,7 @@ class SshStandBy:
     def release(self, host: Host, *, server: Server) -> None:
         own = self._nodes.own(host)
         statement = self._real_lists.pop(host, None)
-        if statement is None or host in self._changed_zones:
+        if statement is None or self._is_zone_changed.get(host):
             statement = object_xml.statement(own, (server,), enabled=True)
         text = shell.script(
             "cutover/release.sh", server=server.known_as, database=own.name, vips=self._nodes.vips
@@ -343,6 +354,10 @@ class SshStandBy:
         return self._nodes.run(host, look, "looking at what was decided").strip() == "given-up"
 
     # The end
+
+    def mark_complete(self, host: Host) -> None:
+        text = f"rm -f {STAGE_FILE}; sync {PurePosixPath(STAGE_FILE).parent}"
+        self._nodes.run(host, text, "removing the stage")
 
     def settle(self, host: Host) -> None:
         names, user = self._names, self._nodes.database.user

@@ -107,7 +107,8 @@ class SshFrontEnds(OnedService, FrontEnds):
         return ask_each(hosts, self.facts)
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:
-        script = f"{shell.script('node/sql.sh')}systemctl is-system-running || true\nsql -e 'DO 1'"
+        booted = "timeout 5 systemctl is-system-running --wait || true"
+        script = f"{shell.script('node/sql.sh')}{booted}\nsql -e 'DO 1'"
         deadline = self.clock.monotonic() + timeout_s
         while (problem := self._not_ready(host, script)) is not None:
             self._wait(deadline, f"{host.name} to be ready", problem)

@@ -5,7 +5,8 @@ migrator changes every row of some tables; what was not brought over, or was bro
 unmigrated, stays visible in the rows.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -128,6 +129,13 @@ class FakeStandBy:
             rows[table] = rows.get(table, 0) + 1
         migrator_s = 0.6 if rows else 0.0
         return Batch(records, rows, warm.position, migrator_s)
+
+    @contextmanager
+    def prime(self, source: Host, host: Host, *, timeout_s: float) -> Iterator[None]:  # noqa: ARG002 - part of the interface
+        with self._cluster.change(f"prime {host.name}", before_s=0.2):
+            ours = self._own(self._asked(source), source)
+            ship(ours, self._warm(self._asked(host), host), host.name, up_to=None)
+        yield
 
     @staticmethod
     def _put_in_place(
@@ -351,6 +359,10 @@ class FakeStandBy:
         rows = self._own(self._asked(host), host).tables.get("vm_pool", {})
         found = {int(key): VirtualMachine(*row.split(" ")) for key, row in rows.items() if row}
         return {number: vm for number, vm in found.items() if vm.state != "DONE"}
+
+    def mark_complete(self, host: Host) -> None:
+        with self._cluster.change(f"mark complete {host.name}"):
+            self._asked(host).stage = None
 
     def settle(self, host: Host) -> None:
         with self._cluster.change(f"settle {host.name}"):

@@ -393,9 +393,9 @@ class Restart(FollowerStep):
 class Restore(Step):
     """Write the usual election timeout into ``oned.conf``, for the next start.
 
-    ``oned`` is not restarted, because that would be an election. Remains of an interrupted cut-over
-    are removed too. If the node leads, the note of the servers that it knows is updated: it read
-    their list when it was elected.
+    ``oned`` is not restarted, because that would be an election. The databases that only a
+    cut-over needed are dropped too, on all nodes: the zone is redundant by now. If the node leads,
+    the note of the servers that it knows is updated: it read their list when it was elected.
     """
 
     node: str
@@ -419,7 +419,10 @@ class Restore(Step):
 
     def apply(self, site: Site, world: World) -> None:
         member = member_named(world, self.node)
-        if site.frontends.facts(member.host).ahead is not None:
+        if member.facts is not None and member.facts.ahead is not None:
+            # The node comes last: as long as it has its stage, this step is planned again.
+            others = (m for m in world.members if m is not member and m.node and m.facts)
+            on_all([other.host for other in others], site.standby.settle)
             site.standby.settle(member.host)
         servers = site.api.zone(member.server.endpoint).servers
         site.configure(member.host, member.server.id, servers)

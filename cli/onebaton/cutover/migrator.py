@@ -1,0 +1,75 @@
+"""``onedb upgrade`` of a batch, started before the batch is filled.
+
+More than half of the migrator's time is spent loading Ruby and its libraries. So it is started
+early, and blocked by a lock on the table that it reads first (docs/opennebula.md, "Migrators").
+"""
+
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future, wait
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+
+from onebaton.cutover.new_nodes import AGAIN, NewNodes
+from onebaton.errors import DeadlineError, StepFailedError
+from onebaton.model import Host, OnedbRun
+from onebaton.node.mariadb import NodeDatabase, Session
+from onebaton.parallel import meanwhile
+
+#: Seconds between two looks at a migrator that is loading.
+LOOK_S = 0.05
+_BLOCKED_SQL = """SELECT id FROM information_schema.processlist
+WHERE db = DATABASE() AND state LIKE 'Waiting for table%lock'"""
+
+
+@dataclass(frozen=True, slots=True)
+class Migrator:
+    """A migrator that cannot read its database yet.
+
+    :param lock: the connection that blocks it.
+    """
+
+    lock: Session
+    run: Future[OnedbRun]
+
+    def wait_loaded(self) -> None:
+        """Wait until it is blocked by the lock; the deadline is that of :func:`start_migrator`.
+
+        :raises StepFailedError: if it ends instead.
+        """
+        while not self.lock.rows(_BLOCKED_SQL, what="waiting for onedb to load"):
+            if wait([self.run], LOOK_S).done:
+                self.run.result()
+                raise StepFailedError(
+                    f"onedb upgrade on {self.lock.place} ended without reading its database",
+                    resolution="Cut over the plain way (--cut plain).",
+                )
+
+    def finish(self, *, timeout_s: float) -> OnedbRun:
+        """Let it migrate what the database holds now; its time is counted from here.
+
+        :raises StepFailedError: if it fails, or if the lock was lost: it may have run too early.
+        """
+        begin = time.monotonic()
+        self.wait_loaded()
+        self.lock.rows("UNLOCK TABLES", what="letting onedb run")
+        if not wait([self.run], timeout_s).done:
+            raise DeadlineError(
+                f"onedb upgrade on {self.lock.place} did not end within {timeout_s:.0f} s",
+                resolution=AGAIN,
+            )
+        return replace(self.run.result(), seconds=time.monotonic() - begin)
+
+
+@contextmanager
+def start_migrator(
+    nodes: NewNodes, host: Host, database: str, *, timeout_s: float
+) -> Iterator[Migrator]:
+    """Start a blocked migrator. It runs when the block ends, at the latest."""
+    connect = NodeDatabase(nodes.ssh, host, database).session
+    upgrade = partial(nodes.upgrade, host, database, way="beside", timeout_s=timeout_s)
+    # The connection is closed first: until then the migrator cannot end.
+    with ExitStack() as running, connect(timeout_s=timeout_s) as lock:
+        lock.rows("LOCK TABLES db_versioning WRITE", what="blocking onedb")
+        yield Migrator(lock, running.enter_context(meanwhile(upgrade)))
