@@ -14,10 +14,12 @@ from pathlib import Path
 
 from tests.e2e.conftest import LATEST, NEW, OLD, remove_machines, wait_whole
 from tests.e2e.lab import ROOT, Lab
-from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
+from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE, Updates
 
 LAB = Lab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
 WRITES_HZ = 20.0
+#: As docs/roll.md recommends.
+CLIENT_TIMEOUT_S = 10.0
 CUT = ("--version", LATEST, "--accept-loss", "document_pool")
 #: For a command in which the migrator may take most of the time.
 LONG_S = 3600.0
@@ -32,8 +34,14 @@ def start_s(address: str) -> float:
 def measure(name: str, generation: str, *options: str) -> list[str]:
     """Run a rollout under writes; its figures, a line each."""
     traffic = LAB.traffic(
-        document_type=SERVICE_TYPE, vip_writes_hz=WRITES_HZ, member_writes_hz=0.2, reads_hz=2.0
+        Updates,
+        document_type=SERVICE_TYPE,
+        vip_writes_hz=WRITES_HZ,
+        vip_writers=4,
+        member_writes_hz=0.5,
+        reads_hz=2.0,
     )
+    traffic.timeout_s = CLIENT_TIMEOUT_S
     traffic.start()
     try:
         time.sleep(3)
@@ -45,12 +53,13 @@ def measure(name: str, generation: str, *options: str) -> list[str]:
         traffic.stop()
     addresses, writes = LAB.addresses(generation), traffic.writes["vip"]
     LAB.require_none_lost(addresses, traffic)
-    starts = ", ".join(f"{start_s(address):.0f}" for address in addresses)
+    failed = sum(writes.failures.values()) + sum(traffic.reads["vip"].failures.values())
+    starts = ", ".join(f"{start_s(address):.1f}" for address in addresses)
     return [
-        f"{name}: {took_s:.0f} s in all; starts of oned {starts} s",
+        f"{name}: {took_s:.1f} s in all; starts of oned {starts} s",
         f"  write downtime {writes.longest_gap()[0]:.2f} s",
         f"  {traffic.rate():.1f} acknowledged writes a second, none lost",
-        f"  {sum(writes.failures.values())} failed writes through the virtual IP",
+        f"  {failed} failed calls through the virtual IP",
         *(f"  {line}" for line in re.findall(r"time without redundancy: \d+ s", said)),
     ]
 

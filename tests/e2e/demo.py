@@ -10,7 +10,7 @@ import time
 from rich.console import Console
 from rich.table import Table
 from tests.e2e.lab import ROOT, Lab
-from tests.e2e.traffic import Traffic
+from tests.e2e.traffic import Traffic, Updates
 
 OLD, NEW = "6.10.0", "6.10.5"
 #: The bounds that the demo is judged by, in seconds.
@@ -62,7 +62,9 @@ def demo() -> int:
         LAB.onebaton("bake", "--version", version)
     say(f"Founding a zone of {LAB.size} servers on {OLD}")
     LAB.onebaton("bootstrap", "--version", OLD)
-    traffic = LAB.traffic(reads_hz=10.0)
+    traffic = LAB.traffic(
+        Updates, vip_writes_hz=20.0, vip_writers=4, member_writes_hz=4.0, reads_hz=5.0
+    )
     traffic.start()
     try:
         time.sleep(3)

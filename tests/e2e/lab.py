@@ -286,9 +286,9 @@ class Lab:
         )  # fmt: skip
         return sorted(done.stdout.split())
 
-    def traffic(self, **rates: float) -> Traffic:
+    def traffic(self, kind: type[Traffic] = Traffic, **rates: float) -> Traffic:
         """Clients of this zone; members are asked for through the VIP once a second."""
-        return Traffic(self.session, self.vip, Members(self).endpoints, **rates)
+        return kind(self.session, self.vip, Members(self).endpoints, **rates)
 
     def status(self) -> dict:
         """``onebaton status --json``."""
@@ -365,7 +365,8 @@ class Lab:
         for.
         """
         wait_until(f"{address} to have applied its log", lambda: not self.unapplied(address))
-        have = self.documents(self.endpoint(address), traffic.document_type)
+        asked = ("one.documentpool.info", -2, -1, -1, traffic.document_type)
+        have = traffic.stored(ET.fromstring(self.call(self.endpoint(address), *asked)))
         return {i: (n, have.get(i)) for i, n in traffic.acknowledged.items() if have.get(i) != n}
 
     def require_none_lost(self, addresses: Iterable[str], traffic: Traffic) -> None:

@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from xml.etree import ElementTree as ET
 from xml.parsers.expat import ExpatError
 
 #: Not 100 and 101, which OneFlow uses.
@@ -63,7 +64,10 @@ class Clients:
     """Threads that call at a fixed rate, until they are told to stop.
 
     :param members: answers the endpoints of today's members.
+    :ivar timeout_s: deadline of each call.
     """
+
+    timeout_s = 2.0
 
     def __init__(self, session: str, vip: str, members: Callable[[], tuple[str, ...]]) -> None:
         self._session = session
@@ -99,7 +103,7 @@ class Clients:
         while not self._stop.is_set() and wanted():
             target = endpoint()
             proxy = proxies.get(target) or xmlrpc.client.ServerProxy(
-                target, transport=DeadlineTransport(2.0)
+                target, transport=DeadlineTransport(self.timeout_s)
             )
             proxies[target] = proxy
             try:
@@ -119,6 +123,7 @@ class Clients:
 class Traffic(Clients):
     """Writes and reads through the VIP and through each member, until told to stop.
 
+    :param vip_writers: clients that share the writes through the VIP; each waits for its answer.
     :param hammered: endpoints that are written to all the time, members or not.
     :param document_type: of the documents that are written.
     """
@@ -130,6 +135,7 @@ class Traffic(Clients):
         members: Callable[[], tuple[str, ...]],
         *,
         vip_writes_hz: float = 18.0,
+        vip_writers: int = 1,
         member_writes_hz: float = 8.0,
         reads_hz: float = 1.0,
         hammered: Sequence[str] = (),
@@ -137,6 +143,7 @@ class Traffic(Clients):
     ) -> None:
         super().__init__(session, vip, members)
         self._vip_writes_hz = vip_writes_hz
+        self._vip_writers = vip_writers
         self._member_writes_hz = member_writes_hz
         self._reads_hz = reads_hz
         self._hammered = hammered
@@ -150,8 +157,13 @@ class Traffic(Clients):
     def start(self) -> None:
         """Begin."""
         self.began = time.monotonic()
+        each_hz = self._vip_writes_hz / self._vip_writers
+        writer = (self._pace, each_hz, lambda: self._vip, self._write, self.writes["vip"])
+        for _ in range(self._vip_writers):
+            self._spawn(*writer)
+            # Their calls are evenly spread.
+            self._stop.wait(1 / self._vip_writes_hz)
         jobs = [
-            (self._pace, self._vip_writes_hz, lambda: self._vip, self._write, self.writes["vip"]),
             (self._pace, self._reads_hz, lambda: self._vip, self._read, self.reads["vip"]),
             (
                 self._pace,
@@ -168,6 +180,10 @@ class Traffic(Clients):
             self._spawn(
                 self._pace, HAMMER_HZ, partial(str, endpoint), self._write, self.writes[endpoint]
             )
+
+    def stored(self, pool: ET.Element) -> dict[int, str]:
+        """The writes that a server's pool of documents shows, as :attr:`acknowledged` has them."""
+        return {int(one.findtext("ID")): one.findtext("NAME") for one in pool.iter("DOCUMENT")}
 
     def rate(self) -> float:
         """Acknowledged writes a second over the whole time."""
@@ -215,3 +231,43 @@ class Traffic(Clients):
     def _read(self, proxy) -> str | None:
         answer = proxy.one.zone.info(self._session, 0, False)
         return None if answer[0] else answer[1]
+
+
+class Updates(Traffic):
+    """Each write adds an attribute to one of a few documents, which is one record of Raft's log.
+
+    A new document is two records, and a real zone on two cores takes about 35 a second.
+    """
+
+    DOCUMENTS = 20
+    #: The argument of ``one.document.update`` that keeps the other attributes.
+    MERGE = 1
+
+    def start(self) -> None:
+        proxy = xmlrpc.client.ServerProxy(self._vip, transport=DeadlineTransport(self.timeout_s))
+        allocate = partial(proxy.one.document.allocate, self._session)
+        answers = [
+            allocate(DOCUMENT.format(f"updated-{number}"), self.document_type)
+            for number in range(self.DOCUMENTS)
+        ]
+        assert all(answer[0] for answer in answers), answers
+        self._documents = [answer[1] for answer in answers]
+        super().start()
+
+    def stored(self, pool: ET.Element) -> dict[int, str]:
+        ours = (one for one in pool.iter("DOCUMENT") if int(one.findtext("ID")) in self._documents)
+        added = (part for one in ours for part in one.find("TEMPLATE") if part.tag[0] == "W")
+        return {int(part.tag[1:]): part.text for part in added}
+
+    def _write(self, proxy) -> str | None:
+        with self._guard:
+            self._number += 1
+            number = self._number
+        document, value = self._documents[number % self.DOCUMENTS], f"write-{number}"
+        added = f'W{number}="{value}"'
+        answer = proxy.one.document.update(self._session, document, added, self.MERGE)
+        if not answer[0]:
+            return answer[1]
+        with self._guard:
+            self.acknowledged[number] = value
+        return None

@@ -25,6 +25,7 @@ mask_unit() {
   fi
 }
 
+# unmask_unit [OPTION of systemctl]
 unmask_unit() {
   # systemd ends a start after 90 s by default. onebaton has a deadline of its own.
   mkdir -p /run/systemd/system/$unit.d
@@ -34,7 +35,7 @@ unmask_unit() {
     rmdir --ignore-fail-on-non-empty "${retirement%/*}"
     systemctl daemon-reload
   fi
-  systemctl unmask --quiet "$unit"
+  systemctl unmask --quiet "$@" "$unit"
 }
 
 # Print the folder in /proc of each oned, also of one that systemd did not start.
@@ -193,7 +194,7 @@ has_given_up() {
 # start_and_wait PORT TIMEOUT_MS: start the disabled unit, wait for its API, and print ms=….
 start_and_wait() {
   local begin now seen look=0
-  unmask_unit
+  unmask_unit --no-reload
   systemctl disable --quiet "$unit"
   systemctl reset-failed "$unit" 2>/dev/null || true
   begin=$(date +%s%N)

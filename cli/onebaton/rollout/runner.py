@@ -6,6 +6,7 @@ a run after the current step, the second one at once.
 """
 
 import contextlib
+import itertools
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -25,12 +26,17 @@ from onebaton.errors import (
 from onebaton.model import World
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.plan import Plan
+from onebaton.rollout.steps.proof import wait_for_slow_followers
 from onebaton.rollout.steps.step import Site, Step, is_needed
 from onebaton.state.lock import Journal
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
 #: A comparison of databases counts for so long, in seconds.
 COMPARED_S = 3600.0
+#: If it took longer than this, the zone is observed again.
+FRESH_S = 2.0
+#: Between two steps, if followers are behind each time.
+MAX_OBSERVATIONS = 5
 
 
 @contextlib.contextmanager
@@ -112,13 +118,9 @@ class Runner:
         has_failed = False
         failure: OnebatonError | None = None
         while True:
-            world = self.observe()
-            seen(world)
-            plan = self.decide(world)
+            world, plan = self._plan_rest(previous if failure is None else None, seen)
             if failure is not None and not plan.is_urgent:
                 raise failure
-            if previous is not None and not plan.rest_of(previous):
-                raise self._changed(previous, plan)
             if plan.steps and self.stop.is_set():
                 coming = plan.steps[0]
                 self.journal.write("interrupted", step=coming.id)
@@ -129,9 +131,10 @@ class Runner:
             with self._journalled("stopped between two steps; every step before is complete"):
                 age_s = self.site.clock.monotonic() - compared_at
                 if plan.steps and (plan.steps[0].id != compared or age_s > COMPARED_S):
-                    took_time = plan.steps[0].compare(self.site, world)
+                    begin = self.site.clock.monotonic()
+                    plan.steps[0].compare(self.site, world)
                     compared, compared_at = plan.steps[0].id, self.site.clock.monotonic()
-                    if took_time:
+                    if compared_at - begin > FRESH_S:
                         continue
                 clearance = Clearance.GO if plan.is_urgent else reached(world, plan)
             if clearance is Clearance.LOOK_AGAIN:
@@ -155,6 +158,24 @@ class Runner:
                 failure = error if has_failed else None
                 has_failed = True
             previous = plan
+
+    def _plan_rest(
+        self, previous: Plan | None, seen: Callable[[World], None]
+    ) -> tuple[World, Plan]:
+        """Observe, and plan what is left of ``previous``; slow followers are waited for."""
+        for attempt in itertools.count(1):
+            world = self.observe()
+            seen(world)
+            try:
+                plan = self.decide(world)
+                if previous is not None and not plan.rest_of(previous):
+                    raise self._changed(previous, plan)
+                break
+            except RefusedError:
+                may_wait = previous is not None and attempt < MAX_OBSERVATIONS
+                if not (may_wait and wait_for_slow_followers(self.site, world)):
+                    raise
+        return world, plan
 
     def _is_zone_down(self, failed: Plan) -> bool:
         """Whether a failed step has left a zone without redundancy in need of an urgent step."""

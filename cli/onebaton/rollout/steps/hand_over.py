@@ -70,7 +70,7 @@ class HandOver(Step):
 
         return replace(situation.world, members=tuple(moved(m) for m in situation.world.members))
 
-    def compare(self, site: Site, world: World) -> bool:
+    def compare(self, site: Site, world: World) -> None:
         """Refuse unless all databases are equal.
 
         They are compared once more, because the last of the old ones is lost with the old leader. A
@@ -78,12 +78,11 @@ class HandOver(Step):
         that found a difference may simply have been started again.
         """
         if self._is_begun(site, world):
-            return False
+            return
         new, old_host = member_named(world, self.to_server), host_of(world, self.from_server)
         require_parity(site, old_host, new.host)
         others = [m.host for m in world.members if m.host not in (old_host, new.host)]
         on_all(others, partial(require_parity, site, new.host))
-        return True
 
     def _is_begun(self, site: Site, world: World) -> bool:
         """Whether the new server leads, or the old one is stopped and masked.

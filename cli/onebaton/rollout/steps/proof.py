@@ -14,7 +14,16 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model import GRPC_PORT, FrontEndFacts, Host, LogPosition, RaftState, Server, World
+from onebaton.model import (
+    GRPC_PORT,
+    FrontEndFacts,
+    Health,
+    Host,
+    LogPosition,
+    RaftState,
+    Server,
+    World,
+)
 from onebaton.parallel import on_all
 from onebaton.rollout.steps.step import Site, require_leads
 from onebaton.zone.probe import CHECK_PREFIX
@@ -172,6 +181,28 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
     site.wait_for(
         f"{member.name} to catch up", look, timeout_s=site.timeouts.catch_up_s, interval_s=0.1
     )
+
+
+def wait_for_slow_followers(site: Site, world: World) -> bool:
+    """Wait for followers that run, but lag or answered too late, as they do on a busy machine.
+
+    :returns: whether there were any, and all have caught up.
+    """
+    slow = [
+        member.server
+        for member in world.members
+        if member.health in (Health.LAGGING, Health.UNKNOWN)
+        and member.facts is not None
+        and member.facts.oned_active
+    ]
+    if world.leader is None or not slow:
+        return False
+    try:
+        for server in slow:
+            wait_caught_up(site, world.leader.server, server)
+    except (DeadlineError, RefusedError, StepFailedError):
+        return False
+    return True
 
 
 def wait_listed_by(site: Site, host: Host, server: Server) -> None:
@@ -404,14 +435,13 @@ def until_level(
 def prepare_start(
     site: Site, leading: Host, source: Host, host: Host, server: Server, *, outside: bool = False
 ) -> None:
-    """Check that a seeded node can be started as a server of the zone, and complete its log.
+    """Check that a seeded node can be started as a server of the zone; this ships the log too.
 
     :param leading: the leader's machine.
     :param outside: see :func:`ship_until_level`.
     """
     _require_reached(site, leading, host, server)
     require_same_secrets(site, source, host)
-    ship_until_level(site, source, host, outside=outside)
     require_parity_before_start(site, source, host, outside=outside)
 
 

@@ -192,12 +192,8 @@ class Step(ABC):
         """
         return situation.world
 
-    def compare(self, site: Site, world: World) -> bool:
-        """Make checks that take minutes, before the run waits for a maintenance window or the like.
-
-        :returns: whether that was done, so that the zone has to be observed again.
-        """
-        return False
+    def compare(self, site: Site, world: World) -> None:  # noqa: B027 - most steps have none
+        """Make checks that may take minutes, before the run waits for a maintenance window."""
 
     def check(self, site: Site, world: World) -> bool:
         """Whether it is still needed; changes nothing.
