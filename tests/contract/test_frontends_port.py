@@ -32,6 +32,7 @@ ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
 #: A call of each method that passes on the errors of ssh.
 CALLS: dict[str, Callable[[FrontEnds, Host], object]] = {
     "facts": lambda port, host: port.facts(host),
+    "secret_digest": lambda port, host: port.secret_digest(host),
     "copy_secrets": lambda port, host: port.copy_secrets(host, [host]),
     "changed_configuration": lambda port, host: port.changed_configuration(host, b""),
     "inherit_configuration": lambda port, host: port.inherit_configuration(
@@ -237,6 +238,7 @@ def test_copied_secrets_have_the_digest_of_their_source(port, one, two):
     for _ in TWICE:
         port.copy_secrets(one, [two])
         assert port.facts(two).secret_digest == port.facts(one).secret_digest
+    assert port.secret_digest(two) == port.facts(two).secret_digest
 
 
 def test_a_seed_has_the_position_and_the_tables_of_its_source(port, one, two):

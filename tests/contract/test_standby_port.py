@@ -51,6 +51,7 @@ ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
 CALLS: dict[str, Callable[[StandBy, Host], object]] = {
     "begin": lambda port, host: port.begin(host, timeout_s=TIMEOUT_S),
     "follow": lambda port, host: port.follow(host, host, timeout_s=TIMEOUT_S),
+    "prime": lambda port, host: port.prime(host, host, timeout_s=TIMEOUT_S).__enter__(),
     "differing_rows": lambda port, host: port.differing_rows(host, host),
     "warm_checksums": lambda port, host: port.warm_checksums(host),
     "hold": lambda port, host: port.hold(
@@ -70,6 +71,7 @@ CALLS: dict[str, Callable[[StandBy, Host], object]] = {
     "upgrade": lambda port, host: port.upgrade(host, timeout_s=TIMEOUT_S),
     "written_since": lambda port, host: port.written_since(host, 0),
     "machines": lambda port, host: port.machines(host),
+    "mark_complete": lambda port, host: port.mark_complete(host),
     "settle": lambda port, host: port.settle(host),
     "discard": lambda port, host: port.discard(host),
 }
@@ -168,6 +170,7 @@ def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, p
     [
         ("begin", RefusedError),
         ("follow", StepFailedError),
+        ("prime", StepFailedError),
         ("differing_rows", StepFailedError),
         ("warm_checksums", StepFailedError),
         ("hold", RefusedError),
@@ -369,6 +372,24 @@ def test_the_rows_of_a_failed_batch_come_with_the_next(lab, port, old, new):
     assert port.warm_checksums(new) == lab.frontends.table_checksums(old)
 
 
+def test_a_primed_batch_has_the_rows_from_before_and_after_the_priming(lab, port, old, new):
+    lab.write(old)
+    with port.prime(old, new, timeout_s=TIMEOUT_S):
+        shipped = lab.frontends.log_position(old)
+        assert lab.frontends.facts(new).ahead.warm == shipped
+        lab.write(old)
+        batch = follow(lab)
+    assert (batch.records, batch.rows[TABLE]) == (batch.reached.last_index - shipped.last_index, 2)
+    assert lab.frontends.facts(new).database == lab.frontends.log_position(old)
+
+
+def test_a_priming_that_is_not_used_loses_no_row(lab, port, old, new):
+    lab.write(old)
+    with port.prime(old, new, timeout_s=TIMEOUT_S):
+        pass
+    assert follow(lab).rows[TABLE] == 1
+
+
 def test_a_differing_row_is_still_found_after_an_empty_batch(lab, port, old, new):
     assert port.differing_rows(old, new) == ()
     lab.corrupt_rows(old)
@@ -555,3 +576,16 @@ def test_a_discarded_stand_by_has_no_fence_and_no_copies(lab, port, old, new):
     assert lab.frontends.unreached(old, new, [2633]) == ()
     with pytest.raises(RefusedError, match="no complete seed"):
         port.begin(new, timeout_s=TIMEOUT_S)
+
+
+def test_a_complete_copy_counts_as_a_seed_and_keeps_its_warm_database_until_settled(lab, port, new):
+    seed(lab)
+    port.begin(new, timeout_s=TIMEOUT_S)
+    for _ in TWICE:
+        port.mark_complete(new)
+        facts = lab.frontends.facts(new)
+        assert (facts.ahead, facts.schema) == (None, SCHEMAS[VERSION])
+    assert port.warm_checksums(new)[0] == facts.database
+    port.settle(new)
+    with pytest.raises(StepFailedError):
+        port.warm_checksums(new)

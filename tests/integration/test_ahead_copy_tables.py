@@ -28,8 +28,12 @@ class Migrator(NewNodes):
 
     socket: Path
 
+    def open_database(self, host: Host, name: str) -> LocalDatabase:
+        return LocalDatabase(self.socket, name, host.name)
+
     def upgrade(self, host: Host, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
-        there = LocalDatabase(self.socket, database, "node")
+        there = self.open_database(host, database)
+        there.rows("SELECT 1 FROM db_versioning", what="migrating", timeout_s=10)
         if there.rows("SELECT 1 FROM vm_import LIMIT 1", what="migrating", timeout_s=10):
             there.change("DROP TABLE vm_import", what="migrating", timeout_s=10)
         return OnedbRun(0, 0.1, 0, ())

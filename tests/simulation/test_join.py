@@ -9,7 +9,7 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.fakes.wanted import wanted
 
 import onebaton
-from onebaton.errors import StepFailedError
+from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import RaftState
 from onebaton.node.service import ADMIT_AFTER_S
 from onebaton.rollout.repair import condemn
@@ -68,6 +68,45 @@ def test_a_bootstrap_has_one_election_however_slow_the_start(start_s) -> None:
     Tool(cluster, goal).bootstrap()
     assert (cluster.elections, cluster.late()) == (["z-a1"], [])
     assert len(cluster.servers) == 3
+
+
+def lagging(cluster: SimulatedCluster, name: str, *, for_s: float) -> None:
+    """After the first retirement, a follower stands far behind for a time."""
+    sleep = cluster.clock.sleep
+
+    def fall_behind() -> None:
+        cluster.raft.deaf.add(name)
+        sleep(30.0)
+        until = cluster.clock.now() + for_s
+
+        def sleep_and_heal(seconds: float) -> None:
+            if cluster.clock.now() >= until:
+                cluster.raft.deaf.discard(name)
+            sleep(seconds)
+
+        cluster.clock.sleep = sleep_and_heal
+
+    let_happen(cluster, "after delete_server 1", fall_behind)
+
+
+@pytest.mark.parametrize("name", ["z-a3", "z-b2"])
+def test_a_follower_that_lags_on_a_busy_machine_is_waited_for(name) -> None:
+    goal = wanted(3)
+    cluster = running_zone(goal)
+    lagging(cluster, name, for_s=20.0)
+    began = cluster.clock.now()
+    Tool(cluster, goal).roll()
+    assert_rolled(cluster, goal)
+    assert cluster.clock.now() - began > 50.0
+
+
+def test_a_follower_that_stays_behind_stops_the_roll() -> None:
+    goal = wanted(3)
+    cluster = running_zone(goal)
+    lagging(cluster, "z-a3", for_s=3600.0)
+    with pytest.raises(RefusedError) as refused:
+        Tool(cluster, goal).roll()
+    assert "records behind" in refused.value.details[0]
 
 
 def test_they_wait_for_an_hour_and_are_listed_without_another_start() -> None:

@@ -30,7 +30,7 @@ from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Names, NodeDatabase, Rows, Session, identifiers, literal, sql
+from onebaton.node.mariadb import Names, Rows, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.zone.api import DOCUMENT_TYPE
 
@@ -274,7 +274,7 @@ class AheadCopy:
         accepted: Collection[str] | None = None,
     ) -> Iterator[Self]:
         deadline = time.monotonic() + timeout_s
-        warm = NodeDatabase(nodes.ssh, host, names.warm)
+        warm = nodes.open_database(host, names.warm)
         with warm.session(timeout_s=timeout_s) as session:
             yield cls(nodes, host, names, session, deadline, accepted)
 

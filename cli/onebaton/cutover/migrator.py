@@ -14,7 +14,7 @@ from functools import partial
 from onebaton.cutover.new_nodes import AGAIN, NewNodes
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import Host, OnedbRun
-from onebaton.node.mariadb import NodeDatabase, Session
+from onebaton.node.mariadb import Session
 from onebaton.parallel import meanwhile
 
 #: Seconds between two looks at a migrator that is loading.
@@ -67,7 +67,7 @@ def start_migrator(
     nodes: NewNodes, host: Host, database: str, *, timeout_s: float
 ) -> Iterator[Migrator]:
     """Start a blocked migrator. It runs when the block ends, at the latest."""
-    connect = NodeDatabase(nodes.ssh, host, database).session
+    connect = nodes.open_database(host, database).session
     upgrade = partial(nodes.upgrade, host, database, way="beside", timeout_s=timeout_s)
     # The connection is closed first: until then the migrator cannot end.
     with ExitStack() as running, connect(timeout_s=timeout_s) as lock:

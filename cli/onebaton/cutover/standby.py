@@ -33,7 +33,7 @@ from onebaton.model import (
     Written,
 )
 from onebaton.node import object_xml, oned_conf, raft_log
-from onebaton.node.mariadb import NodeDatabase, Rows, Session, sql, standby_names
+from onebaton.node.mariadb import Rows, Session, sql, standby_names
 from onebaton.zone import api
 from onebaton.zone.api import FailedCallError, OneZone
 
@@ -134,7 +134,7 @@ class SshStandBy:
             return copy.differing_rows(asked)
 
     def warm_checksums(self, host: Host) -> tuple[LogPosition, dict[str, int | None]]:
-        return raft_log.of_one(NodeDatabase(self._nodes.ssh, host, self._names.warm))
+        return raft_log.of_one(self._nodes.open_database(host, self._names.warm))
 
     def _copy(self, host: Host, timeout_s: float) -> AbstractContextManager[AheadCopy]:
         return AheadCopy.open(

@@ -170,6 +170,7 @@ def test_the_first_line_says_what_was_seen_and_no_more():
     assert render(rolled, "md").startswith("# 6.10.0 → 6.10.5, one election, ")
     cut = replace(rolled, steps=(step("cut-over"),), gaps=(replace(writes, requests=0),))
     assert headline(cut) == "6.10.0 → 6.10.5"
+    assert headline(replace(cut, steps=(step("recover"),))) == "6.10.0 → 6.10.5"
     founded = replace(
         rolled, title="founded", steps=(step("found"),), gaps=(), samples=(lead(9, "6.10.5", 2),)
     )

@@ -16,6 +16,7 @@ from onebaton.cutover.cut import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import Health, Member, RaftState, Server, World, Zone
 from onebaton.operation import ServerProbe
+from onebaton.rollout.steps.join import Restore
 from onebaton.views import GapRow
 from onebaton.zone.probe import (
     CHECK_PREFIX,
@@ -248,6 +249,27 @@ def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
         n3 = found(scene, "n3", "read")
         assert n3.requests - n3.failed > 30
         assert 2.5 <= found(scene, VIP_TARGET, "write").longest_s <= 2.7
+
+
+def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is_seen():
+    with running(n2=N2) as scene:
+        ServerProbe(scene.probe).before(Restore("n2"))
+        scene.run(10)
+        reads = found(scene, VIP_TARGET, "read")
+        assert 19 <= reads.requests <= 22
+        assert reads.longest_s == pytest.approx(0.1)
+        assert found(scene, "n2", "write").longest_s == pytest.approx(0.5)
+
+
+@pytest.mark.parametrize("begin", [2.05, 2.25, 2.45])
+def test_an_unexpected_outage_is_probed_at_the_full_rate_and_not_understated(begin):
+    with running() as scene:
+        ServerProbe(scene.probe).before(Restore("n2"))
+        scene.outage(VIP, begin, begin + 3, refuse)
+        scene.run(8)
+        reads = found(scene, VIP_TARGET, "read")
+        assert reads.failed >= 25
+        assert 3.0 <= reads.longest_s <= 3.6
 
 
 def test_who_was_never_asked_has_no_gap_and_who_never_answered_has():
