@@ -462,7 +462,7 @@ def hooks_in(conf: str, host: Host, server_id: int, election_timeout_ms: int) ->
             ],
             resolution=AGAIN,
         )
-    # oned uses the last hook of each name; this includes them all.
+    # oned uses the first hook of each name; this includes them all.
     commands = [
         command
         for statement in oned_conf.parse(conf, file="oned.conf")

@@ -20,7 +20,7 @@ coded() { echo "$1=$(base64 -w 0)"; }
 section "$conf" 'RAFT|RAFT_LEADER_HOOK|RAFT_FOLLOWER_HOOK' | coded config
 for role in LEADER FOLLOWER; do
   command=$(section "$conf" "RAFT_${role}_HOOK" |
-    sed -n 's/.*COMMAND[ \t]*=[ \t]*"\{0,1\}\([^",]*\).*/\1/Ip' | tail -n 1)
+    sed -n 's/.*COMMAND[ \t]*=[ \t]*"\{0,1\}\([^",]*\).*/\1/Ip' | sed -n 1p)
   case "$command" in "") continue;; /*) ;; *) command=/var/lib/one/remotes/hooks/$command;; esac
   yes_or_no "executable_$role" as_oneadmin test -x "$command"
 done

@@ -124,16 +124,16 @@ def parse(text: str, *, file: str) -> tuple[Statement, ...]:
     return tuple(statements)
 
 
-def last(statements: Sequence[Statement], name: str) -> Statement | None:
-    """The statement that ``oned`` uses if a name appears several times."""
-    return next((found for found in reversed(statements) if found.name == name), None)
+def find(statements: Sequence[Statement], name: str) -> Statement | None:
+    """The statement that ``oned`` uses if a name appears several times: the first."""
+    return next((found for found in statements if found.name == name), None)
 
 
 def settings(text: str, *, file: str) -> dict[str, str]:
     """Values that ``oned`` uses, by names such as ``PORT`` and ``RAFT/LOG_RETENTION``."""
     found: dict[str, str] = {}
-    # Of several statements with one name it uses the last, of several attributes the first.
-    for name, counts in {one.name: one for one in parse(text, file=file)}.items():
+    # Of several statements or attributes with one name it uses the first.
+    for name, counts in {one.name: one for one in reversed(parse(text, file=file))}.items():
         if counts.value is not None:
             found[name] = counts.value.text
         found |= {f"{name}/{key}": value.text for key, value in reversed(counts.attributes)}
@@ -266,7 +266,7 @@ def _attribute_edits(
 
 def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str) -> str:
     """A file's text with one attribute of the statement ``name`` set."""
-    found = last(parse(text, file=file), name)
+    found = find(parse(text, file=file), name)
     if found is None:
         return text.rstrip("\n") + f"\n\n{name} = [\n    {attribute} = {quote(value)}\n]\n"
     if found.value is not None:

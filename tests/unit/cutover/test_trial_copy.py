@@ -26,7 +26,7 @@ def test_on_the_copy_oned_knows_the_copy_and_no_virtual_ip():
 
     statements = oned_conf.parse(text, file="oned.conf")
     assert [statement.name for statement in statements] == ["LOG", "DB", "RAFT"]
-    database = oned_conf.last(statements, "DB")
+    database = oned_conf.find(statements, "DB")
     assert database is not None
     assert database.attribute("DB_NAME") == "opennebula_rehearsal"
     assert database.attribute("PASSWD") == "secret"

@@ -153,8 +153,8 @@ def test_a_machine_without_an_opennebula(tmp_path):
     assert found == Configured((), (), (), None, ())
 
 
-def test_the_last_statement_and_the_first_attribute_count():
-    text = 'RAFT = [ A = 1 ]\nPORT = 1\nRAFT = [ A = 2, A = 3, B = "x" ]\n'
+def test_the_first_statement_and_the_first_attribute_count():
+    text = 'PORT = 1\nRAFT = [ A = 2, B = "x", A = 3 ]\nraft = [ A = 1, C = 4 ]\nPORT = 2\n'
     assert oned_conf.settings(text, file="f") == {"PORT": "1", "RAFT/A": "2", "RAFT/B": "x"}
 
 

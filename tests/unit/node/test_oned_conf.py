@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.node.oned_conf import ConfigSyntaxError, last, merge, parse, quote, set_attribute
+from onebaton.node.oned_conf import ConfigSyntaxError, find, merge, parse, quote, set_attribute
 
 PACKAGED = """\
 #***********************
@@ -72,7 +72,7 @@ def test_all_shapes_are_read():
     assert values["SCRIPTS_REMOTE_DIR"] == "/var/tmp/one"
     assert values["EMPTY"] == ""
     assert values["QUOTED"] == 'a "word" over\ntwo lines = [ # no comment'
-    federation = last(statements, "FEDERATION")
+    federation = find(statements, "FEDERATION")
     assert federation is not None
     assert federation.attribute("MODE") == "STANDALONE"
     assert federation.attribute("SERVER_ID") == "-1"
@@ -84,12 +84,12 @@ def test_a_merge_replaces_what_is_managed_and_keeps_the_rest_to_the_byte():
     merged = merge(PACKAGED, MANAGED)
     before = {s.name: s for s in parse(PACKAGED, file="x")}
     after = parse(merged, file="x")
-    database = last(after, "DB")
+    database = find(after, "DB")
     assert database is not None
     assert database.attributes[0][1].text == "mysql"
     assert database.attribute("PASSWD") == "se,c]r#et"
     assert database.attribute("TIMEOUT") is None
-    hook = last(after, "RAFT_LEADER_HOOK")
+    hook = find(after, "RAFT_LEADER_HOOK")
     assert hook is not None
     assert hook.attribute("ARGUMENTS") == "leader eth0 10.0.0.100/24"
     # Cutting the managed statements out of both leaves the same text.
@@ -172,10 +172,10 @@ def test_an_attribute_is_set_wherever_it_stood(text):
     changed = set_attribute(text, "NETWORK", "MONITOR_ADDRESS", "10.0.0.100", file="m")
     before = parse(text, file="m")
     after = parse(changed, file="m")
-    network = last(after, "NETWORK")
+    network = find(after, "NETWORK")
     assert network is not None
     assert dict(network.attributes)["MONITOR_ADDRESS"].text == "10.0.0.100"
-    old = last(before, "NETWORK")
+    old = find(before, "NETWORK")
     others = [(k, v.text) for k, v in old.attributes if k != "MONITOR_ADDRESS"] if old else []
     assert [(k, v.text) for k, v in network.attributes if k != "MONITOR_ADDRESS"] == others
     assert set_attribute(changed, "NETWORK", "MONITOR_ADDRESS", "10.0.0.100", file="m") == changed
