@@ -345,11 +345,11 @@ class Cluster:
     @cached_property
     def backups(self) -> Restic:
         """The repository of the zone's backups."""
-        from onebaton.backup.restic import Restic
+        from onebaton.backup.restic import Restic, locate
 
         settings = self.backup_settings
         return Restic(
-            settings.repository,
+            locate(settings.repository, self.options.config.absolute().parent, self.reporter),
             self._secret(settings.password, "backup.password"),
             zone=self.config.zone.name,
             cache=self.local / "restic",

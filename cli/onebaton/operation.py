@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from onebaton.cluster import Cluster, Options
     from onebaton.rollout.plan import Plan
-    from onebaton.rollout.runner import Chronicle
+    from onebaton.rollout.runner import Chronicle, Outcome
     from onebaton.rollout.stages import Boundaries
     from onebaton.rollout.steps.step import Site, Step
     from onebaton.state.lock import Lock
@@ -85,14 +85,22 @@ def warn_of_operations(cluster: Cluster, world: World, plan: Plan) -> None:
         cluster.reporter.warn(f"the change of the leader kills what runs: {running}")
 
 
-def tell_old_drivers(cluster: Cluster) -> tuple[str, ...]:
-    """Say how to update hypervisors whose drivers are of another release than the zone."""
-    from onebaton.rollout.drivers import tell_outdated
+def follow_up_drivers(
+    cluster: Cluster, chronicle: Chronicle, *, every: bool = False
+) -> tuple[Outcome, tuple[str, ...]]:
+    """Update the drivers of the hypervisors if configured; otherwise say how to do that.
 
+    :param every: see :func:`~onebaton.rollout.drivers.tell_outdated`.
+    """
+    from onebaton.rollout.drivers import tell_outdated, update_drivers
+
+    settings = cluster.config.rollout.hypervisors
     if cluster.config.clone is not None:
         # The hosts in its database are those of the zone that it copies.
-        return ()
-    return tell_outdated(cluster.site, cluster.hypervisors)
+        return "done", ()
+    if not settings.sync:
+        return "done", tell_outdated(cluster.site, cluster.hypervisors, every=every)
+    return update_drivers(cluster.site, cluster.hypervisors, settings, chronicle, every=every)
 
 
 class Follower(Protocol):

@@ -403,14 +403,16 @@ class FrontEnds(Protocol):
 class Hypervisors(Protocol):
     """The zone's hypervisors, reached from its leader."""
 
-    def outdated(self, leader: Host) -> tuple[Hypervisor, ...]:
+    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:
         """Those with drivers of another release than the leader's, by id.
 
         Hosts that an operator took offline are left out.
+
+        :param every: all of them, because the database does not know which drivers they have.
         """
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> None:
-        """Copy the leader's drivers to these; those that cannot be reached stay outdated."""
+    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
+        """Copy the leader's drivers to these; whether all took them. The others stay outdated."""
 
 
 # A change of the database schema

@@ -11,21 +11,24 @@ class FakeHypervisors:
     """Hypervisors that get new drivers, except for some.
 
     :ivar old: those whose drivers are of another release.
+    :ivar current: those that the database notes with the leader's release.
     :ivar unreachable: ids of those that stay as they are.
     :ivar waves: ids of each call.
     :ivar meanwhile: called while they are updated.
     """
 
     old: list[Hypervisor] = field(default_factory=list)
+    current: list[Hypervisor] = field(default_factory=list)
     unreachable: set[int] = field(default_factory=set)
     waves: list[tuple[int, ...]] = field(default_factory=list)
     meanwhile: Callable[[], None] = lambda: None
 
-    def outdated(self, leader: Host) -> tuple[Hypervisor, ...]:  # noqa: ARG002 - part of the interface
-        return tuple(self.old)
+    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:  # noqa: ARG002 - part of the interface
+        return (*self.old, *(self.current if every else ()))
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> None:  # noqa: ARG002 - part of the interface
+    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:  # noqa: ARG002 - part of the interface
         ids = tuple(one.id for one in chosen)
         self.waves.append(ids)
         self.meanwhile()
         self.old = [one for one in self.old if one.id not in ids or one.id in self.unreachable]
+        return self.unreachable.isdisjoint(ids)

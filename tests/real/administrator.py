@@ -10,8 +10,8 @@ from pathlib import Path
 from ruamel.yaml import YAML
 from tests.e2e.running import Outcome, run
 from tests.real.estate import Estate
-from tests.real.images import SCRIPTS
-from tests.real.packages import Packages
+from tests.real.images import SCRIPTS, installation
+from tests.real.packages import HYPERVISOR_PACKAGES, Packages
 
 #: Exit statuses of onebaton.
 CHANGES, REFUSED = 3, 4
@@ -67,6 +67,11 @@ class Administrator:
         with self._edit() as settings:
             settings["image"]["version"] = version
             settings["image"]["repository"] = self.packages.repository(version)
+
+    def upgrade_hypervisor(self, version: str) -> None:
+        """Install a release's packages on the hypervisor: its drivers need them."""
+        variables = installation(HYPERVISOR_PACKAGES, self.packages, version)
+        self.estate.run_script(self.estate.hypervisor, "install_packages.sh", **variables)
 
     @contextlib.contextmanager
     def _edit(self) -> Iterator[dict]:

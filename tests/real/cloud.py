@@ -41,6 +41,11 @@ class Cloud:
 
         wait_until("monitoring of the hypervisor", is_monitored, timeout_s=TIMEOUT_S, interval_s=1)
 
+    def require_drivers(self, version: str) -> None:
+        """The hypervisor has the drivers of this release, whatever the database says."""
+        installed = self._estate.sh(self._estate.hypervisor, "tail -n 1 /var/tmp/one/VERSION")
+        assert installed.strip() == version
+
     @property
     def newest_vm(self) -> int:
         return next(reversed(self._processes))

@@ -1,6 +1,7 @@
 """Container images of the hand-built machines, cached until their packages or scripts change."""
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -52,7 +53,7 @@ def build_image(role: Role, packages: Packages) -> str:
     """Return the name of a role's image, and build it unless it is cached."""
     base = PodmanBuild("mmdebstrap:bookworm", PODMAN, ROOT / ".cache", ListReporter())
     scripts = [(SCRIPTS / name).read_text() for name in ("install_packages.sh", *role.scripts)]
-    variables = {"VERSION": FIRST, "PACKAGES": " ".join(role.packages), **_apt_source(packages)}
+    variables = installation(role.packages, packages, FIRST)
     inputs = repr((base.reference, scripts, variables, packages.release(FIRST)))
     repository = f"localhost/onebaton-real-{role.name}"
     image = f"{repository}:{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
@@ -86,8 +87,10 @@ def build_image(role: Role, packages: Packages) -> str:
     return image
 
 
-def _apt_source(packages: Packages) -> dict[str, str]:
+def installation(names: Sequence[str], packages: Packages, version: str) -> dict[str, str]:
+    """The variables of ``install_packages.sh``."""
+    variables = {"VERSION": version, "PACKAGES": " ".join(names)}
     if not packages.is_remote:
-        return {"SOURCE": f"file:{MOUNTED_REPOSITORY} ./", "KEY": ""}
-    url = packages.repository(FIRST)["url"]
-    return {"SOURCE": f"{url} stable opennebula", "KEY": KEY.read_text()}
+        return variables | {"SOURCE": f"file:{MOUNTED_REPOSITORY} ./", "KEY": ""}
+    url = packages.repository(version)["url"]
+    return variables | {"SOURCE": f"{url} stable opennebula", "KEY": KEY.read_text()}

@@ -39,6 +39,7 @@ def test_rehearse(zone: Zone, administrator: Administrator, packages: Packages):
 
 
 def test_cut_over(zone: Zone, administrator: Administrator):
+    administrator.upgrade_hypervisor(LATEST)
     with zone.under_writes(f"cut-over to {LATEST}"):
         administrator.onebaton("rollout")
     zone.verify("b", LATEST, led_by=["a", "b"])

@@ -58,6 +58,20 @@ class Snapshot:
     tags: Mapping[str, str]
 
 
+def locate(repository: str, folder: Path, reporter: Reporter) -> str:
+    """A repository as restic is given it: a relative path starts at the configuration's folder.
+
+    Earlier releases started it at the working directory. Backups that are only there are used.
+    """
+    if ":" in repository:
+        return repository
+    beside, earlier = folder / repository, Path(repository).absolute()
+    if not beside.exists() and (earlier / "snapshots").is_dir():
+        reporter.warn(f"the backups in {earlier} are used: write this path as backup.repository")
+        return str(earlier)
+    return str(beside)
+
+
 @dataclass(frozen=True, slots=True)
 class Restic:
     """The backups of one zone.

@@ -11,7 +11,7 @@ import typer
 from onebaton.commands.options import Answer, command, new_app
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model import ClonePhase, World
-from onebaton.operation import begin_change, open_cluster, run_id, tell_old_drivers
+from onebaton.operation import begin_change, follow_up_drivers, open_cluster, run_id
 from onebaton.views import RehearsalView, ReportView
 
 if TYPE_CHECKING:
@@ -192,11 +192,13 @@ def rollback(options: Options) -> ReportView:
         _, lost = _decide_rollback(cluster)
         prior = cluster.priors.load()
         # Every server of both generations stops or starts: only the virtual IP is probed.
-        change.take_steps(partial(cluster.look, for_rollback=True), decide, probed="vip")
+        look = partial(cluster.look, for_rollback=True)
+        chronicle = change.take_steps(look, decide, probed="vip")
         cluster.forget_changes()
         version = prior.version if prior is not None else None
         title = f"zone {cluster.config.zone.name} is back on {version or 'its old servers'}"
-        return change.report(title, notes=(*lost, *tell_old_drivers(cluster)))
+        _, drivers = follow_up_drivers(cluster, chronicle, every=True)
+        return change.report(title, notes=(*lost, *drivers))
 
 
 def _decide_rollback(cluster: Cluster) -> tuple[Reinstate, tuple[str, ...]]:

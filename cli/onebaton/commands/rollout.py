@@ -25,10 +25,10 @@ from onebaton.errors import (
 from onebaton.model import Preview, Secret, StateIdentity, World
 from onebaton.operation import (
     begin_change,
+    follow_up_drivers,
     hold_lock,
     open_cluster,
     remove_probes_document,
-    tell_old_drivers,
     warn_of_operations,
 )
 from onebaton.views import ReportView
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from onebaton.review.guard import Around, PlanGuard
     from onebaton.review.plan_file import Artefact, PlanFile
     from onebaton.rollout.plan import Plan
-    from onebaton.rollout.runner import Chronicle, Outcome
+    from onebaton.rollout.runner import Chronicle
     from onebaton.rollout.situation import Wanted
     from onebaton.rollout.stages import Boundaries, Notify, Progress
 
@@ -406,7 +406,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
             if chronicle.ending != "finished":
                 title = f"zone {zone} on its way to {wanted.image.version}: {chronicle.ending}"
                 return change.report(title, notes=chronicle.said)
-            outcome, followed = _follow_up(cluster, chronicle)
+            outcome, followed = follow_up_drivers(cluster, chronicle)
             notes = (*cut.notes(chronicle.steps), *followed)
             if outcome == "interrupted":
                 chronicle.ending, chronicle.go_on = "interrupted", options.again("rollout")
@@ -446,16 +446,6 @@ def _agree_on(
             break
         cluster.reporter.warn("the zone changed meanwhile: this is the plan now")
     return world, plan
-
-
-def _follow_up(cluster: Cluster, chronicle: Chronicle) -> tuple[Outcome, tuple[str, ...]]:
-    """Update the drivers of the hypervisors if configured; otherwise say how to do that."""
-    from onebaton.rollout.drivers import update_drivers
-
-    if not cluster.wanted.syncs_hypervisors:
-        return "done", tell_old_drivers(cluster)
-    settings = cluster.config.rollout.hypervisors
-    return update_drivers(cluster.site, cluster.hypervisors, settings, chronicle)
 
 
 # By a plan that was reviewed

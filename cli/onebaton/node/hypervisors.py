@@ -23,7 +23,7 @@ ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S = 15, 600.0
 RUNNING = "3"
 
 
-def find_outdated(output: str) -> tuple[Hypervisor, ...]:
+def find_outdated(output: str, *, every: bool = False) -> tuple[Hypervisor, ...]:
     """Read what ``hypervisors.sh`` prints, and choose those with other drivers than the leader's.
 
     A release that is newer than the leader's counts too: after a rollback.
@@ -31,7 +31,7 @@ def find_outdated(output: str) -> tuple[Hypervisor, ...]:
     release, *rows = output.splitlines()
     hosts = (row.split("\t", 2) for row in rows)
     found = (Hypervisor(int(number), name, drivers) for number, drivers, name in hosts)
-    return tuple(one for one in found if one.drivers != release)
+    return tuple(one for one in found if every or one.drivers != release)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,13 +45,13 @@ class SshHypervisors(Hypervisors):
     database: str
     port: int
 
-    def outdated(self, leader: Host) -> tuple[Hypervisor, ...]:
+    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:
         script = shell.script("node/hypervisors.sh", database=self.database)
         what = "looking for hypervisors with other drivers"
         done = self.ssh.run(leader, script, timeout_s=LOOK_TIMEOUT_S, what=what)
-        return understand(leader.name, lambda: find_outdated(done.stdout))
+        return understand(leader.name, lambda: find_outdated(done.stdout, every=every))
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> None:
+    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         script = shell.script(
             "node/sync_hypervisors.sh",
             ids=",".join(str(one.id) for one in chosen),
@@ -59,7 +59,8 @@ class SshHypervisors(Hypervisors):
             timeout_s=f"{timeout_s:.0f}",
         )
         what = "updating the drivers of hypervisors"
-        self.ssh.run(leader, script, timeout_s=timeout_s + LOOK_TIMEOUT_S, what=what)
+        done = self.ssh.run(leader, script, timeout_s=timeout_s + LOOK_TIMEOUT_S, what=what)
+        return done.stdout.strip() != "failed"
 
 
 def find_strays(ssh: Ssh, frontend: Host, database: str) -> tuple[str, ...]:

@@ -15,16 +15,21 @@ from onebaton.rollout.steps.step import Site, leader_of
 from onebaton.views import StepRow
 
 
-def tell_outdated(site: Site, hypervisors: Hypervisors) -> tuple[str, ...]:
-    """Say how to update hypervisors that have drivers of another release, if there are any."""
+def tell_outdated(site: Site, hypervisors: Hypervisors, *, every: bool = False) -> tuple[str, ...]:
+    """Say how to update hypervisors that have drivers of another release, if there are any.
+
+    :param every: after a rollback: the old database does not know of any update since the cut.
+    """
     try:
         leader = leader_of(site.observe()).host
-        count = len(hypervisors.outdated(leader))
+        count = len(hypervisors.outdated(leader, every=every))
     except OnebatonError as error:
         return (f"which drivers the hypervisors have is not known: {error.message}",)
     if not count:
         return ()
     which = "1 hypervisor has" if count == 1 else f"{count} hypervisors have"
+    if every:
+        which = "hypervisors that were updated since the cut have"
     return (
         f"{which} drivers of another release; as oneadmin on {leader.name}, this updates them: "
         "onehost sync --force",
@@ -32,20 +37,28 @@ def tell_outdated(site: Site, hypervisors: Hypervisors) -> tuple[str, ...]:
 
 
 def update_drivers(
-    site: Site, hypervisors: Hypervisors, settings: HypervisorsConfig, chronicle: Chronicle
+    site: Site,
+    hypervisors: Hypervisors,
+    settings: HypervisorsConfig,
+    chronicle: Chronicle,
+    *,
+    every: bool = False,
 ) -> tuple[Outcome, tuple[str, ...]]:
     """Update hypervisors with drivers of another release, and say which could not be updated.
 
     The first ^C stops after the wave under way, the second one at once.
+
+    :param every: as for :func:`tell_outdated`. If one fails, its whole wave is named then.
     """
     clock, reporter = site.clock, site.reporter
     started_at, begin = clock.now(), clock.monotonic()
     outcome: Outcome
     try:
         leader = leader_of(site.observe()).host
-        found = hypervisors.outdated(leader)
+        found = hypervisors.outdated(leader, every=every)
         if not found:
             return "done", ()
+        doubtful: list[Hypervisor] = []
         with stop_on_signals(reporter) as stop:
             for done in range(0, len(found), settings.wave):
                 if stop.is_set():
@@ -53,8 +66,9 @@ def update_drivers(
                 wave = found[done : done + settings.wave]
                 span = f"{done + 1} to {done + len(wave)} of {len(found)}"
                 reporter.note(f"updating the drivers of hypervisors {span}")
-                hypervisors.update(leader, wave, timeout_s=settings.timeout_s)
-        left = hypervisors.outdated(leader)
+                if not hypervisors.update(leader, wave, timeout_s=settings.timeout_s):
+                    doubtful += wave
+        left = doubtful if every else hypervisors.outdated(leader)
         notes = _describe_update(len(found), left, leader)
         outcome = "failed" if left else "done"
     except OnebatonError as error:
