@@ -295,6 +295,24 @@ def test_hypervisors_follow_in_waves_and_none_of_them_fails_a_rollout(tmp_path, 
         assert len(hosts.waves) == 3
 
 
+@pytest.mark.parametrize("syncs", [True, False])
+def test_after_a_rollback_the_old_database_is_not_believed_about_drivers(
+    tmp_path, store, capsys, syncs
+):
+    file, goal = make_folder(tmp_path / "z"), goal_of()
+    cluster = zone_to_cut(goal)
+    Tool(cluster, goal).roll()
+    noted = [Hypervisor(n, f"h{n}", "6.10.0") for n in range(3)]
+    hosts = FakeHypervisors(current=noted, unreachable={2})
+    file.write_text(file.read_text() + f"  hypervisors: {{sync: {syncs}, wave: 2}}\n")
+    with wired(cluster, store, hypervisors=hosts):
+        assert main(["rollback", "-c", str(file), "--yes", "--json"]) == 0
+    notes = " ".join(json.loads(capsys.readouterr().out)["notes"])
+    assert hosts.waves == ([(0, 1), (2,)] if syncs else [])
+    assert ("1 of 3 hypervisors could not be updated: h2" in notes) == syncs
+    assert "onehost sync --force" in notes
+
+
 def test_of_a_run_that_was_killed_its_journal_tells(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
     cluster = running_zone(wanted(3))

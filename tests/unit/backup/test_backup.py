@@ -1,6 +1,7 @@
 """What a restore is refused for, what the status says of backups, and packages that changed."""
 
 import pytest
+from tests.fakes.reporter import ListReporter
 
 from onebaton.backup.backup import (
     FILES,
@@ -10,7 +11,7 @@ from onebaton.backup.backup import (
     place_of,
     read_backups,
 )
-from onebaton.backup.restic import Snapshot
+from onebaton.backup.restic import Snapshot, locate
 from onebaton.backup.restore import Restoring, require_gone
 from onebaton.config.schema import AwsConfig, KvmConfig
 from onebaton.errors import RefusedError
@@ -100,3 +101,23 @@ def test_packages_that_changed_came_or_went():
         PackageRow("c", "1", ""),
         PackageRow("d", "", "1"),
     )
+
+
+@pytest.mark.parametrize("repository", ["/srv/backups", "s3:https://host/bucket", "sftp:u@h:b"])
+def test_a_repository_that_is_no_relative_path_stays_as_it_is(tmp_path, repository):
+    assert locate(repository, tmp_path, ListReporter()) == repository
+
+
+def test_a_relative_repository_is_beside_the_configuration(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert locate("backups", tmp_path / "zone", ListReporter()) == f"{tmp_path}/zone/backups"
+
+
+def test_backups_that_an_earlier_release_put_in_the_working_directory_are_found(
+    tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "backups" / "snapshots").mkdir(parents=True)
+    reporter = ListReporter()
+    assert locate("backups", tmp_path / "zone", reporter) == f"{tmp_path}/backups"
+    assert "write this path as backup.repository" in reporter.warnings[0]
