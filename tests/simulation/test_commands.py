@@ -197,7 +197,7 @@ def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, caps
 
 
 @pytest.mark.parametrize(
-    ("moment", "is_asked"), [("after stop z-a1", False), ("after load z-b1", True)]
+    ("moment", "is_asked"), [("before delete_server 0", False), ("after load z-b1", True)]
 )
 def test_an_interrupted_hand_over_is_seen_through_without_a_question(
     tmp_path, store, monkeypatch, capsys, *, moment, is_asked
@@ -302,6 +302,7 @@ def test_after_a_rollback_the_old_database_is_not_believed_about_drivers(
     file, goal = make_folder(tmp_path / "z"), goal_of()
     cluster = zone_to_cut(goal)
     Tool(cluster, goal).roll()
+    accept_loss(cluster)
     noted = [Hypervisor(n, f"h{n}", "6.10.0") for n in range(3)]
     hosts = FakeHypervisors(current=noted, unreachable={2})
     file.write_text(file.read_text() + f"  hypervisors: {{sync: {syncs}, wave: 2}}\n")

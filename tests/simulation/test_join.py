@@ -100,6 +100,28 @@ def test_a_follower_that_lags_on_a_busy_machine_is_waited_for(name) -> None:
     assert cluster.clock.now() - began > 50.0
 
 
+def test_a_follower_that_has_not_applied_a_retirement_yet_is_waited_for() -> None:
+    goal = wanted(3)
+    cluster = running_zone(goal)
+    cluster.write_every = 20  # it lags by fewer records than the gate allows
+    sleep, began = cluster.clock.sleep, []
+
+    def sleep_and_heal(seconds: float) -> None:
+        if began and cluster.clock.now() > began[0] + 10.0:
+            cluster.raft.deaf.clear()
+        sleep(seconds)
+
+    def fall_behind() -> None:
+        began.append(cluster.clock.now())
+        cluster.raft.deaf.add("z-b2")
+
+    cluster.clock.sleep = sleep_and_heal
+    let_happen(cluster, "before delete_server 2", fall_behind)
+    Tool(cluster, goal).roll()
+    assert_rolled(cluster, goal)
+    assert began
+
+
 def test_a_follower_that_stays_behind_stops_the_roll() -> None:
     goal = wanted(3)
     cluster = running_zone(goal)

@@ -169,7 +169,7 @@ class Runner:
             try:
                 plan = self.decide(world)
                 if previous is not None and not plan.rest_of(previous):
-                    raise self._changed(previous, plan)
+                    raise self._changed(previous, plan, world)
                 break
             except RefusedError:
                 may_wait = previous is not None and attempt < MAX_OBSERVATIONS
@@ -222,13 +222,14 @@ class Runner:
             self.journal.write("interrupted", step=step_id)
             raise InterruptedRunError(stopped, resolution=f"To go on: {self.hand_back}") from None
 
-    def _changed(self, previous: Plan, plan: Plan) -> RefusedError:
+    def _changed(self, previous: Plan, plan: Plan, world: World) -> RefusedError:
         expected, needed = (
             "; ".join(map(str, steps)) or "nothing" for steps in (previous.steps[1:], plan.steps)
         )
+        problems = (f"{m.server.name}: {m.problem}" for m in world.members if m.problem)
         return RefusedError(
             "the zone is not as the last step should have left it; nothing more was done",
-            details=[f"expected next: {expected}", f"needed now: {needed}"],
+            details=[f"expected next: {expected}", f"needed now: {needed}", *problems],
             resolution=(
                 "Look at it with `onebaton status`. To plan anew from what is seen and go on: "
                 f"{self.hand_back}"

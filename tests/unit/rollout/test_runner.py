@@ -51,6 +51,13 @@ class Remove(Step):
         self.world.log.append(f"verify {self.letter}")
 
 
+class Seen(tuple[str, ...]):
+    """The letters that are left; it is no zone."""
+
+    __slots__ = ()
+    members, leader = (), None
+
+
 @dataclass
 class Letters:
     """A world of letters: a plan removes them one by one, in order.
@@ -68,7 +75,7 @@ class Letters:
         return Plan(tuple(Transition(step, "", QUORUM, QUORUM, QUORUM) for step in steps))
 
     def observe(self) -> tuple[str, ...]:
-        return tuple(self.letters)
+        return Seen(self.letters)
 
 
 def runner(tmp_path, world, stop=None):

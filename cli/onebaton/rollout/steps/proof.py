@@ -6,6 +6,7 @@ DeadlineError if that takes too long.
 
 import uuid
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 
 from onebaton.errors import (
     DeadlineError,
@@ -20,6 +21,7 @@ from onebaton.model import (
     Health,
     Host,
     LogPosition,
+    Member,
     RaftState,
     Server,
     World,
@@ -188,21 +190,34 @@ def wait_for_slow_followers(site: Site, world: World) -> bool:
 
     :returns: whether there were any, and all have caught up.
     """
-    slow = [
-        member.server
-        for member in world.members
-        if member.health in (Health.LAGGING, Health.UNKNOWN)
-        and member.facts is not None
-        and member.facts.oned_active
-    ]
-    if world.leader is None or not slow:
+    leader, slow = world.leader, [member.server for member in world.members if _is_slow(member)]
+    if leader is None or not slow:
         return False
     try:
         for server in slow:
-            wait_caught_up(site, world.leader.server, server)
+            wait_caught_up(site, leader.server, server)
+            # It may have the record that changed the list, and not have applied it yet.
+            site.wait_for(
+                f"{server.name} to have the leader's server list",
+                partial(_has_list, site, server, world.zone.servers),
+                timeout_s=site.timeouts.election_s,
+            )
     except (DeadlineError, RefusedError, StepFailedError):
         return False
     return True
+
+
+def _is_slow(member: Member) -> bool:
+    """Whether it is not healthy, although it runs and shows no sign of an election."""
+    if member.health is Health.HEALTHY or member.facts is None or not member.facts.oned_active:
+        return False
+    if member.raft is None:
+        return member.health is Health.UNKNOWN
+    return member.raft.state is RaftState.FOLLOWER
+
+
+def _has_list(site: Site, server: Server, listed: Sequence[Server]) -> bool | str:
+    return {*site.api.zone(server.endpoint).servers} == {*listed} or "it has another one"
 
 
 def wait_listed_by(site: Site, host: Host, server: Server) -> None:
