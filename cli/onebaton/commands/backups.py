@@ -335,12 +335,16 @@ def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
     from onebaton.backup.backup import latest
     from onebaton.model import World
     from onebaton.rollout.steps.provision import Provision
+    from onebaton.rollout.steps.step import nodes_wanted
 
     step, nowhere = Provision(cluster.wanted.specs("a")), World.without_zone()
     nodes = cluster.platform.nodes()
     if anew or {node.spec for node in nodes} != set(step.nodes):
-        if nodes:
-            cluster.platform.apply([])
+        # The old machines go in two steps. With the last node the platform would also remove what
+        # hypervisors may still use, such as the network or the security group.
+        for last in nodes_wanted(nodes)[-1:]:
+            cluster.platform.apply([last])
+            cluster.platform.apply([spec for spec in step.nodes if spec.name != last.name])
         # What was under way in the old zone ended with it.
         cluster.forget_changes()
         latest(cluster.store).forget()
