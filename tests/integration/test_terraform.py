@@ -4,6 +4,7 @@ import fcntl
 import json
 import os
 import shutil
+import struct
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -198,7 +199,8 @@ def test_a_locked_state_is_refused_in_words(lab: PodmanLab):
     lab.platform.apply([lab.spec(1)])
     state = lab.state / "terraform" / "podman" / "terraform.tfstate"
     with state.open("r+b") as file:
-        fcntl.lockf(file, fcntl.LOCK_EX)
+        # A lock of lockf() would end when this process reads the file elsewhere.
+        fcntl.fcntl(file, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
         with pytest.raises(LockedError) as caught:
             lab.platform.apply([lab.spec(1), lab.spec(2)])
     assert caught.value.resolution

@@ -7,6 +7,9 @@ source decision.sh
 source ask_new_node.sh
 
 umask 022
+# The script of a run that gave up may still be at work, and would remove the files of this one.
+exec 9> /run/onebaton-safeguard.lock
+flock 9
 relieve
 mkdir -p /var/lib/onebaton
 install -d -m 0755 /var/lib/onebaton-cut
@@ -32,4 +35,5 @@ echo "$return_script" > /var/lib/onebaton/return
 sync /var/lib/onebaton/return /var/lib/onebaton /var/lib/onebaton-cut/host-keys \
   /var/lib/onebaton-cut "$file" "${file%/*}" "${file%/*}/multi-user.target.wants"
 systemctl restart onebaton-return.service
+flock --unlock 9
 if ask <<< 'test -w /var/lib/onebaton-cut' 2>/dev/null; then echo answered; fi
