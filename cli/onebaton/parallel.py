@@ -12,6 +12,8 @@ from onebaton.model import Host
 
 K = TypeVar("K")
 T = TypeVar("T")
+#: A call that :func:`meanwhile` has started.
+Running = Future
 
 
 def call_each(
@@ -67,6 +69,11 @@ def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
     """Make a call while the block runs. The block's end waits for it, even if the block fails."""
     with ThreadPoolExecutor(max_workers=1) as pool:
         yield pool.submit(call)
+
+
+def has_ended(call: Running[T], *, timeout_s: float) -> bool:
+    """Wait for a call at most so long; whether it has returned or raised."""
+    return bool(wait([call], timeout_s).done)
 
 
 def within(timeout_s: float, call: Callable[[], T], *, name: str) -> T:

@@ -6,7 +6,6 @@ early, and blocked by a lock on the table that it reads first (docs/opennebula.m
 
 import time
 from collections.abc import Iterator
-from concurrent.futures import Future, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -15,7 +14,7 @@ from onebaton.cutover.new_nodes import AGAIN, NewNodes
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import Host, OnedbRun
 from onebaton.node.mariadb import Session
-from onebaton.parallel import meanwhile
+from onebaton.parallel import Running, has_ended, meanwhile
 
 #: Seconds between two looks at a migrator that is loading.
 LOOK_S = 0.05
@@ -31,7 +30,7 @@ class Migrator:
     """
 
     lock: Session
-    run: Future[OnedbRun]
+    run: Running[OnedbRun]
 
     def wait_loaded(self) -> None:
         """Wait until it is blocked by the lock; the deadline is that of :func:`start_migrator`.
@@ -39,7 +38,7 @@ class Migrator:
         :raises StepFailedError: if it ends instead.
         """
         while not self.lock.rows(_BLOCKED_SQL, what="waiting for onedb to load"):
-            if wait([self.run], LOOK_S).done:
+            if has_ended(self.run, timeout_s=LOOK_S):
                 self.run.result()
                 raise StepFailedError(
                     f"onedb upgrade on {self.lock.place} ended without reading its database",
@@ -54,7 +53,7 @@ class Migrator:
         begin = time.monotonic()
         self.wait_loaded()
         self.lock.rows("UNLOCK TABLES", what="letting onedb run")
-        if not wait([self.run], timeout_s).done:
+        if not has_ended(self.run, timeout_s=timeout_s):
             raise DeadlineError(
                 f"onedb upgrade on {self.lock.place} did not end within {timeout_s:.0f} s",
                 resolution=AGAIN,
