@@ -572,7 +572,7 @@ class StandBy(Protocol):
         """All virtual machines by id, except for those in the state DONE."""
 
     def mark_complete(self, host: Host) -> None:
-        """Note that the migrated copy has the last record: from now on it is the node's seed."""
+        """Mark the migrated copy as complete, so that the node counts as seeded."""
 
     def settle(self, host: Host) -> None:
         """Remove what only the cut-over needed: warm and batch databases, notes; if any.

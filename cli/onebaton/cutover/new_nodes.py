@@ -12,7 +12,7 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Host, OnedbRun
 from onebaton.node import service
-from onebaton.node.mariadb import Database, NodeDatabase
+from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.ssh import Ssh, explain_status
 from onebaton.process import Completed
 from onebaton.shell import script
@@ -65,10 +65,10 @@ class NewNodes:
 
     def own(self, host: Host) -> NodeDatabase:
         """The database with the configured name on a machine."""
-        return NodeDatabase(self.ssh, host, self.database.name)
+        return self.open_database(host, self.database.name)
 
-    def open_database(self, host: Host, name: str) -> Database:
-        """Another database on a machine."""
+    def open_database(self, host: Host, name: str) -> NodeDatabase:
+        """A database on a machine."""
         return NodeDatabase(self.ssh, host, name)
 
     def copy_database(self, host: Host, original: str, copy: str, *, timeout_s: float) -> None:

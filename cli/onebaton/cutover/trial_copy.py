@@ -20,7 +20,7 @@ from onebaton.cutover.new_nodes import NewNodes, body_of
 from onebaton.errors import StepFailedError
 from onebaton.model import Host, OnedbRun, Secret
 from onebaton.node import oned_conf
-from onebaton.node.mariadb import NodeDatabase, derive_name, proof_names, sql
+from onebaton.node.mariadb import derive_name, proof_names, sql
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.zone.api import FailedCallError, decode, encode
 
@@ -133,7 +133,7 @@ class Migrations:
         self._nodes.copy_database(host, self._warm, self._copy, timeout_s=timeout_s)
 
     def contents(self, host: Host) -> Contents:
-        return contents_of(self._database(host, self._copy))
+        return contents_of(self._nodes.open_database(host, self._copy))
 
     def secret_files(self, host: Host) -> Mapping[str, str]:
         """SHA-256 of each file in ``/var/lib/one/.one``, by its path there."""
@@ -186,7 +186,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             if table in tables
         }
         if _DOCUMENTS in tables:
-            types = self._database(host, self._copy).rows(
+            types = self._nodes.open_database(host, self._copy).rows(
                 f"SELECT DISTINCT type FROM {_DOCUMENTS}",  # noqa: S608 - a constant
                 what="listing types of documents",
                 timeout_s=LONG_TIMEOUT_S,
@@ -239,16 +239,15 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 begin = time.monotonic()
                 rows.update(copy.bring()[0])
                 seconds = time.monotonic() - begin
-        ahead, whole = (self._database(host, name) for name in (names.migrated, self._copy))
+        ahead, whole = (
+            self._nodes.open_database(host, name) for name in (names.migrated, self._copy)
+        )
         found = differences(contents_of(ahead), contents_of(whole))
         return AheadProof(tuple(found), dict(sorted(rows.items())), seconds)
 
     def _begin(self, host: Host) -> None:
         text = shell.script("cutover/trial_begin.sh", copy=self._copy)
         self._nodes.run(host, text, "beginning a rehearsal")
-
-    def _database(self, host: Host, name: str) -> NodeDatabase:
-        return NodeDatabase(self._nodes.ssh, host, name)
 
     def _sample(self, copy: AheadCopy, tables: Sequence[Table], *, limit: int, offset: int) -> None:
         statements = [

@@ -68,7 +68,7 @@ def headline(view: ReportView) -> str:
     said = [f"{versions[0]} → {versions[-1]}" if is_upgrade else view.title]
     kinds = {step.step_id.partition(":")[0] for step in view.steps}
     terms = [sample.term for sample in view.samples if sample.term is not None]
-    # New zones, and the servers that lead after a cut-over, rollback or recovery, count terms anew.
+    # Across a bootstrap, cut-over, rollback or recovery, terms do not count elections.
     if terms and not {"found", "cut-over", "reinstate", "recover"} & kinds:
         # Each election begins a new term.
         count = terms[-1] - terms[0]
