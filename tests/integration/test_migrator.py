@@ -1,6 +1,7 @@
 """A migrator that is started early, against a real MariaDB: it never runs before it is told to."""
 
 import shutil
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -11,7 +12,7 @@ from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.migrator import start_migrator
 from onebaton.cutover.new_nodes import NewNodes
-from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model import Host, OnedbRun
 
 pytestmark = [
@@ -29,12 +30,14 @@ class Nodes(NewNodes):
 
     socket: Path
     reads_version: bool = True
+    loading_s: float = 0.0
     found: list[list[tuple[str, ...]]] = field(default_factory=list)
 
     def open_database(self, host: Host, name: str) -> LocalDatabase:
         return LocalDatabase(self.socket, name, host.name)
 
     def upgrade(self, host: Host, database: str, **_options: object) -> OnedbRun:
+        time.sleep(self.loading_s)
         there = self.open_database(host, database)
         if self.reads_version:
             there.rows("SELECT * FROM db_versioning", **LIMITS)
@@ -91,3 +94,11 @@ def test_its_result_is_refused_if_the_lock_does_not_hold_it(nodes):
         pytest.raises(StepFailedError, match="without reading its database"),
     ):
         early.finish(timeout_s=30)
+
+
+def test_the_deadline_covers_its_loading(nodes):
+    with (
+        start_migrator(replace(nodes, loading_s=2), HOST, "batch", timeout_s=30) as slow,
+        pytest.raises(DeadlineError, match="did not load in time"),
+    ):
+        slow.finish(timeout_s=0.1)

@@ -4,6 +4,7 @@ More than half of the migrator's time is spent loading Ruby and its libraries. S
 early, and blocked by a lock on the table that it reads first (docs/opennebula.md, "Migrators").
 """
 
+import math
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -32,9 +33,10 @@ class Migrator:
     lock: Session
     run: Running[OnedbRun]
 
-    def wait_loaded(self) -> None:
-        """Wait until it is blocked by the lock; the deadline is that of :func:`start_migrator`.
+    def wait_loaded(self, *, until: float = math.inf) -> None:
+        """Wait until it is blocked by the lock.
 
+        :param until: an earlier deadline than that of :func:`start_migrator`, in monotonic seconds.
         :raises StepFailedError: if it ends instead.
         """
         while not self.lock.rows(_BLOCKED_SQL, what="waiting for onedb to load"):
@@ -44,6 +46,10 @@ class Migrator:
                     f"onedb upgrade on {self.lock.place} ended without reading its database",
                     resolution="Cut over the plain way (--cut plain).",
                 )
+            if time.monotonic() >= until:
+                raise DeadlineError(
+                    f"onedb upgrade on {self.lock.place} did not load in time", resolution=AGAIN
+                )
 
     def finish(self, *, timeout_s: float) -> OnedbRun:
         """Let it migrate what the database holds now; its time is counted from here.
@@ -51,9 +57,9 @@ class Migrator:
         :raises StepFailedError: if it fails, or if the lock was lost: it may have run too early.
         """
         begin = time.monotonic()
-        self.wait_loaded()
+        self.wait_loaded(until=begin + timeout_s)
         self.lock.rows("UNLOCK TABLES", what="letting onedb run")
-        if not has_ended(self.run, timeout_s=timeout_s):
+        if not has_ended(self.run, timeout_s=begin + timeout_s - time.monotonic()):
             raise DeadlineError(
                 f"onedb upgrade on {self.lock.place} did not end within {timeout_s:.0f} s",
                 resolution=AGAIN,
