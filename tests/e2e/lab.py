@@ -26,6 +26,8 @@ from tests.e2e.traffic import DOCUMENT_TYPE, DeadlineTransport, Traffic
 INTERRUPTED = 130
 
 ROOT = Path(__file__).resolve().parents[2]
+#: Baked into images of real packages, so that no test contacts the internet.
+NO_MARKETPLACES = ROOT / "tests" / "real" / "scripts" / "disable_marketplaces.sh"
 #: STATE of ``one.zone.raftstatus``.
 LEADER, FOLLOWER = 3, 2
 
@@ -113,6 +115,8 @@ class Lab:
                 check=True,
                 timeout=30,
             )
+        if os.environ.get("ONEBATON_REPO"):
+            scripts = (NO_MARKETPLACES, *scripts)
         more = ", ".join(f"{{address: {vip}/24}}" for vip in self.vips[1:])
         text = CLUSTER.format(
             name=self.name,
