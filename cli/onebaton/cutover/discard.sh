@@ -9,6 +9,8 @@ source decision.sh
 mask_unit
 end_at_once
 give_up
+# A migrator that hangs would keep the run waiting, long after the cut-over was taken back.
+pkill -KILL -u oneadmin -f '/onedb upgrade ' || true
 drop_databases "$user" "$warm" "$notes" "$batch"
 # The user keeps its rights to this database, as they belong to the node's configuration.
 end_work "$database"
