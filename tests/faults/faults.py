@@ -9,7 +9,7 @@ import contextlib
 import subprocess
 import threading
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from tests.e2e.lab import LEADER, Lab
@@ -111,6 +111,12 @@ def ssh_black_holed(lab: Lab, address: str) -> Iterator[None]:
         _podman("exec", node, "nft", f"delete table {TABLE}")
 
 
+def silence(lab: Lab, address: str) -> None:
+    """A machine runs on, and drops every packet for as long as it lives."""
+    chain = f"add chain {TABLE} input {{ type filter hook input priority -200; policy drop; }}"
+    _filter(lab, address, [f"add table {TABLE}", chain])
+
+
 def _filter(lab: Lab, address: str, rules: list[str]) -> None:
     lab.sh(address, "nft -f - <<'RULES'\n" + "\n".join(rules) + "\nRULES")
 
@@ -160,14 +166,19 @@ def put_away(lab: Lab, address: str) -> None:
     )
 
 
-@contextlib.contextmanager
-def server_does_not_start(lab: Lab, address: str) -> Iterator[None]:
+def server_does_not_start(lab: Lab, address: str) -> contextlib.AbstractContextManager[None]:
     """``oned`` ends at each start, at once."""
+    return _unit_changed(lab, address, "ExecStart=\nExecStart=/bin/false")
+
+
+@contextlib.contextmanager
+def _unit_changed(lab: Lab, address: str, settings: str) -> Iterator[None]:
+    """The unit of ``oned`` has further settings in its section ``Service``."""
     folder = f"/etc/systemd/system/{UNIT}.d"
     lab.sh(
         address,
-        f"mkdir -p {folder} && printf '[Service]\\nExecStart=\\nExecStart=/bin/false\\n' "
-        f"> {folder}/fault.conf && systemctl daemon-reload",
+        f"mkdir -p {folder} && cat > {folder}/fault.conf <<'END'\n[Service]\n{settings}\nEND\n"
+        "systemctl daemon-reload",
     )
     try:
         yield
@@ -179,21 +190,45 @@ def server_does_not_start(lab: Lab, address: str) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def migrator_changed(lab: Lab, address: str, line: str) -> Iterator[None]:
-    """The migrator on a node does something else first.
+def migrator_trap(lab: Lab, address: str, line: str) -> Iterator[Callable[[], object]]:
+    """Yield a function after whose call the migrator on a node does something else first.
+
+    That also holds for a migrator that was started before the call, as those of a last batch are.
 
     :param line: of Python, where ``time`` is there.
     """
+    armed = "/run/fault-migrator"
     lab.sh(
         address,
         f"cp -p {MIGRATOR} {MIGRATOR}.whole && cat >> {MIGRATOR} <<'END'\n\n"
-        "_as_it_was = migrate\n\n\ndef migrate(*arguments):\n"
-        f"    {line}\n    _as_it_was(*arguments)\nEND",
+        "import os\n\n_as_it_was = migrate\n\n\ndef migrate(*arguments):\n"
+        f"    if os.path.exists({armed!r}):\n        {line}\n    _as_it_was(*arguments)\nEND",
     )
+    try:
+        yield lambda: lab.sh(address, f"touch {armed}")
+    finally:
+        lab.sh(address, f"rm -f {armed}; mv {MIGRATOR}.whole {MIGRATOR}")
+
+
+@contextlib.contextmanager
+def record_of_its_own(lab: Lab, address: str) -> Iterator[None]:
+    """A database has an applied record that no other has, until its ``oned`` starts again."""
+    index = 10**9
+    add = f"INSERT INTO logdb VALUES ({index}, 1, '', 1, 18446744073709551615, 1)"  # noqa: S608 - a number
+    remove = f'mariadb opennebula -e "DELETE FROM logdb WHERE log_index = {index}"'  # noqa: S608 - a number
+    with _unit_changed(lab, address, f"ExecStartPre=+/usr/bin/{remove}"):
+        lab.sh(address, f'mariadb opennebula -e "{add}"')
+        yield
+
+
+@contextlib.contextmanager
+def changed(lab: Lab, address: str, change: str, undo: str) -> Iterator[None]:
+    """Run one shell command on a node before the block, and another one after it."""
+    lab.sh(address, change)
     try:
         yield
     finally:
-        lab.sh(address, f"mv {MIGRATOR}.whole {MIGRATOR}")
+        lab.sh(address, undo)
 
 
 def change_secret(lab: Lab, address: str) -> None:

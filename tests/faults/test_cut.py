@@ -7,116 +7,53 @@ one changes the schema for good.
 import contextlib
 import signal
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.e2e.conftest import lab_of, wait_whole
-from tests.e2e.lab import Lab
+from tests.e2e.conftest import wait_whole
 from tests.e2e.running import Outcome, wait_until
 from tests.e2e.test_cutover import unit
-from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE, Traffic
-from tests.e2e.watching import Watch
-from tests.faults.conftest import TIMEOUTS
+from tests.faults.cutting import (
+    BROKEN,
+    FROZEN,
+    MIGRATED,
+    NEXT,
+    OLD,
+    Seen,
+    fails_after,
+    rehearsed_zone,
+    rollout,
+    writes,
+)
 from tests.faults.diverged import heal_diverged
 from tests.faults.faults import (
     kill_server,
-    migrator_changed,
+    migrator_trap,
+    record_of_its_own,
     server_does_not_start,
     ssh_black_holed,
 )
 from tests.faults.test_killed import kill_at_each_transition, kinds
-from tests.faults.trial import DEADLINE, FAILED, REFUSED, UNAVAILABLE, Command, Trial, told
+from tests.faults.trial import DEADLINE, FAILED, REFUSED, UNAVAILABLE, Trial, told
 
 pytestmark = [pytest.mark.faults]
 
-OLD, NEXT = "6.10.5", "7.0.2"
 #: What is said, whatever the reason.
 TAKEN_BACK = "the cut-over failed and was taken back; the old generation serves"
-#: The moment from which on nobody is served, and the one at which all rows are there.
-FROZEN, MIGRATED = "old servers stopped and masked: ", "last records migrated: "
 #: Longer than a cut-over takes here, and shorter than the migrator sleeps.
 MAX_OUTAGE_S, SLEEP_S = 15, 600
 #: What old servers need after that to ask, to start and to elect one of them.
 RETURN_S = 60
 SLOW = f"time.sleep({SLEEP_S})"
-BROKEN = "raise RuntimeError('broken for this test')"
 #: How long clients go on writing to the zone that serves again, in seconds.
 AFTERWARDS_S = 2.0
 
 
 @pytest.fixture(scope="module")
 def cut() -> Iterator[Trial]:
-    """A zone of three on the old release, and a change of the schema that was rehearsed."""
-    with lab_of(
-        "faults-cut", "flc", "10.201.13", version=NEXT, bakes=(OLD, NEXT), rollout=TIMEOUTS
-    ) as lab:
-        lab.onebaton("bootstrap", "--version", OLD)
-        wait_whole(lab)
-        # Only what was there is rehearsed.
-        for number in range(5):
-            lab.call(
-                lab.vip,
-                "one.document.allocate",
-                DOCUMENT.format(f"before-{number}"),
-                SERVICE_TYPE,
-            )
-        lab.onebaton("rehearse", "--keep")
-        yield Trial(lab, generation="a")
-
-
-@dataclass(frozen=True)
-class Seen:
-    """What clients were told, and who led and held the virtual IP meanwhile."""
-
-    traffic: Traffic
-    watch: Watch
-
-
-@contextlib.contextmanager
-def writes(lab: Lab) -> Iterator[Seen]:
-    """Clients write all the while; some of them to the old servers, wherever they are."""
-    traffic = lab.traffic(
-        document_type=SERVICE_TYPE,
-        vip_writes_hz=10.0,
-        member_writes_hz=3.0,
-        reads_hz=2.0,
-        hammered=sorted(lab.servers().values()),
-    )
-    with Watch(lab) as watch:
-        traffic.start()
-        try:
-            yield Seen(traffic, watch)
-        finally:
-            traffic.stop()
-
-
-@contextlib.contextmanager
-def rollout(zone: Trial, *words: str, config: Path | None = None) -> Iterator[Command]:
-    """A rollout under way; it is gone when the block is left."""
-    command = Command(zone.lab, "rollout", *words, config=config)
-    try:
-        yield command
-    finally:
-        if command.process.poll() is None:
-            command.process.kill()
-            command.process.wait(30)
-
-
-def fails_after(
-    zone: Trial,
-    line: str,
-    fault: Callable[[], object],
-    *words: str,
-    config: Path | None = None,
-) -> Outcome:
-    """Run a rollout to its end; the fault comes about when it has written such a line."""
-    with rollout(zone, *words, config=config) as command:
-        command.wait_for_line(line)
-        with command.frozen():
-            fault()
-        return command.finish()
+    with rehearsed_zone("faults-cut", "flc", "10.201.13") as zone:
+        yield zone
 
 
 def is_taken_back(zone: Trial, seen: Seen, outcome: Outcome, *texts: str) -> None:
@@ -161,27 +98,36 @@ def brief_outage(zone: Trial) -> Path:
 def test_an_outage_that_takes_too_long(cut: Trial):
     """The migrator hangs in the last batch, past the longest outage that is allowed."""
     brief = brief_outage(cut)
-    with writes(cut.lab) as seen, contextlib.ExitStack() as fault:
-        outcome = fails_after(
-            cut,
-            FROZEN,
-            lambda: fault.enter_context(migrator_changed(cut.lab, cut.new(1), SLOW)),
-            config=brief,
-        )
+    with writes(cut.lab) as seen, migrator_trap(cut.lab, cut.new(1), SLOW) as arm:
+        outcome = fails_after(cut, FROZEN, arm, config=brief)
         is_taken_back(cut, seen, outcome)
+        assert "onedb" not in cut.lab.sh(cut.new(1), "ps -u oneadmin -o args= || true")
     require_nothing_lost(cut, seen)
     gap_s, _, _ = seen.traffic.writes["vip"].longest_gap()
     assert MAX_OUTAGE_S < gap_s < SLEEP_S
 
 
 def test_the_migrator_fails_in_the_last_batch(cut: Trial):
-    with writes(cut.lab) as seen, contextlib.ExitStack() as fault:
-        outcome = fails_after(
-            cut,
-            FROZEN,
-            lambda: fault.enter_context(migrator_changed(cut.lab, cut.new(1), BROKEN)),
-        )
+    with writes(cut.lab) as seen, migrator_trap(cut.lab, cut.new(1), BROKEN) as arm:
+        outcome = fails_after(cut, FROZEN, arm)
         is_taken_back(cut, seen, outcome, "broken for this test")
+    require_nothing_lost(cut, seen)
+
+
+def test_the_last_batch_leaves_other_rows_than_the_old_leader_has(cut: Trial):
+    spoil = "mariadb opennebula_warm -e 'UPDATE document_pool SET uid = 7'"
+    with writes(cut.lab) as seen:
+        outcome = fails_after(cut, FROZEN, lambda: cut.lab.sh(cut.new(1), spoil))
+        is_taken_back(cut, seen, outcome, "left other rows", "document_pool")
+    require_nothing_lost(cut, seen)
+
+
+def test_an_old_follower_has_a_record_that_the_leader_lacks(cut: Trial):
+    lab, follower = cut.lab, cut.follower()
+    with writes(lab) as seen, rollout(cut) as command, contextlib.ExitStack() as fault:
+        with command.frozen_at("started", "cut-over:"):
+            fault.enter_context(record_of_its_own(lab, follower))
+        is_taken_back(cut, seen, command.finish(), "other databases hold what its own lacks")
     require_nothing_lost(cut, seen)
 
 
