@@ -212,9 +212,9 @@ def migrator_trap(lab: Lab, address: str, line: str) -> Iterator[Callable[[], ob
 
 @contextlib.contextmanager
 def record_of_its_own(lab: Lab, address: str) -> Iterator[None]:
-    """A database has an applied record that no other has, until its ``oned`` starts again."""
+    """A database has an applied record of a later term, until its ``oned`` starts again."""
     index = 10**9
-    add = f"INSERT INTO logdb VALUES ({index}, 1, '', 1, 18446744073709551615, 1)"  # noqa: S608 - a number
+    add = f"INSERT INTO logdb VALUES ({index}, {index}, '', 1, 18446744073709551615, 1)"  # noqa: S608 - a number
     remove = f'mariadb opennebula -e "DELETE FROM logdb WHERE log_index = {index}"'  # noqa: S608 - a number
     with _unit_changed(lab, address, f"ExecStartPre=+/usr/bin/{remove}"):
         lab.sh(address, f'mariadb opennebula -e "{add}"')

@@ -8,6 +8,12 @@ from tests.faults.trial import DEADLINE, FAILED, Trial, told
 
 pytestmark = [pytest.mark.faults]
 
+#: Once ``oned`` has ended, no record is pending: one would hide those after it.
+SETTLE = (
+    "systemd-run -q sh -c 'while pgrep -x oned; do sleep 0.05; done; "
+    'mariadb opennebula -e "DELETE FROM logdb WHERE applied = 0"\''
+)
+
 
 def test_without_a_majority_the_old_leader_is_started_again(zone: Trial):
     with zone.writes() as writes:
@@ -23,6 +29,7 @@ def test_an_old_leader_with_a_write_that_the_new_one_lacks_is_parked(zone: Trial
     """The remedy of the message is followed to the end of the roll."""
     lab, old = zone.lab, zone.leader()
     name = lab.name_of(old)
+    lab.sh(old, SETTLE)
     with zone.writes() as writes:
         with contextlib.ExitStack() as fault:
             outcome = zone.rollout_under(
