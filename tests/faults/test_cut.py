@@ -134,7 +134,7 @@ def test_an_old_follower_has_a_record_that_the_leader_lacks(cut: Trial):
 def test_the_held_server_dies_right_before_its_release(cut: Trial):
     with writes(cut.lab) as seen:
         outcome = fails_after(cut, MIGRATED, lambda: kill_server(cut.lab, cut.new(1)))
-        is_taken_back(cut, seen, outcome, "does not answer")
+        is_taken_back(cut, seen, outcome, "oned does not run any more on flc-b1")
     require_nothing_lost(cut, seen)
 
 
