@@ -173,12 +173,12 @@ def test_killed_in_the_outage_and_not_run_again(cut: Trial):
     """
     lab = cut.lab
     brief = brief_outage(cut)
-    for line, version in (
-        (FROZEN, OLD),
-        ("last record known: ", OLD),
-        (MIGRATED, OLD),
-        ("last rows compared: ", OLD),
-        ("stand-by released: ", NEXT),
+    for line, versions in (
+        (FROZEN, {OLD}),
+        ("last record known: ", {OLD}),
+        # The release follows within milliseconds, and may be on its way before the kill.
+        ("last rows compared: ", {OLD, NEXT}),
+        ("stand-by released: ", {NEXT}),
     ):
         with writes(lab) as seen:
             with rollout(cut, config=brief) as command:
@@ -192,7 +192,8 @@ def test_killed_in_the_outage_and_not_run_again(cut: Trial):
                 ),
                 timeout_s=MAX_OUTAGE_S + RETURN_S,
             )
-            assert lab.call(lab.vip, "one.system.version") == version, line
+            version = lab.call(lab.vip, "one.system.version")
+            assert version in versions, line
         seen.traffic.show()
         assert seen.watch.rival_holders() == []
         assert seen.watch.leaders_at_a_time() == []
@@ -203,11 +204,11 @@ def test_killed_in_the_outage_and_not_run_again(cut: Trial):
         if version == OLD:
             with rollout(cut, config=brief) as command:
                 told(command.finish(), FAILED, TAKEN_BACK, "the run that did it died")
-    lab.onebaton("rollout")
-    wait_whole(lab, "b")
-    # The next test begins with the old generation.
-    lab.onebaton("rollback", "--yes")
-    wait_whole(lab, "a")
+        else:
+            lab.onebaton("rollout")
+            wait_whole(lab, "b")
+            lab.onebaton("rollback", "--yes")
+            wait_whole(lab, "a")
 
 
 def test_killed_at_every_transition_it_is_cut_over(cut: Trial):
