@@ -49,7 +49,6 @@ def restart(lab: Lab) -> None:
 
 def assert_stopped(lab: Lab, host: Host) -> None:
     assert lab.sh(host, "pgrep -x oned", check=False) == ""
-    wait_for(lambda: not lab.frontends.facts(host).oned_active, "systemd to have cleaned up")
     facts = lab.frontends.facts(host)
     assert (facts.oned_active, facts.oned_masked, facts.holds_vip) == (False, True, False)
     assert lab.sh(host, "ls /var/lock/one/one", check=False) == ""

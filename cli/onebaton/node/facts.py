@@ -105,9 +105,11 @@ def parse_facts(output: str) -> FrontEndFacts:
         position = position_of(values["position"].split())
         schema = Schema(shared=values["shared"], local=values["local"])
     asks_nobody = int(values.get("nobody", 0)) > 0 or "outside" in values
+    is_masked = values["LoadState"] == "masked" or values["retired"] == "yes"
     return FrontEndFacts(
-        oned_active=values["ActiveState"] in _ACTIVE,
-        oned_masked=values["LoadState"] == "masked" or values["retired"] == "yes",
+        # systemd may take seconds to clean up after a killed oned. A masked one does not come back.
+        oned_active=values["ActiveState"] in _ACTIVE and not (is_masked and "ended" in values),
+        oned_masked=is_masked,
         oned_enabled=values["UnitFileState"] in ("enabled", "enabled-runtime"),
         holds_vip=bool(values["vips"]),
         lacks_vips=tuple(values["lacks_vips"].split()) if values["vips"] else (),

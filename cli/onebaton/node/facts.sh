@@ -16,7 +16,9 @@ note() {
   { [ ! -e "$2" ] || content=$(< "$2"); } 2>/dev/null || content=
   echo "$1=${content//$'\n'/ }"
 }
-systemctl show -p ActiveState,LoadState,UnitFileState "$unit"
+shown=$(systemctl show -p ActiveState,LoadState,UnitFileState "$unit")
+echo "$shown"
+if [[ $shown == *=deactivating* ]] && [ -z "$(oned_processes)" ]; then echo ended=yes; fi
 printf 'waiting='; waiting_state; echo
 if [ -e $waiting/outside ]; then echo outside=yes; fi
 if retired; then echo retired=yes; else echo retired=no; fi

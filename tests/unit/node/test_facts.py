@@ -71,6 +71,17 @@ def test_a_node_whose_log_passed_over_a_record():
     assert _parse(position="17 8 3 9").database == LogPosition(17, 8, 3, passed_over=9)
 
 
+@pytest.mark.parametrize(
+    ("load_state", "ended", "is_active"),
+    [("masked", "yes", False), ("masked", None, True), ("loaded", "yes", True)],
+)
+def test_a_unit_that_is_stopping_is_active_unless_oned_has_ended_for_good(
+    load_state, ended, is_active
+):
+    facts = _parse(ActiveState="deactivating", LoadState=load_state, ended=ended)
+    assert facts.oned_active is is_active
+
+
 def test_a_parked_node():
     assert _parse(parked="1795370000.125").parked_at == 1795370000.125
 
