@@ -67,8 +67,12 @@ kill_processes() {
   for try in $(seq 200); do
     oned_runs || break
     # systemd may not notice the end before TimeoutStopSec is over, if a hook was killed too (seen
-    # with control groups of version 1 in a container). A reload makes it look.
-    [ "$try" != 3 ] || systemctl daemon-reload
+    # with control groups of version 1 in a container). A reload makes it look. It is repeated,
+    # because on a busy machine the killed processes may outlast the first one.
+    if [ $((try % 20)) = 3 ]; then
+      [ "$try" = 3 ] || send_sigkill
+      systemctl daemon-reload
+    fi
     sleep 0.05
   done
   systemctl reset-failed "$unit" 2>/dev/null || true
@@ -155,7 +159,7 @@ clean_up_later() {
   for try in $(seq 20); do
     sleep 0.5
     [ "$(state)" = deactivating ] || break
-    [ "$try" != 6 ] || systemctl daemon-reload
+    [ $((try % 6)) != 0 ] || systemctl daemon-reload
   done
   systemctl reset-failed "$unit"
 }

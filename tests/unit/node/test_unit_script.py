@@ -1,0 +1,26 @@
+"""``node/unit.sh`` against a systemd that notices the end of a unit only at a reload."""
+
+import pytest
+
+from onebaton import process, shell
+
+#: No process is signalled. The unit has ended after $needed reloads.
+LATE_SYSTEMD = """
+reloads=0
+oned_processes() { :; }
+sleep() { :; }
+systemctl() {
+  case $1 in
+    daemon-reload) reloads=$((reloads + 1));;
+    show) if [ $reloads -lt "$needed" ]; then echo deactivating; else echo failed; fi;;
+  esac
+}
+"""
+
+
+@pytest.mark.parametrize("function", ["kill_processes", "clean_up_later"])
+@pytest.mark.parametrize("needed", [0, 1, 3])
+def test_systemd_is_reloaded_until_it_sees_the_end(function: str, needed: int):
+    script = f"{shell.script('node/unit.sh')}needed={needed}{LATE_SYSTEMD}{function}; echo $reloads"
+    done = process.run(["bash", "-euo", "pipefail", "-c", script], timeout_s=60)
+    assert int(done.stdout) == needed
