@@ -30,7 +30,9 @@ from tests.faults.diverged import heal_diverged
 from tests.faults.faults import (
     kill_server,
     migrator_trap,
+    put_away,
     record_of_its_own,
+    remove_machine,
     server_does_not_start,
     ssh_black_holed,
 )
@@ -164,6 +166,41 @@ def test_an_old_machine_that_cannot_be_reached_before_the_outage(cut: Trial):
     assert seen.watch.rival_holders() == []
     assert len(seen.watch.leaders()) == 1
     assert not (lab.folder / "state" / "cutover.json").exists()
+
+
+def kill_in_the_outage(zone: Trial) -> None:
+    with rollout(zone) as command:
+        command.wait_for_line("last record known: ")
+        command.signal(signal.SIGKILL)
+
+
+def test_killed_in_the_outage_and_the_new_machine_is_lost(cut: Trial):
+    lab = cut.lab
+    with writes(lab) as seen:
+        kill_in_the_outage(cut)
+        remove_machine(lab, cut.new(1))
+        with rollout(cut) as command:
+            is_taken_back(cut, seen, command.finish())
+    wait_whole(lab, "a")
+    heal_diverged(lab)
+    lab.require_none_lost(lab.addresses("a"), seen.traffic)
+
+
+def test_killed_in_the_outage_and_run_again_at_once(cut: Trial):
+    """It is finished. Then all new servers fail, and it is taken back without a leader."""
+    lab = cut.lab
+    with writes(lab) as seen:
+        kill_in_the_outage(cut)
+        lab.onebaton("rollout")
+    wait_whole(lab, "b")
+    assert lab.problems(seen.traffic, generation="b", version=NEXT, kept="a") == []
+    assert seen.watch.leaders_at_a_time() == []
+    for address in lab.addresses("b"):
+        put_away(lab, address)
+    assert "what was written since the cut is lost" in lab.onebaton(
+        "rollback", "--yes", capture=True
+    )
+    wait_whole(lab, "a")
 
 
 def test_killed_in_the_outage_and_not_run_again(cut: Trial):
