@@ -294,6 +294,22 @@ def test_the_new_node_dies_before_it_is_released() -> None:
     assert_taken_back(cluster, goal, "z-b1")
 
 
+def test_the_new_node_dies_after_the_run_was_killed_in_the_outage() -> None:
+    goal = goal_of()
+    cluster = zone(goal)
+
+    def die() -> None:
+        raise SystemExit
+
+    let_happen(cluster, "after freeze z-a3", die)
+    with pytest.raises(SystemExit):
+        Tool(cluster, goal).roll()
+    cluster.switch_off("z-b1")
+    with pytest.raises(OnebatonError, match="was taken back"):
+        Tool(cluster, goal).roll()
+    assert cluster.raft.oneds.keys() >= {*old_names(cluster)}
+
+
 def test_the_new_node_dies_when_it_may_lead() -> None:
     """Nobody can tell what it has taken: nothing is begun until it is back."""
     goal = goal_of()

@@ -91,6 +91,8 @@ LEAD_S = 15.0
 #: Seconds to wait until a candidate accepts a heartbeat. It refuses one at most: if it has begun a
 #: new election since its term was read.
 HEARTBEAT_S = 5.0
+#: Stands for the digest of the secrets on a machine that does not answer.
+SOME_SECRETS = "unknown"
 #: Stages in which a stand-by runs.
 STANDING = (AheadStage.HELD, AheadStage.RELEASED)
 
@@ -145,10 +147,12 @@ class CutOver(Step):
         (server,) = servers_to_come(prior.zone.servers, (alone,))
         # If an earlier run nearly finished the cut-over, the new server is a member already.
         there = situation.member_of(spec)
+        # Its machine may have failed after a run was killed in the outage; the step handles that.
+        unseen = replace(booted(situation), secret_digest=SOME_SECRETS)
         first = leading_alone(
             situation,
             there.server if there is not None else server,
-            situation.facts_of(spec) or booted(situation),
+            situation.facts_of(spec) or unseen,
             index=index,
             steered=True,
         )
