@@ -60,16 +60,10 @@ def writes(lab: Lab) -> Iterator[Seen]:
             traffic.stop()
 
 
-@contextlib.contextmanager
-def rollout(zone: Trial, *words: str, config: Path | None = None) -> Iterator[Command]:
-    """A rollout under way; it is gone when the block is left."""
-    command = Command(zone.lab, "rollout", *words, config=config)
-    try:
-        yield command
-    finally:
-        if command.process.poll() is None:
-            command.process.kill()
-            command.process.wait(30)
+def rollout(
+    zone: Trial, *words: str, config: Path | None = None
+) -> contextlib.AbstractContextManager[Command]:
+    return zone.command("rollout", *words, config=config)
 
 
 def fails_after(

@@ -332,9 +332,11 @@ class Trial:
         raise AssertionError(f"no {step} within {MOST_RUNS} runs:\n{outcome.err}")
 
     @contextlib.contextmanager
-    def command(self, *words: str, env: dict[str, str] | None = None) -> Iterator[Command]:
+    def command(
+        self, *words: str, config: Path | None = None, env: dict[str, str] | None = None
+    ) -> Iterator[Command]:
         """A command under way; it is gone when the block is left."""
-        command = Command(self.lab, *words, env=env)
+        command = Command(self.lab, *words, config=config, env=env)
         try:
             yield command
         finally:
