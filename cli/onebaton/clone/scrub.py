@@ -149,8 +149,11 @@ _ONEKS_SPEC = "ONEAPP_ONEKS_CLUSTER_SPEC"
 EMPTIED = ("logdb", "hook_log")
 #: Columns that name drivers of virtual machines.
 DRIVEN = (("vm_pool", "body"), ("vm_pool", "short_body"), ("history", "body"))
-#: Finds these drivers in SQL: text within CDATA, as ``oned`` writes it.
-DRIVER_SQL = r"<(VM_MAD|TM_MAD)><!\\[CDATA\\[(?!dummy\\])[^]]*\\]\\]></"
+#: Finds these drivers in SQL: within CDATA as ``oned`` writes them, or without, as ``onedb`` does.
+DRIVER_SQL = (
+    r"<(VM_MAD|TM_MAD)>(?!(?:dummy|<!\\[CDATA\\[dummy\\]\\]>)?</)"
+    r"(?:[^<]|<!\\[CDATA\\[[^]]*\\]\\]>)++</"
+)
 DUMMY_SQL = r"<\\1><![CDATA[dummy]]></"
 
 
