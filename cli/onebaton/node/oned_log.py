@@ -23,6 +23,8 @@ FOLLOW_S = 7 * 86400.0
 ERROR = "][E]: "
 #: ``Sun Nov 22 14:22:17 2026 [Z0][RCM][I]: text``
 _LINE = re.compile(r"\w{3} (\w{3} [ \d]\d [\d:]{8} \d{4}) (.*)")
+#: ``1795357337.120011 fe1 oned[512]: [Z0][RCM][I]: text``; on standard output oned adds the time.
+_JOURNAL_LINE = re.compile(r"(\d+)\.\d+ \S+ [^:]+: (?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4} )?(.*)")
 #: The log has passwords, as ``oned`` writes its configuration there, and statements with data.
 _SECRETS = (
     # Up to the next attribute: the password itself may hold commas and brackets.
@@ -108,9 +110,10 @@ def parse(machine: str, lines: Iterable[str]) -> Iterator[LogLine]:
         if not offset:
             offset = line
             continue
-        found = _LINE.fullmatch(line)
-        if found is not None:
+        if found := _LINE.fullmatch(line):
             at = _seconds(f"{found[1]} {offset}")
+        elif found := _JOURNAL_LINE.fullmatch(line):
+            at = float(found[1])
         yield LogLine(at, machine, hide_secrets(found[2] if found is not None else line))
 
 
