@@ -27,12 +27,20 @@ locals {
     [for port in [var.ssh_port, var.oned_port] : {
       what = "onebaton", from = port, protocol = "tcp", ranges = var.settings.access.operators, nodes = false
     }],
-    [for port in distinct(concat([var.oned_port, var.grpc_port], local.client_ports)) : {
+    [for port in distinct(concat([var.oned_port, var.grpc_port], local.client_ports, var.ports)) : {
       what = "clients", from = port, protocol = "tcp", nodes = false,
       # Operators reach the first port already, and EC2 takes a range only once for a port.
       ranges = [
         for range in var.settings.access.clients : range
         if port != var.oned_port || !contains(var.settings.access.operators, range)
+      ]
+    } if port != var.ssh_port],
+    # A hypervisor copies the disks of an undeployed VM to the leader.
+    [{
+      what = "ssh from hypervisors", from = var.ssh_port, protocol = "tcp", nodes = false,
+      ranges = [
+        for range in var.settings.access.hypervisors : range
+        if !contains(var.settings.access.operators, range)
       ]
     }],
     [for protocol in ["tcp", "udp"] : {

@@ -43,6 +43,12 @@ variable "monitor_port" {
   default     = 4124
 }
 
+variable "ports" {
+  description = "TCP ports of the operator's own services, which clients may reach."
+  type        = list(number)
+  default     = []
+}
+
 variable "packages" {
   description = "OpenNebula packages in the image; their services are opened to clients."
   type        = list(string)

@@ -214,6 +214,7 @@ class AwsPlatform(TerraformPlatform):
 
     :param oned_port: of oned's XML-RPC.
     :param packages: in the image; the security group opens the ports of their services.
+    :param ports: further ports that it opens to clients.
     :param fence: settings of the clone that these nodes belong to, which must not reach production;
         ``None`` if they are no clone.
     :param ssh: makes the ssh access to a trial's machine when it is needed.
@@ -231,6 +232,7 @@ class AwsPlatform(TerraformPlatform):
         oned_port: int,
         ssh_port: int,
         packages: Sequence[str],
+        ports: Sequence[int] = (),
         state: Path,
         backend: S3Backend | None,
         authorized_key: str,
@@ -255,6 +257,7 @@ class AwsPlatform(TerraformPlatform):
         self._oned_port = oned_port
         self._ssh_port = ssh_port
         self._packages = packages
+        self._ports = ports
         self._ec2 = aws_session.ec2(settings)
         self._iam = aws_session.iam(settings)
         self._images = AwsImages(self._ec2, cluster=cluster)
@@ -489,6 +492,7 @@ class AwsPlatform(TerraformPlatform):
             "ssh_port": self._ssh_port,
             "oned_port": self._oned_port,
             "packages": self._packages,
+            "ports": self._ports,
             "reaches": [str(cidr) for cidr in self._fence.reaches] if self._fence else None,
         }
 
