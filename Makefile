@@ -1,5 +1,5 @@
 # onebaton: `make help` lists the targets.
-# In a pipeline: make bake VERSION=6.10.5 && make rollout VERSION=6.10.5 CONFIG=cluster.yaml
+# In a pipeline: make bake VERSION=7.4.0 && make rollout VERSION=7.4.0 CONFIG=cluster.yaml
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -35,7 +35,7 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 
 until = $(if $(UNTIL),--until $(UNTIL))
 
-.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift demo test test-faults test-kvm test-real test-schedules unit lint bench docs release clean
+.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift verify demo test test-faults test-kvm test-real test-schedules unit lint bench docs release clean
 
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -50,7 +50,7 @@ $(STAMP): pyproject.toml tests/setup.sh
 	@tests/setup.sh python $(PYTHON) $(VENV)
 	@touch $@
 
-bake: setup ## Bake an image            (VERSION=6.10.5 CONFIG=cluster.yaml)
+bake: setup ## Bake an image            (VERSION=7.4.0 CONFIG=cluster.yaml)
 	@$(ONEBATON) bake $(args)
 
 check: setup ## Check the configuration        (CONFIG=cluster.yaml)
@@ -84,6 +84,9 @@ doctor: setup ## Is the zone fit for a rollout? Status 4 when it is not
 
 drift: setup ## Is everything as configured? Status 3 when it is not
 	@$(ONEBATON) drift $(args)
+
+verify: setup ## Does the cloud work? Status 1 when it does not
+	@$(ONEBATON) verify --config $(CONFIG) $(losses)
 
 demo: setup ## The main job on this machine: bake, bootstrap, roll under writes
 	@$(BIN)/python -m tests.e2e.demo

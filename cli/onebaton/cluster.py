@@ -32,6 +32,7 @@ from onebaton.model import (
     PriorPhase,
     RaftHook,
     Secret,
+    Undecided,
     World,
     machine_of,
     short_name,
@@ -59,6 +60,7 @@ from onebaton.zone.observe import Observer, observe_nodes
 
 if TYPE_CHECKING:
     from onebaton.backup.restic import Restic
+    from onebaton.cloud.guard import Cloud, CloudGuard
     from onebaton.cutover.new_nodes import NewNodes
     from onebaton.cutover.trial_copy import Migrations
     from onebaton.health.doctor import Checkup
@@ -67,7 +69,17 @@ if TYPE_CHECKING:
 
 DAY_S = 86400.0
 #: Commands that take ``--accept-loss``, besides those that roll.
-MAY_LOSE = ("plan", "rehearse", "rollback", "restore", "replace", "unpark", "abort")
+MAY_LOSE = (
+    "plan",
+    "rehearse",
+    "rollback",
+    "restore",
+    "replace",
+    "unpark",
+    "abort",
+    "verify",
+    "finalize",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,6 +245,11 @@ class Cluster:
         source = self.config.zone.credentials.password
         return self._secret(source, "zone.credentials.password")
 
+    @property
+    def repository_login(self) -> Secret | None:
+        source = self.config.image.repository.login
+        return self._secret(source, "image.repository.login") if source is not None else None
+
     def _secret(self, source: SecretSource, key: str) -> Secret:
         return resolve(source, key=key, reporter=self.reporter, aws=self.config.secrets)
 
@@ -320,6 +337,32 @@ class Cluster:
     @cached_property
     def hypervisors(self) -> Hypervisors:
         return SshHypervisors(self.ssh, self.config.database.name, self.config.zone.port)
+
+    @cached_property
+    def cloud(self) -> Cloud:
+        from onebaton.cloud.compare import SshCloud
+        from onebaton.cloud.probe import Probe
+
+        session = session_of(self.config.zone.credentials.user, self.password)
+        api = OneZone(session, zone_id=self.config.zone.id, timeout_s=60.0)
+        return SshCloud(Probe(self.ssh, self.config), api, self.options.accepted)
+
+    def guard_cloud(self, command: str) -> CloudGuard | None:
+        """The checks of the cloud; ``None`` for a clone, which must not reach the hypervisors."""
+        from onebaton.cloud.baseline import baselines
+        from onebaton.cloud.guard import CloudGuard
+
+        if self.config.clone is not None:
+            return None
+        return CloudGuard(self.cloud, self.site, baselines(self.store), self.options.again(command))
+
+    def find_undecided(self, world: World) -> tuple[Undecided, ...]:
+        """What the servers have and new nodes would lack, although nobody decided that."""
+        from onebaton.adoption.inventory import review, take
+
+        members = sorted(world.members, key=lambda member: not member.is_leader)
+        hosts = [member.host for member in members if member.facts is not None]
+        return review(take(self.ssh, hosts), self.config) if self.config.clone is None else ()
 
     @cached_property
     def seeding(self) -> Seeding:
@@ -450,6 +493,7 @@ class Cluster:
             clock=self.clock,
             window_s=window_s,
             compare=partial(self.changed_configuration, world),
+            take_inventory=partial(self.find_undecided, world),
         )
 
     def changed_configuration(self, world: World) -> tuple[ConfigChange, ...] | str:
@@ -719,6 +763,7 @@ def _aws(cluster: Cluster, settings: schema.AwsConfig) -> Platform:
         oned_port=configured.zone.port,
         ssh_port=configured.ssh.port,
         packages=configured.image.packages,
+        ports=configured.fates.declared.ports,
         state=cluster.local,
         backend=_backend(cluster, settings.kind, settings.region),
         authorized_key=_public_key(cluster),

@@ -19,6 +19,7 @@ from onebaton.errors import OnebatonError, Status, UsageError
 COMMANDS = {
     "init": ("zone", "write a cluster.yaml to begin with"),
     "adopt": ("adopt", "write the cluster.yaml of a living zone that was built otherwise"),
+    "inventory": ("adopt", "propose the fate of what the front-ends have and an image lacks"),
     "config": ("zone", "check a cluster.yaml, or print its JSON Schema"),
     "bake": ("images", "bake an image of a front-end, and test it"),
     "rebake": ("images", "bake again if packages changed since, and show them"),
@@ -41,6 +42,7 @@ COMMANDS = {
     "status": ("health", "show the zone, its servers and their nodes"),
     "report": ("health", "list the reports of all runs, or show one"),
     "doctor": ("health", "examine the zone before a rollout: what stands in the way"),
+    "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
     "logs": ("support", "show oned's logs of all servers, merged by time"),
     "drift": ("health", "show where the zone differs from its configuration"),
     "support": ("support", "pack what a bug report needs into one archive, without secrets"),

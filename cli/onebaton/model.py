@@ -343,7 +343,7 @@ class FrontEndFacts:
     :param database: its log position; ``None`` if there is no OpenNebula database.
     :param holds_vip: it has at least one of the zone's virtual IPs.
     :param lacks_vips: the virtual IPs that it lacks although it has another one.
-    :param secret_digest: SHA-256 over ``/var/lib/one/.one`` (names and contents).
+    :param secret_digest: SHA-256 over the shared secrets in ``/var/lib/one/.one``.
     :param known_servers: the servers that its ``oned`` knows, each as ``Server.known_as``. It
         reads them at its start, and learns of no later ones.
     :param waiting: how far its ``oned`` is as a waiting server; ``None`` if it is none.
@@ -405,6 +405,28 @@ class ConfigChange:
 
 
 @dataclass(frozen=True, slots=True)
+class Undecided:
+    """Something that servers have and new nodes would lack, although nobody decided that.
+
+    :param item: its name in the section ``inventory``.
+    :param what: says in a few words what it is.
+    :param proposed: the fate that fits it.
+    :param problem: what is wrong, if it is not that the item has no fate.
+    :param is_lost: new nodes would lack it; otherwise they get another version of it.
+    """
+
+    item: str
+    what: str
+    servers: tuple[str, ...]
+    proposed: str = ""
+    problem: str = ""
+    is_lost: bool = True
+
+    def __str__(self) -> str:
+        return f"{self.item} ({self.what}) on {', '.join(self.servers)}"
+
+
+@dataclass(frozen=True, slots=True)
 class RaftHook:
     """RAFT_LEADER_HOOK or RAFT_FOLLOWER_HOOK in a machine's ``oned.conf``, by its ``role``.
 
@@ -419,10 +441,16 @@ class RaftHook:
 
     @property
     def vips(self) -> tuple[tuple[str, str], ...]:
-        """Interface and address of each virtual IP in the arguments, which follow the role."""
+        """Interface and address of each virtual IP in the arguments, which follow the role.
+
+        An address without a prefix gets /32, as it does from ``ip address add``.
+        """
         words = self.arguments[1:]
         pairs = zip(words[::2], words[1::2], strict=False)
-        return tuple(takewhile(lambda pair: _ADDRESS.fullmatch(pair[1]), pairs))
+        return tuple(
+            (interface, address if "/" in address or ":" in address else f"{address}/32")
+            for interface, address in takewhile(lambda pair: _ADDRESS.fullmatch(pair[1]), pairs)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -441,6 +469,9 @@ class Examination:
     :param config_digests: name of each statement of ``oned.conf`` and a digest of all its values
         but PASSWD, SERVER_ID and ELECTION_TIMEOUT_MS, ordered by name; empty without a file.
     :param leftovers: what an interrupted step of ours left behind, in words.
+    :param encoding: DB/ENCODING of its ``oned.conf``; empty if it is not set.
+    :param database_charset: the default character set of its database; empty if it is unknown.
+    :param secret_files: a digest of each shared secret in ``/var/lib/one/.one``, by its name.
     """
 
     clock_offset_s: float
@@ -458,6 +489,9 @@ class Examination:
     monitor_address: str | None
     config_digests: tuple[tuple[str, str], ...]
     leftovers: tuple[str, ...] = ()
+    encoding: str = ""
+    database_charset: str = ""
+    secret_files: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -814,6 +848,16 @@ class ClonePhase(StrEnum):
     PROVED = "proved"
     #: It serves.
     READY = "ready"
+
+
+def is_same_charset(one: str, other: str) -> bool:
+    """Whether MariaDB means one character set by these names."""
+    return len({{"utf8": "utf8mb3"}.get(name.lower(), name.lower()) for name in (one, other)}) == 1
+
+
+def is_table(accepted: str) -> bool:
+    """Whether a word of ``--accept-loss`` names a table, and not a file or another item."""
+    return not accepted.startswith("/") and ":" not in accepted
 
 
 def version_key(version: str) -> tuple[int, ...]:

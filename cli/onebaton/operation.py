@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Literal, Protocol
 
 from onebaton.errors import OnebatonError
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     import threading
     from collections.abc import Callable, Iterator, Sequence
 
+    from onebaton.cloud.guard import CloudGuard
     from onebaton.cluster import Cluster, Options
     from onebaton.rollout.plan import Plan
     from onebaton.rollout.runner import Chronicle, Outcome
@@ -165,7 +167,7 @@ class Change:
         cluster, site = self.cluster, site or self.cluster.site
         times = _step_times(cluster)
         again = cluster.options.again(self._command)
-        chronicle = self._chronicle = Chronicle(self.run, cluster.clock)
+        chronicle = self._chronicle = self._chronicle or Chronicle(self.run, cluster.clock)
         observe_site = site.observe
 
         def before(step: Step) -> None:
@@ -211,21 +213,69 @@ class Change:
                         reached=between.reached if between else lambda _world, _plan: Clearance.GO,
                     )
             except (OnebatonError, KeyboardInterrupt) as error:
-                chronicle.broken_off(error, again)
-                self._report_failure(chronicle)
+                self._report_failure(chronicle, error, again)
                 raise
         return chronicle
 
-    def _report_failure(self, chronicle: Chronicle) -> None:
-        cluster, word = self.cluster, self._command.split(maxsplit=1)[0]
-        title = f"zone {cluster.config.zone.name}: {word} {chronicle.ending}"
+    @cached_property
+    def cloud(self) -> CloudGuard | None:
+        """The checks of the cloud in this run; ``None`` for a clone."""
+        return self.cluster.guard_cloud(self._command)
+
+    def verify_cloud(
+        self, *, strict: bool = False, again: str = "", notes: Sequence[str] = ()
+    ) -> tuple[str, ...]:
+        """Verify the cloud, if that is due or ``strict``; returns the warnings of all checks.
+
+        :param again: the command that repeats the checks, if it is not this one.
+        :param notes: for the report of a failure.
+        :raises CloudError: if it does not work; a report is kept then.
+        """
+        from onebaton.rollout.runner import Chronicle
+
+        if self.cloud is None:
+            return ()
+        world = self.cluster.look()
+        self.cloud.again = self.cluster.options.again(again or self._command)
+        if strict or self.cloud.is_due(world):
+            chronicle = self._chronicle = self._chronicle or Chronicle(self.run, self.cluster.clock)
+            try:
+                self.cloud.verify(world, chronicle, strict=strict)
+            except (OnebatonError, KeyboardInterrupt) as error:
+                self._report_failure(chronicle, error, self.cloud.again, notes)
+                raise
+        return tuple(self.cloud.warnings)
+
+    def introduce_nodes(self) -> tuple[str, ...]:
+        """After a repair, give new machines' host keys to the hypervisors; returns warnings.
+
+        The repair is complete, so nothing here fails it.
+        """
+        if self.cloud is None:
+            return ()
         try:
-            view = _keep_report(cluster, chronicle.view(title, self._gaps(), ()))
+            self.cloud.warn_of_differences(self.cluster.look())
+        except OnebatonError as error:
+            return (f"the cloud was not checked ({error.message}): run `onebaton verify`",)
+        return tuple(self.cloud.warnings)
+
+    def _report_failure(
+        self, chronicle: Chronicle, error: BaseException, again: str, notes: Sequence[str] = ()
+    ) -> None:
+        from onebaton.cloud.checks import CloudError
+
+        cluster, word = self.cluster, self._command.split(maxsplit=1)[0]
+        chronicle.broken_off(error, again)
+        what = error.message if isinstance(error, CloudError) else f"{word} {chronicle.ending}"
+        title = f"zone {cluster.config.zone.name}: {what}"
+        try:
+            view = _keep_report(cluster, chronicle.view(title, self._gaps(), notes))
         except OnebatonError as problem:
             # Only a warning: the error that ended the run must reach the operator.
             cluster.reporter.warn(f"no report was kept: {problem.message}")
         else:
-            cluster.reporter.note(view.notes[-1])
+            for note in view.notes:
+                cluster.reporter.note(note)
 
     def _gaps(self) -> Sequence[GapRow]:
         return self._probe.gaps() if self._probe is not None else ()

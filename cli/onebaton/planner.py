@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from onebaton.cutover import rules as cutover
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.rules import CUT_GATES, duration
-from onebaton.model import PriorPhase, World
+from onebaton.model import PriorPhase, World, is_table
 from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_open, same_schema_only
 from onebaton.rollout.plan import (
     Choice,
@@ -189,7 +189,7 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         return
     for table in sorted(found.losses.keys() & cut.accepted):
         yield f"rows of {table} are lost, as accepted: {found.losses[table]} in the rehearsal"
-    tables = (one for one in cut.accepted if not one.startswith("/"))  # others are files
+    tables = filter(is_table, cut.accepted)
     for table in sorted(set(tables) - found.losses.keys()):
         yield f"{table} was accepted to lose rows and lost none in the rehearsal"
     if cut.way == "auto" and not found.ahead_proven:

@@ -255,6 +255,12 @@ class FrontEnds(Protocol):
         :raises RefusedError: if a change of another file does not fit the targets' image.
         """
 
+    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+        """Give the targets the carried files of the sources, and all that is declared.
+
+        :param sources: if several have a file, the first one counts.
+        """
+
     def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
         """Dump the source's database once, without locks, into every target at the same time."""
 

@@ -12,12 +12,12 @@ apt-get clean
 rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old
 
 # The packages make up secrets of their own; a node gets its zone's.
-for folder in /var/lib/one/.one /var/lib/one/.ssh /root/.ssh; do
+for folder in /var/lib/one/.one /var/lib/one/.ssh /var/lib/one/.ssh-oneprovision /root/.ssh; do
     if [ -d "$folder" ]; then
         find "$folder" -mindepth 1 -delete
     fi
 done
-rm -f /etc/ssh/ssh_host_*
+rm -f /etc/ssh/ssh_host_* /etc/ssl/private/ssl-cert-snakeoil.key
 rm -f /root/.bash_history /var/lib/one/.bash_history
 
 # Empty, not removed: each node makes its own, and systemd does not take the boot for a very

@@ -66,6 +66,7 @@ resource "terraform_data" "node" {
       IMAGE_DIGEST    = each.value.image_digest
       GENERATION      = each.value.generation
       MEMORY_MIB      = var.memory_mib
+      VOLUMES         = join("\n", var.volumes)
       AUTHORIZED_KEYS = var.authorized_keys
     }
   }

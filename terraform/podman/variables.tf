@@ -35,6 +35,12 @@ variable "memory_mib" {
   default     = 0
 }
 
+variable "volumes" {
+  description = "Directories of this machine that each new node gets, as DIRECTORY:MOUNT_POINT."
+  type        = list(string)
+  default     = []
+}
+
 variable "authorized_keys" {
   description = "Public keys that may log in to a new node (an authorized_keys file)."
   type        = string

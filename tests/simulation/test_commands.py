@@ -140,8 +140,9 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
         assert "ada approves the stage handed-over" in said.err
         assert_rolled(cluster, goal)
         assert len(cluster.elections) == 1
-        # Nothing is left of it, but for its reports.
-        assert not [k for k in store.content if not k.startswith(("reports/", "journal/"))]
+        # Nothing is left of it, but for its reports, and what `verify` compares with.
+        left = [k for k in store.content if not k.startswith(("reports/", "journal/"))]
+        assert left == ["cloud.json"]
         assert len(kept(store)) == 3
         cluster.clock.sleep(5.0)
         assert main(["rollout", *words]) == 0
@@ -539,7 +540,7 @@ def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatc
 def test_drift_ends_with_its_own_status(tmp_path, monkeypatch, capsys, *, rows, status):
     row = Drift("vip", "10.0.0.100/24", "on n1", "on n2", "Take it off.")
     view = DriftView("lab", "6.10.5", 1.0, (row,) * rows, ("half-done",))
-    monkeypatch.setattr("onebaton.health.drift.look_closer", lambda *_, **__: None)
+    monkeypatch.setattr("onebaton.health.drift.look_closer", lambda sight, *_: sight)
     monkeypatch.setattr("onebaton.health.drift.drift_view", lambda *_: view)
     with wired(running_zone(wanted(3)), MemoryStore()):
         assert main(["drift", "--json", "-c", str(make_folder(tmp_path / "z"))]) == status

@@ -30,7 +30,7 @@ from onebaton.node.seed import dump_script
 from onebaton.ports import Store
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.proof import write_once
-from onebaton.rollout.steps.step import Site
+from onebaton.rollout.steps.step import Site, carriers
 from onebaton.state.lock import machine_digest
 from onebaton.state.store import Note
 
@@ -39,6 +39,8 @@ DATABASE, FILES, LOG = "/database.sql", "/files.tar", "/log-{first:012d}-{last:0
 SECRETS_FILE, CONFIGURATION_FILE, CLUSTER_FILE = "secrets.tar", "configuration.tar", "cluster.yaml"
 #: Further files in it, with the results of :func:`list_servers` and :func:`place_of`.
 SERVERS_FILE, PLACE_FILE = "servers.json", "place"
+#: The carried files. It is empty if there are none, and older backups do not have it.
+CARRIED_FILE = "carried.tar"
 #: Tags of the stored files: the backup that each belongs to, the schema of the database, and the
 #: term of the last record of a part of the log.
 NAME, SCHEMA, VERSION, TERM = "backup", "schema", "version", "term"
@@ -196,10 +198,11 @@ class BackupTaker:
         source, begin = member.host, self.site.clock.now()
         name = datetime.fromtimestamp(begin, UTC).strftime("%Y%m%dT%H%M%S")
         self.site.reporter.progress(f"reading the files of {source.name}")
-        files = self.frontends.read_files(source)
+        files = self.frontends.read_files(source, carriers(world, [source]))
         archive = {
             SECRETS_FILE: File(files.secrets),
             CONFIGURATION_FILE: File(files.configuration),
+            CARRIED_FILE: File(files.carried),
             CLUSTER_FILE: File(cluster_yaml),
             SERVERS_FILE: File(json.dumps(list_servers(world)).encode()),
             PLACE_FILE: File(place.encode()),

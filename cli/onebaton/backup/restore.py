@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from onebaton import shell
-from onebaton.backup.backup import CONFIGURATION_FILE, SECRETS_FILE, Backup
+from onebaton.backup.backup import CARRIED_FILE, CONFIGURATION_FILE, SECRETS_FILE, Backup
 from onebaton.backup.restic import Restic
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Host, Node, NodeSpec, NodeState, Server, grpc_endpoint
@@ -172,7 +172,8 @@ def fill(
     database = NodeDatabase(ssh, host, name)
     database.change(SKIP_IDS_SQL, what="passing over lost ids", timeout_s=30)
     files = read_files(source.restic.read_whole(source.backup.files))
-    own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content)
+    carried = files[CARRIED_FILE].content if CARRIED_FILE in files else b""
+    own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content, carried)
     frontends.write_files(own, host, accepted=site.accepted)
     endpoint, version = site.endpoint(host.address), source.backup.version
     server = Server(FIRST_ID, spec.name, endpoint, grpc_endpoint(endpoint, version))

@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 
 from onebaton.clone.isolation import CloneNodes, Place, list_places
 from onebaton.clone.scrub import Identity, Production, ScrubRule
-from onebaton.config.schema import AwsConfig, ClusterConfig
+from onebaton.config.schema import AwsConfig, ClusterConfig, PodmanConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError, StepFailedError
@@ -45,9 +45,11 @@ PASSWORD_FILE = "oneadmin_password"  # noqa: S105 - a file's name
 PRODUCTION_FILE = "production.json"
 #: What a clone does not take over from production's file. Approvals, notifications and signatures
 #: are only for production, and behind the fence its machines could not seed through S3. Each node
-#: makes up its own password for the database.
+#: makes up its own password for the database. Carried files and mounts would give it production's
+#: keys and storage.
 NOT_ITS_OWN: Mapping[str, bool | set[str]] = {
     **dict.fromkeys(("clones", "clone", "stages", "notify", "seed", "plans", "backup"), True),
+    **dict.fromkeys(("inventory", "verify"), True),
     "image": {"channel"},
     "database": {"password"},
     "platform": {"clones", "instance_profile"},
@@ -131,6 +133,7 @@ def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> 
         data["zone"].pop(key, None)
     data["zone"]["credentials"]["password"] = {"file": str(folder / PASSWORD_FILE)}
     data["image"]["version"] = clone.version
+    data["image"]["repository"].pop("login", None)
     data["network"] = {
         "subnet": clone.subnet,
         "generations": {"a": nodes[: clone.size], "b": nodes[clone.size :]},
@@ -146,6 +149,8 @@ def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> 
         "fence": production.clones.fence if production.clones is not None else "platform",
         "apart_from": [str(production.network.subnet)],
     }
+    if isinstance(platform, PodmanConfig):
+        del data["platform"]["volumes"]
     if isinstance(platform, AwsConfig):
         del data["image"]["base"]  # platform.source_ami takes its place
         _move_on_aws(data, platform, clone)

@@ -198,7 +198,8 @@ def restore(
     """Restore a lost zone from a backup, on new machines.
 
     Nothing begins while a machine of the old zone may still run. After an interruption, run it
-    again: it goes on with what was begun.
+    again: it goes on with what was begun. It ends with the checks of `onebaton verify`. If they
+    fail, the status is 1, and the restored zone serves.
     """
     from onebaton.commands.zone import found_zone
 
@@ -211,6 +212,7 @@ def restore(
         found_zone(change)
         missing = _missing(cluster, chosen, known.strays)
         title = f"zone {cluster.config.zone.name} restored from the backup {chosen.name}"
+        missing += change.verify_cloud(strict=True, again="verify", notes=missing)
         return change.report(title, notes=missing, nothing=missing)
 
 

@@ -240,11 +240,12 @@ def ask_finalize(options: Options) -> str:
     return f"destroy {', '.join(nodes) or 'no node'}, and give up the way back"
 
 
-@command(app, "clone", "break_lock", "json", ask=ask_finalize)
+@command(app, "clone", "accept_loss", "break_lock", "json", ask=ask_finalize)
 def finalize(options: Options) -> ReportView:
     """Give up the old generation that the last cut-over left, and destroy its nodes.
 
-    There is no rollback afterwards.
+    There is no rollback afterwards. If the cloud has not been seen to work since the cut-over, it
+    is verified first.
     """
     from onebaton.cutover.rollback import machines_that_stay, plan_finalize
 
@@ -257,6 +258,7 @@ def finalize(options: Options) -> ReportView:
         if not decide(world).steps:
             why = "the last cut-over is final already" if world.prior else "there was no cut-over"
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
+        change.verify_cloud()
         change.take_steps(cluster.look, decide)
         return change.report(
             f"zone {zone}: the last cut-over is final", notes=machines_that_stay(world)

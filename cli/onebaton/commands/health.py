@@ -1,7 +1,8 @@
-"""Shows the zone and what was done to it: ``status``, ``doctor``, ``drift`` and ``report``."""
+"""Shows the zone and its history: ``status``, ``doctor``, ``drift``, ``verify``, reports."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -9,7 +10,7 @@ import typer
 
 from onebaton.commands.options import Answer, Json, command, new_app
 from onebaton.errors import RefusedError, Status, UsageError
-from onebaton.operation import open_cluster
+from onebaton.operation import open_cluster, run_id
 from onebaton.views import ReportView
 
 if TYPE_CHECKING:
@@ -88,7 +89,7 @@ def _look(cluster: Cluster) -> StatusView:
     )
 
 
-@command(app, "clone", "version", "json")
+@command(app, "clone", "version", "accept_loss", "json")
 def doctor(options: Options, window: Window = 6.0) -> Answer:
     """Examine the zone and its machines before a rollout; change nothing.
 
@@ -143,8 +144,39 @@ def drift(options: Options) -> Answer:
             Configurations(cluster.ssh, cluster.config),
             cluster.bounded_api(STRANGER_S, connect_timeout_s=STRANGER_S / 2),
         )
+        has_inventory = cluster.config.inventory is not None
+        sight = replace(sight, undecided=cluster.find_undecided(world), has_inventory=has_inventory)
         view = drift_view(sight, cluster.clock.now(), cluster.under_way)
     return Answer(view, Status.CHANGES_PENDING if view.rows else Status.OK)
+
+
+@command(app, "accept_loss", "json")
+def verify(options: Options) -> Answer:
+    """Check that the cloud works, from every server.
+
+    Checks the logins to the hypervisors and back, datastores, hooks, LDAP, the ports of the virtual
+    IP and the monitoring. If verify.template is set, a canary VM is deployed, undeployed, resumed
+    and terminated. The hypervisors get the ssh host keys of the nodes. The status is 1 if something
+    does not work.
+    """
+    from onebaton.cloud.checks import CloudError
+    from onebaton.rollout.runner import Chronicle
+
+    with open_cluster(options) as cluster:
+        guard, zone = cluster.guard_cloud("verify"), cluster.config.zone.name
+        if guard is None:
+            raise RefusedError(
+                f"{zone} is a clone: it has no hypervisors and no datastores",
+                resolution="Name the cluster.yaml of the zone that it copies (--config).",
+            )
+        chronicle = Chronicle(run_id(cluster, "verify"), cluster.clock)
+        try:
+            guard.verify(cluster.look(), chronicle, strict=True)
+        except CloudError as error:
+            chronicle.ending = "failed"
+            return Answer(chronicle.view(f"zone {zone}: {error.message}", (), ()), error)
+        proved = ", ".join(row.proved for row in chronicle.steps)
+        return Answer(chronicle.view(f"zone {zone}: {proved}", (), guard.warnings))
 
 
 def _why_unbaked(cluster: Cluster) -> str:

@@ -59,6 +59,8 @@ def bake(
             cluster.local / "bake",
             cluster.reporter,
             cluster.clock,
+            fates=cluster.config.fates,
+            login=cluster.repository_login,
         )
         image = bake_image(
             packer, cluster.platform, cluster.catalogue, cluster.reporter, force=force

@@ -59,9 +59,9 @@ def open_options(
         list[str] | None,
         typer.Option(
             "--accept-loss",
-            metavar="TABLE|FILE",
-            help="Accept this loss: rows of a table, or what was changed in a configuration file. "
-            "A refusal names what to accept; give it once for each.",
+            metavar="TABLE|FILE|ITEM",
+            help="Accept this loss: rows of a table, what was changed in a file, or an item such "
+            "as hypervisor:kvm3. A refusal names what to accept; give it once for each.",
         ),
     ] = None,
     plan: Annotated[

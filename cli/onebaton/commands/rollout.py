@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from onebaton.cluster import Cluster, Options
     from onebaton.config.schema import Event
     from onebaton.health.doctor import Checkup
+    from onebaton.operation import Change
     from onebaton.planner import PlanView
     from onebaton.ports import Reporter
     from onebaton.review.guard import Around, PlanGuard
@@ -115,7 +116,14 @@ def show_plan(options: Options) -> PlanView:
         world = cluster.observe()
         plan, checkup = decide_rollout(cluster, world)
         view = describe_roll(cluster.wanted, world, plan)
-        return replace(view, carried=checkup.carried if checkup is not None else ())
+        return _with_changes(view, checkup)
+
+
+def _with_changes(view: PlanView, checkup: Checkup | None) -> PlanView:
+    """Add what new nodes take over from the old machines, and what they would lack."""
+    if checkup is None:
+        return view
+    return replace(view, carried=checkup.carried, warnings=(*view.warnings, *checkup.lost))
 
 
 def decide_rollout(cluster: Cluster, world: World) -> tuple[Plan, Checkup | None]:
@@ -184,7 +192,7 @@ def write_plan(
         cluster.platform.check()
         try:
             world = cluster.observe()
-            plan, artefact = _draw_up(cluster, world)
+            plan, artefact, checkup = _draw_up(cluster, world)
         except RefusedError as error:
             if comment_file is not None:
                 # An older comment would be taken for this plan's.
@@ -198,11 +206,10 @@ def write_plan(
             cluster.reporter.note(f"wrote the plan {out}, {digest}")
         if comment_file is not None:
             plan_file.write_text(comment_file, comment)
-        view = describe_roll(cluster.wanted, world, plan)
-        return replace(view, carried=artefact.carried), comment
+        return _with_changes(describe_roll(cluster.wanted, world, plan), checkup), comment
 
 
-def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact]:
+def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | None]:
     """Decide as :func:`decide_rollout`, and put together what reviewers need to know.
 
     The platform is asked while the zone is watched.
@@ -225,7 +232,7 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact]:
     options, config, wanted = cluster.options, cluster.config, cluster.wanted
     case = Case(Situation(wanted, world), checkup, *cluster.monitored_and_hook) if checkup else None
     now = cluster.clock.now()
-    return plan, compose(
+    artefact = compose(
         wanted,
         world,
         plan,
@@ -241,6 +248,7 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact]:
         created_at=now,
         expires_at=now + config.plans.max_age_hours * HOUR_S,
     )
+    return plan, artefact, checkup
 
 
 def current_settings(options: Options) -> dict[str, str]:
@@ -383,6 +391,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
             not plan.steps
             # A run may have been stopped while it updated the hypervisors.
             and not (is_begun and wanted.syncs_hypervisors)
+            and not (change.cloud is not None and change.cloud.is_due(world))
             and not is_unfinished(progress, wanted.image.digest, cluster.config.stages)
         ):
             remove_probes_document(cluster)
@@ -401,7 +410,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
                 probed="servers",
                 site=replace(cluster.site, reporter=cut),
                 followers=(cut,) if guard is None else (cut, guard),
-                staged=lambda stop, chronicle: _boundaries(cluster, chronicle, stop, notify),
+                staged=lambda stop, chronicle: _boundaries(change, chronicle, stop, notify),
             )
             if chronicle.ending != "finished":
                 title = f"zone {zone} on its way to {wanted.image.version}: {chronicle.ending}"
@@ -411,6 +420,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
             if outcome == "interrupted":
                 chronicle.ending, chronicle.go_on = "interrupted", options.again("rollout")
                 return change.report(title, notes=notes)
+            notes += change.verify_cloud()
             _notify(cluster, notify, change.run, "finished", title, *followed)
         cluster.forget_rollout()
         if guard is not None:
@@ -434,10 +444,10 @@ def _agree_on(
     from onebaton.report.tables import print_tables
     from onebaton.rollout.stages import itinerary
 
-    wanted, carried = cluster.wanted, checkup.carried if checkup is not None else ()
+    wanted = cluster.wanted
     while plan.steps and not itinerary(world, plan, wanted.image.digest).must_go_on:
         cluster.reporter.progress("")
-        print_tables(replace(describe_roll(wanted, world, plan), carried=carried), sys.stderr)
+        print_tables(_with_changes(describe_roll(wanted, world, plan), checkup), sys.stderr)
         sys.stderr.write("\n")
         confirm("carry this plan out")
         agreed, world = plan, cluster.observe()
@@ -576,13 +586,14 @@ def _progress(cluster: Cluster, *, is_begun: bool) -> Progress | None:
 
 
 def _boundaries(
-    cluster: Cluster, chronicle: Chronicle, stop: threading.Event, notify: Notify
+    change: Change, chronicle: Chronicle, stop: threading.Event, notify: Notify
 ) -> Boundaries:
-    """What happens between the stages of this rollout: pauses, approvals, hooks, notices."""
+    """What happens between the stages of this rollout: checks, pauses, approvals, hooks."""
     from onebaton.rollout.stages import Boundaries, Run, run_program
 
+    cluster = change.cluster
     options, image = cluster.options, cluster.wanted.image
-    return Boundaries(
+    boundaries = Boundaries(
         run=Run(
             zone=cluster.config.zone.name,
             version=image.version,
@@ -603,6 +614,9 @@ def _boundaries(
         run_program=partial(run_program, cluster.reporter),
         notify=notify,
     )
+    if change.cloud is not None:
+        boundaries.check_cloud = change.cloud.between_steps(cluster.wanted, chronicle, stop)
+    return boundaries
 
 
 def _approve(cluster: Cluster, by: str) -> None:
@@ -706,7 +720,8 @@ def abort(options: Options) -> ReportView:
         change.carry_out(world, lambda world: _plan_abort(cluster, begun, world))
         cluster.forget_rollout()
         title = f"zone {zone}: the rollout to {begun.image.version} is given up"
-        return change.report(title, nothing=("no node of it is left",))
+        notes = change.introduce_nodes() if begun.strategy == "swap" else ()
+        return change.report(title, notes=notes, nothing=("no node of it is left",))
 
 
 def _begun(cluster: Cluster, world: World) -> Wanted | None:

@@ -62,7 +62,9 @@ def _change_one(
         cluster = change.cluster
         wanted, _ = cluster.wanted_or_unbaked
         is_done = change.carry_out(cluster.look(), lambda world: plan(wanted, world, node))
-        return change.report(f"zone {cluster.config.zone.name}: {said[0 if is_done else 1]}")
+        notes = change.introduce_nodes() if is_done and word == "unpark" else ()
+        title = f"zone {cluster.config.zone.name}: {said[0 if is_done else 1]}"
+        return change.report(title, notes=notes)
 
 
 def ask_replace(options: Options, node: str) -> str:
@@ -105,6 +107,7 @@ def replace_node(options: Options, node: Node) -> ReportView:
         cluster.condemned.forget()
         return change.report(
             f"zone {cluster.config.zone.name}: the machine {node} is replaced",
+            notes=change.introduce_nodes(),
             nothing=(f"to replace the new machine too, run `{options.again(words)}` again",),
         )
 

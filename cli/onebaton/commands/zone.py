@@ -56,7 +56,7 @@ def init(
     name: Annotated[str, typer.Option("--name", help="The zone's name.")] = "lab",
     version: Annotated[
         str, typer.Option("--version", help="OpenNebula version to bake.")
-    ] = "6.10.5",
+    ] = "6.10.0",
     repository: Annotated[
         str | None,
         typer.Option(

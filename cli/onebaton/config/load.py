@@ -460,6 +460,17 @@ def _repository_components(config: ClusterConfig) -> Iterator[Conflict]:
         )
 
 
+def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
+    repository = config.image.repository
+    if repository.login is not None and not repository.url.startswith(("http://", "https://")):
+        yield "image.repository.login", "is for a repository on the web, not for a local folder"
+
+
+def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:
+    if config.inventory is not None:
+        yield from config.inventory.find_second_fates()
+
+
 def _encryption(config: ClusterConfig) -> Iterator[Conflict]:
     chosen = config.s3.encryption
     if config.s3.kms_key_id is not None and chosen != "aws:kms":
@@ -637,6 +648,8 @@ _RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _outage,
     _repository_key,
     _repository_components,
+    _repository_login,
+    _one_fate,
     _encryption,
     _signatures,
     _seeds,

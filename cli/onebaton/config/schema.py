@@ -16,6 +16,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, Field, ValidationInfo, field_validator
 
+from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.types import (
     Address,
     AwsId,
@@ -48,6 +49,7 @@ from onebaton.config.types import (
     Text,
     UserName,
     Version,
+    Volume,
     ZoneSize,
     absolute,
     files_are_here,
@@ -135,6 +137,9 @@ class RepositoryConfig(Section):
     """Components of the suite; none if the repository is flat."""
     key: ExistingFile | None = None
     """The repository's public key; required unless the repository is a local folder."""
+    login: SecretSource | None = None
+    """Where the repository's login comes from, as USER:PASSWORD. The vendor's Enterprise repository
+    needs one. It is used during the bake only, and is not in the image."""
 
     @field_validator("key")
     @classmethod
@@ -172,6 +177,9 @@ class PodmanConfig(Section):
     """The platform: podman, aws, kvm or module."""
     memory_mib: int = Field(default=1024, ge=256)
     """Memory of a node, in MiB."""
+    volumes: Many[Volume] = ()
+    """Directories of this machine that all nodes share, each as DIRECTORY:MOUNT_POINT. Containers
+    cannot mount network file systems. Clones do not get them."""
 
 
 class AwsSubnet(Section):
@@ -211,10 +219,10 @@ class AwsAccess(Section):
     operators: Some[Subnet]
     """Machines that run onebaton: they reach ssh and the API of each node."""
     clients: Many[Subnet] = ()
-    """Clients of the zone: they reach the API (XML-RPC and gRPC) and the services in
-    image.packages."""
+    """Clients of the zone: they reach the API (XML-RPC and gRPC), the services in image.packages,
+    and inventory.declared.ports."""
     hypervisors: Many[Subnet] = ()
-    """Hypervisors: they send monitoring data to the nodes."""
+    """Hypervisors: they send monitoring data to the nodes, and log in to them over ssh."""
 
 
 class AwsAddress(Section):
@@ -794,6 +802,11 @@ class ClusterConfig(Section):
     ssh: SshConfig
     database: DatabaseConfig = DatabaseConfig()
     oned: OnedConfig = OnedConfig()
+    inventory: InventoryConfig | None = None
+    """The fate of everything that the front-ends have and a fresh image lacks. `onebaton adopt` and
+    `onebaton inventory` propose it."""
+    verify: VerifyConfig | None = None
+    """The checks of the cloud after a rollout or a restore, and of `onebaton verify`."""
     rollout: RolloutConfig = RolloutConfig()
     plans: PlansConfig = PlansConfig()
     stages: StagesConfig = StagesConfig()
@@ -833,6 +846,11 @@ class ClusterConfig(Section):
         if value is None and "://" in info.data.get("state", ""):
             value = DEFAULT_STATE
         return value if value is None else absolute(value, info)
+
+    @property
+    def fates(self) -> InventoryConfig:
+        """The section ``inventory``; an empty one if the file has none."""
+        return self.inventory or InventoryConfig()
 
     @property
     def seed_place(self) -> str:

@@ -222,7 +222,7 @@ def _write_setting(
             f"{indent}# {line}"
             for line in textwrap.wrap(remarks[place], width, break_on_hyphens=False)
         )
-    line = f"{indent}{name}: {_flow(value)}"
+    line = f"{indent}{name}: {render_value(value)}"
     inside = any(key.startswith(f"{place}.") for key in remarks)
     if isinstance(value, Mapping) and (inside or not indent or len(line) > 80):
         yield f"{indent}{name}:"
@@ -232,15 +232,15 @@ def _write_setting(
         yield line
 
 
-def _flow(value: object) -> str:
+def render_value(value: object) -> str:
     """A value in one line of YAML."""
     if isinstance(value, Mapping):
-        return "{" + ", ".join(f"{key}: {_flow(one)}" for key, one in value.items()) + "}"
+        return "{" + ", ".join(f"{key}: {render_value(one)}" for key, one in value.items()) + "}"
     if isinstance(value, list | tuple):
-        return f"[{', '.join(map(_flow, value))}]"
+        return f"[{', '.join(map(render_value, value))}]"
     if isinstance(value, str) and _ADDRESS_OR_PATH.fullmatch(value):
         return value
-    return _yaml(value)
+    return _yaml(value).replace("${", "$${")
 
 
 def _describe(

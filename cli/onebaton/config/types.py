@@ -46,6 +46,8 @@ _INSTANCE_TYPE = r"^[a-z0-9-]+\.[a-z0-9-]+$"
 _AWS_OWNER = r"^(\d{12}|self|amazon)$"
 _TAG_KEY = r"^[A-Za-z0-9_.:/=+@ -]{1,128}$"
 _HOOK_WORD = r'^[^\s"\\]+$'
+_LINE = r"^[^\n]+$"
+_VOLUME = r"^/[^:,\n]*:/[^:,\n]+$"
 _PREFIX_PART = r"[A-Za-z0-9_][A-Za-z0-9._%+=-]*"
 
 #: What a text must look like, in words, by the pattern that checks it.
@@ -66,6 +68,8 @@ PATTERNS = {
     _INSTANCE_TYPE: "must be an instance type, such as m6i.large",
     _AWS_OWNER: "must be the number of an account (12 digits), self or amazon",
     _HOOK_WORD: "must hold no blanks, quotes or backslashes, which oned does not pass on",
+    _VOLUME: "must be two absolute paths with a colon between them, such as /srv/images:/mnt",
+    _LINE: "must be one line of text",
     _TAG_KEY: "must be the key of a tag: letters, digits and _.:/=+@- alone, 128 at most",
 }
 
@@ -232,6 +236,7 @@ Some = Annotated[
 ]
 
 Text = Annotated[str, StringConstraints(min_length=1)]
+Line = Annotated[str, StringConstraints(pattern=_LINE)]
 Name = Annotated[str, StringConstraints(pattern=_NAME)]
 Version = Annotated[str, StringConstraints(pattern=_VERSION)]
 Package = Annotated[str, StringConstraints(pattern=_PACKAGE)]
@@ -248,6 +253,7 @@ DeviceName = Annotated[str, StringConstraints(pattern=_DEVICE)]
 DatabaseName = Annotated[str, StringConstraints(pattern=_DATABASE, max_length=64)]
 DatabaseUser = Annotated[str, StringConstraints(pattern=_DATABASE, max_length=32)]
 HookWord = Annotated[str, StringConstraints(pattern=_HOOK_WORD)]
+Volume = Annotated[str, StringConstraints(pattern=_VOLUME)]
 Duration = Annotated[str, StringConstraints(pattern=_DURATION)]
 ParameterName = Annotated[str, StringConstraints(pattern=_PARAMETER_STORE)]
 SecretName = Annotated[str, StringConstraints(pattern=_SECRETS_MANAGER)]

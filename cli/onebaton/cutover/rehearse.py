@@ -23,7 +23,7 @@ from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.cutover.rules import refuse_losses
 from onebaton.cutover.trial_copy import AheadProof, Migrations
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Host, Image, Member, NodeSpec, NodeState, OnedbRun, World
+from onebaton.model import Host, Image, Member, NodeSpec, NodeState, OnedbRun, World, is_table
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.gates import large_enough, require_open, same_schema
@@ -474,7 +474,7 @@ def compare(
 def needless(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str, ...]:
     """Name the tables that were accepted to lose rows and lose none: the name may be mistyped."""
     lost = {table.name for table in tables if table.accepted}
-    named = {name for name in accepted if not name.startswith("/")}  # the others are files
+    named = {*filter(is_table, accepted)}
     return tuple(
         f"{name} was accepted to lose rows and loses none" for name in sorted(named - lost)
     )

@@ -16,6 +16,7 @@ from enum import StrEnum
 from functools import partial
 from typing import TypeVar
 
+from onebaton.config.inventory import is_accepted
 from onebaton.errors import OnebatonError
 from onebaton.model import (
     HOOKS,
@@ -29,7 +30,9 @@ from onebaton.model import (
     NodeState,
     RaftHook,
     Transients,
+    Undecided,
     World,
+    is_same_charset,
     speaks_grpc,
 )
 from onebaton.parallel import meanwhile, on_each
@@ -114,6 +117,7 @@ class Checkup:
     :param transients: ``None`` if the zone did not list them.
     :param changes: what an operator changed in configuration files; a text says why it is unknown
         whether that fits the wanted image.
+    :param undecided: what the machines have and new nodes would lack.
     """
 
     window_s: float
@@ -121,6 +125,7 @@ class Checkup:
     readings: Mapping[int, Reading]
     transients: Transients | None
     changes: tuple[ConfigChange, ...] | str = ()
+    undecided: tuple[Undecided, ...] = ()
 
     @property
     def carried(self) -> tuple[str, ...]:
@@ -128,6 +133,11 @@ class Checkup:
         if isinstance(self.changes, str):
             return (f"it is unknown what, because {self.changes}",)
         return tuple(str(one) for one in self.changes if not one.misfit)
+
+    @property
+    def lost(self) -> tuple[str, ...]:
+        """What the machines have and new nodes would lack, a line each."""
+        return tuple(f"new nodes will lack {one}" for one in self.undecided if not one.problem)
 
 
 @dataclass(frozen=True, slots=True)
@@ -419,10 +429,12 @@ def secrets(case: Case) -> Iterator[Result]:
     digests = case.facts(lambda facts: facts.secret_digest)
     groups = machines_by_value(digests)
     if len(groups) > 1:
+        files = differing({name: one.secret_files for name, one in case.machines.items()})
         yield blocker(
             "the secrets of the servers differ",
-            against(groups),
-            "Find out which one is right, and copy its /var/lib/one/.one to the others.",
+            "; ".join(f"{file}: {against(names)}" for file, names in files) or against(groups),
+            "Find out which server is right. Make these files in /var/lib/one/.one the same on "
+            "the others: copy them, and remove those that it does not have.",
         )
     yield from others_unknown(case, digests, "no digest of /var/lib/one/.one")
     yield seen(f"one digest of /var/lib/one/.one on {len(digests)} machines")
@@ -440,6 +452,22 @@ def schema(case: Case) -> Iterator[Result]:
         )
     yield from others_unknown(case, schemas, "no OpenNebula database was seen")
     yield seen(f"schema {_joined(set(schemas.values()))} on {len(schemas)} machines")
+
+
+@check(because="onebaton replays log records and migrates rows in the database's character set")
+def encoding(case: Case) -> Iterator[Result]:
+    """The connections of oned have the character set of its database."""
+    for name, machine in case.machines.items():
+        used, stored = machine.encoding, machine.database_charset
+        if used and stored and not is_same_charset(used, stored):
+            yield blocker(
+                f"oned on {name} uses another character set than its database has",
+                f"DB/ENCODING is {machine.encoding}, the database's is {machine.database_charset}",
+                "Text that is not ASCII would be corrupted. Convert the database and its tables, "
+                "until oned reads all names correctly without ENCODING in oned.conf.",
+            )
+    yield from not_examined(case)
+    yield seen("DB/ENCODING is not set, or is the database's")
 
 
 @check(because="different versions should run together only for the time of a roll", blocks=False)
@@ -729,16 +757,17 @@ def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Res
 def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> Iterator[Result]:
     """Compare a machine's hook with that of new nodes, which must move the same virtual IPs.
 
-    :param foreign: onebaton did not make the machine: its interfaces may have other names, and its
-        command was not chosen by the configuration.
+    :param foreign: onebaton did not make the machine: its interfaces and prefixes may be other
+        ones, and its command was not chosen by the configuration.
     """
     if hook.command is None:
         return
     arguments = " ".join(hook.arguments) or "empty"
     has, needs = hook.vips, wanted.vips
     if foreign:
-        has, needs = (tuple(("", address) for _, address in vips) for vips in (has, needs))
-    lost = [address for _, address in hook.vips if address not in {a for _, a in wanted.vips}]
+        has, needs = (tuple(("", a.partition("/")[0]) for _, a in vips) for vips in (has, needs))
+    kept = {address.partition("/")[0] for _, address in wanted.vips}
+    lost = [address for _, address in hook.vips if address.partition("/")[0] not in kept]
     if lost:
         yield blocker(
             f"a rollout would lose the virtual IP {', '.join(lost)}",
@@ -902,6 +931,28 @@ def own_configuration(case: Case) -> Iterator[Result]:
     yield seen("; ".join(map(str, changes)) or "nothing was changed")
 
 
+@check(because="a new node has only what its image and the section inventory give it")
+def inventory(case: Case) -> Iterator[Result]:
+    """Everything that was added to the machines has a fate."""
+    foreign = {member.host.name for member in case.members if member.node is None}
+    accepted = case.situation.wanted.cut.accepted
+    for one in case.checkup.undecided:
+        # On its own nodes onebaton only warns: their operator knows that they are replaced.
+        blocks = one.is_lost and not foreign.isdisjoint(one.servers)
+        found = blocker if blocks and not is_accepted(one.item, accepted) else warning
+        if one.problem:
+            way_out = "Repair that. `onebaton inventory --fetch` copies baked files again."
+            yield found(f"{one.item}: {one.problem}", str(one), way_out)
+        else:
+            yield found(
+                f"{one.item} has no fate, and new nodes would lack it",
+                f"{one.what} on {', '.join(one.servers)}",
+                f"Put it into inventory.{one.proposed} or another list: `onebaton inventory` "
+                "prints the section with all proposals.",
+            )
+    yield seen("nothing without a fate")
+
+
 @check(because="a follower forwards nothing to a leader that joined after its start", blocks=False)
 def known_servers(case: Case) -> Iterator[Result]:
     """Every follower knows all servers."""
@@ -1037,6 +1088,7 @@ def check_up(
     clock: Clock,
     window_s: float,
     compare: Callable[[], tuple[ConfigChange, ...] | str] = tuple,
+    take_inventory: Callable[[], tuple[Undecided, ...]] = tuple,
 ) -> Checkup:
     """Examine all members' machines, and ask all servers again ``window_s`` after ``world``.
 
@@ -1044,14 +1096,19 @@ def check_up(
     """
     began = world.read_at if world.read_at is not None else clock.monotonic()
     hosts = tuple(dict.fromkeys(member.host for member in world.members))
-    with meanwhile(compare) as comparing, meanwhile(lambda: _transients(api, world)) as listing:
+    with (
+        meanwhile(compare) as comparing,
+        meanwhile(take_inventory) as taking,
+        meanwhile(lambda: _transients(api, world)) as listing,
+    ):
         examinations = examine(hosts)
-        transients, changes = listing.result(), comparing.result()
+        transients, changes, undecided = listing.result(), comparing.result(), taking.result()
     rest = window_s - (clock.monotonic() - began)
     if rest > 0:
         clock.sleep(rest)
     readings = _read_again(api, world.members)
-    return Checkup(clock.monotonic() - began, examinations, readings, transients, changes)
+    took_s = clock.monotonic() - began
+    return Checkup(took_s, examinations, readings, transients, changes, undecided)
 
 
 def _transients(api: ZoneApi, world: World) -> Transients | None:

@@ -19,6 +19,7 @@ from onebaton.model import (
     Node,
     NodeState,
     RaftStatus,
+    Undecided,
     Vip,
     World,
     short_name,
@@ -52,7 +53,7 @@ class Drift:
 
 @dataclass(frozen=True, slots=True)
 class DriftView:
-    """What is not as the configuration says; ``notes`` say why that is expected now."""
+    """What is not as the configuration says; ``notes`` explain it, or are warnings."""
 
     zone_name: str
     to_version: str
@@ -63,7 +64,7 @@ class DriftView:
 
 @dataclass(frozen=True)
 class Sight:
-    """What was seen, and what it is compared with; :func:`look_closer` adds the last four.
+    """What was seen, and what it is compared with; :func:`look_closer` adds what it reads.
 
     :param monitored_at: where hypervisors are to send their monitoring.
     :param unbaked: why there is no wanted image; empty if there is one.
@@ -76,6 +77,8 @@ class Sight:
         read.
     :param pending: what Terraform would change although nothing is to change, a line each.
     :param strangers: what answers at unused addresses that are reserved for nodes, by address.
+    :param undecided: what was added to the machines, and has no fate.
+    :param has_inventory: the configuration has that section; without it, these are only warnings.
     """
 
     wanted: Wanted
@@ -89,6 +92,8 @@ class Sight:
     configured: Mapping[str, Configured | str] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
     strangers: Mapping[str, str] = field(default_factory=dict)
+    undecided: tuple[Undecided, ...] = ()
+    has_inventory: bool = False
 
     @cached_property
     def situation(self) -> Situation:
@@ -406,19 +411,34 @@ def vip(sight: Sight) -> Iterator[Deviation]:
     )
 
 
+def inventory(sight: Sight) -> Iterator[Deviation]:
+    way_back = "Undo it there, or give it a fate: `onebaton inventory` proposes one."
+    for one in sight.undecided if sight.has_inventory else ():
+        found = one.problem or f"{one.what}, added by hand"
+        yield (
+            f"{', '.join(one.servers)}: {one.item}",
+            "as the section inventory says",
+            found,
+            way_back,
+        )
+
+
 #: All comparisons, in the order in which their results are shown.
-AREAS = (members, nodes, images, terraform, configuration, versions, vip)
+AREAS = (members, nodes, images, terraform, configuration, inventory, versions, vip)
 
 
 def drift_view(sight: Sight, observed_at: float, under_way: UnderWay) -> DriftView:
     """Compare everything, and say if drift is expected because a change is half-done."""
     change = under_way.describe(sight.world)
+    notes = [f"{change}; drift is expected until its end"] if change else []
+    if not sight.has_inventory:
+        notes += [f"warning: new nodes would lack {one}" for one in sight.undecided]
     return DriftView(
         zone_name=sight.world.zone.name,
         to_version=sight.wanted.image.version,
         observed_at=observed_at,
         rows=tuple(Drift(area.__name__, *found) for area in AREAS for found in area(sight)),
-        notes=(f"{change}; drift is expected until its end",) if change else (),
+        notes=tuple(notes),
     )
 
 

@@ -12,8 +12,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+from onebaton.config.inventory import InventoryConfig
 from onebaton.config.schema import ImageConfig
 from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.image import baked
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.packer import SHOWN_LINES, Packer, PlatformBuild
 from onebaton.image.recipe import (
@@ -29,8 +31,9 @@ from onebaton.image.recipe import (
     public_url,
     script_order,
     select,
+    with_login,
 )
-from onebaton.model import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model import UNKNOWN_SCHEMA, Image, Schema, Secret
 from onebaton.ports import Clock, Platform, Reporter, TrialNode
 from onebaton.shell import script
 
@@ -74,6 +77,8 @@ class PackerBuilder:
     """Bakes images for one platform.
 
     :param folder: where build folders are made, e.g. ``STATE/bake``.
+    :param fates: says what is baked besides OpenNebula.
+    :param login: of the package repository, as ``USER:PASSWORD``.
     """
 
     def __init__(
@@ -83,8 +88,12 @@ class PackerBuilder:
         folder: Path,
         reporter: Reporter,
         clock: Clock,
+        *,
+        fates: InventoryConfig | None = None,
+        login: Secret | None = None,
     ) -> None:
-        self._image = image
+        self._image = image.model_copy(update={"repository": with_login(image.repository, login)})
+        self._fates = fates or InventoryConfig()
         self._platform = platform
         self._folder = folder.absolute()
         self._reporter = reporter
@@ -147,11 +156,11 @@ class PackerBuilder:
         # Look for Packer first: a missing program is then reported without waiting for the network.
         _ = platform.packer().version
         base = platform.base()
-        scripts = operators_scripts(image)
+        own = {**operators_scripts(image), baked.ARCHIVE: baked.pack(self._fates)}
         self._reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(image.repository, image.packages, image.version)
         wanted = tuple((package.name, package.version) for package in selection.wanted)
-        files = {**ingredients(image, platform.kind, selection.version), **scripts}
+        files = {**ingredients(image, platform.kind, selection.version), **own}
         files[TEMPLATE] = node_template(image, platform.kind, wanted, script_order(files))
         digests = {name: hashlib.sha256(content).hexdigest() for name, content in files.items()}
         for package in selection.release:
@@ -243,8 +252,8 @@ class TrialFailedError(StepFailedError):
         super().__init__(
             "the image was booted and is not fit for a node",
             details=problems,
-            resolution="Correct the packages or `image.scripts`, then bake again; the image was "
-            "removed.",
+            resolution="Correct the packages, `inventory.baked` or `image.scripts`, then bake "
+            "again; the image was removed.",
         )
 
 

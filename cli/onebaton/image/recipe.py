@@ -13,7 +13,7 @@ import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import unquote, urlsplit, urlunsplit
+from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
 import requests
 from debian.deb822 import Packages
@@ -21,6 +21,7 @@ from debian.debian_support import Version
 
 from onebaton.config.schema import ImageConfig, RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
+from onebaton.model import Secret
 from onebaton.parallel import within
 from onebaton.templates import part, render_template
 
@@ -125,6 +126,21 @@ def public_url(repository: RepositoryConfig) -> str:
     return urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2]))
 
 
+def with_login(repository: RepositoryConfig, login: Secret | None) -> RepositoryConfig:
+    """The repository with ``USER:PASSWORD`` in its address; ConfigError if the login is none."""
+    if login is None:
+        return repository
+    user, colon, password = login.reveal().partition(":")
+    if not (user and colon and password):
+        raise ConfigError(
+            "image.repository.login is not of the form USER:PASSWORD",
+            resolution="Correct the secret that it names.",
+        )
+    parts = urlsplit(public_url(repository))
+    netloc = f"{quote(user, safe='')}:{quote(password, safe='')}@{parts.netloc}"
+    return repository.model_copy(update={"url": urlunsplit(parts._replace(netloc=netloc))})
+
+
 def local_folder(repository: RepositoryConfig) -> Path:
     path = repository.url.removeprefix("file:")
     # file:///folder has an empty host name before its path.
@@ -157,7 +173,9 @@ def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> 
         raise ConfigError(
             f"OpenNebula {version} is not in the package repository {public_url(repository)}",
             details=[_versions_of(name, packages) for name in names],
-            resolution="Choose `image.version` among those, or another `image.repository`.",
+            resolution="Choose `image.version` among those, or another `image.repository`. The "
+            "vendor has most patch releases only in its Enterprise repository, which needs "
+            "`image.repository.login`.",
         )
     newest = max(complete, key=Version)
     chosen = {package.name: package for package in release if package.version == newest}
@@ -289,6 +307,8 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
         if answer.ok:
             return content
         problem = f"{answer.status_code} {answer.reason}"
+        if answer.status_code in (requests.codes.unauthorized, requests.codes.forbidden):
+            problem += ": it needs a valid login in `image.repository.login`"
     except TimeoutError:
         problem = f"not complete after {DOWNLOAD_TIMEOUT_S:g} s"
     except requests.RequestException as error:

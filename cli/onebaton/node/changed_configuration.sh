@@ -1,10 +1,16 @@
 # shellcheck shell=bash
 # Print an archive of what was changed in OpenNebula's configuration on this machine: changed and
-# added files as they are, the originals of changed and removed ones below original/, and the
-# digests of all originals in the file "digests", because not every original may be found. The file
-# "mounts" has a line of fstab(5) for each network file system below /var/lib/one.
+# added files and links as they are, the originals of changed and removed files below original/, and
+# the digests of all originals in the file "digests", because not every original may be found.
+#
+# Further files: "mounts" has a line of fstab(5) for each network file system below /var/lib/one;
+# "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine.
 #
 # A machine that onebaton made has the originals in an archive. On others, the packages have them.
+: "${vips:?}"
+source packages.sh
+source read_conf.sh
+
 cd / || exit
 folders=(etc/one var/lib/one/remotes)
 kept=usr/share/onebaton/configuration.tar.gz
@@ -16,51 +22,54 @@ files() {
   find -H "${folders[@]}" -type f ! -name '*.pyc' ! -name '*.onebaton-dist*' -print0 2>/dev/null ||
     true
 }
-packages() {
-  dpkg-query -W -f='${db:Status-Status} ${Package}\n' 'opennebula*' | sed -n 's/^installed //p'
-}
-packaged_digests() {
-  local names name
-  mapfile -t names < <(packages)
-  dpkg-query -W -f='${Conffiles}\n' "${names[@]}" | awk '$3 != "obsolete" { print $2 "  " $1 }'
-  for name in "${names[@]}"; do
-    sed 's,  ,  /,' "/var/lib/dpkg/info/$name.md5sums" 2>/dev/null || true
-  done
-}
-# Unpack the originals of the files in a list from their packages: those that apt has kept, or that
-# it can still download. Without a way to them this takes 40 s at most: the script is ended after 60.
+links() { find -H "${folders[@]}" -type l -printf '%p\t%l\n' 2>/dev/null || true; }
+# Lines of the first file that are not in the second.
+only_in() { awk 'FILENAME == ARGV[1] { other[$0]; next } !($0 in other)' "$2" "$1"; }
+# Unpack the originals of the files in a list from their packages: those that are cached, or can
+# still be downloaded. Without a way to them this takes 40 s at most: the script is ended after 60.
 unpack_originals() {
-  local file name version package
+  local file name package places=(/var/cache/apt/archives /var/cache/dnf /var/cache/yum "$scratch")
   while read -r file; do
-    name=$(dpkg -S "/$file" 2>/dev/null | sed 's/[:,].*//; q') || true
+    name=$(package_of "/$file" 2>/dev/null) || true
     [ -n "$name" ] && echo "$name" >> "$scratch/owners" && echo "./$file" >> "$scratch/of-$name"
   done
   for name in $(sort -u "$scratch/owners" 2>/dev/null); do
-    version=$(dpkg-query -W -f='${Version}' "$name")
-    package=$(find /var/cache/apt/archives -name "${name}_${version//:/%3a}_*.deb" -print -quit)
+    package=$(find_package "$name" "${places[@]}")
     if [ -z "$package" ] && [ "$SECONDS" -lt 20 ]; then
-      (cd "$scratch" && timeout 20 apt-get -q download "$name=$version" >/dev/null 2>&1) || true
-      package=$(find "$scratch" -name "${name}_*.deb" -print -quit)
+      (cd "$scratch" && download_package "$name" >/dev/null 2>&1) || true
+      package=$(find_package "$name" "$scratch")
     fi
-    [ -z "$package" ] || dpkg-deb --fsys-tarfile "$package" |
+    [ -z "$package" ] || package_archive "$package" |
       tar -x -f - -C "$scratch/original" -T "$scratch/of-$name" 2>/dev/null || true
   done
 }
+names_this_machine() {
+  local name address
+  name=$(hostname_setting /etc/one/oned.conf)
+  [ -n "$name" ] || return 1
+  [ "${name%%.*}" != "${HOSTNAME%%.*}" ] || return 0
+  for address in $(timeout 5 getent ahostsv4 "$name" | cut -d ' ' -f 1 | sort -u); do
+    if [[ " $vips " != *" $address "* && -n $(ip -o address show to "$address/32") ]]; then return 0; fi
+  done
+  return 1
+}
 
+links > "$scratch/links"
 if [ -e "$kept" ]; then
   digest=sha256sum
   tar -x -z -f "$kept" -C "$scratch/original"
   (cd "$scratch/original" && files | xargs -0 -r sha256sum) > "$scratch/all"
+  only_in "$scratch/links" <(cd "$scratch/original" && links) | cut -f 1 > "$scratch/changed"
 else
-  digest=md5sum
-  packaged_digests | sed -n -E "s,  /(etc/one|var/lib/one/remotes)/,  \1/,p" |
+  digest=$(digest_program)
+  mapfile -t packages < <(opennebula_packages)
+  packaged_digests "${packages[@]}" | sed -n -E "s,  /(etc/one|var/lib/one/remotes)/,  \1/,p" |
     sort -u > "$scratch/all"
+  only_in <(cut -f 1 "$scratch/links") <(packaged_paths "${packages[@]}" | cut -c 2-) > "$scratch/changed"
 fi
 files | xargs -0 -r "$digest" > "$scratch/present"
-# Lines of the first file that are not in the second.
-only_in() { awk 'NR == FNR { other[$0]; next } !($0 in other)' "$2" "$1"; }
 only_in "$scratch/all" "$scratch/present" > "$scratch/digests"
-only_in "$scratch/present" "$scratch/all" | cut -d ' ' -f 3- > "$scratch/changed"
+only_in "$scratch/present" "$scratch/all" | cut -d ' ' -f 3- >> "$scratch/changed"
 cut -d ' ' -f 3- "$scratch/digests" > "$scratch/wanted"
 [ -e "$kept" ] || unpack_originals < "$scratch/wanted"
 # The migrators from OpenNebula 6 read it (docs/opennebula.md, "Schema").
@@ -74,11 +83,13 @@ while read -r source place kind _; do
     END { exit !found }' etc/fstab ||
     echo "$source $place $kind _netdev 0 0"
 done < /proc/mounts > "$scratch/mounts"
+tail -n 1 var/lib/one/remotes/VERSION > "$scratch/version" 2>/dev/null || true
 {
-  echo digests
-  echo mounts
+  printf '%s\n' digests mounts version
+  if names_this_machine; then touch "$scratch/own-hostname"; echo own-hostname; fi
   while read -r file; do
     [ ! -e "$scratch/original/$file" ] || echo "original/$file"
   done < "$scratch/wanted"
 } > "$scratch/found"
+sort -u -o "$scratch/changed" "$scratch/changed"
 tar -c -f - --verbatim-files-from -C / -T "$scratch/changed" -C "$scratch" -T "$scratch/found"

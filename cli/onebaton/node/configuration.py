@@ -31,22 +31,27 @@ MOUNTS = "/etc/fstab"
 #: The path that is reported if the changes on a machine cannot be read at all.
 _FOLDER = "/etc/one"
 #: Files in the grammar of ``oned.conf``.
-_STATEMENTS = ("etc/one/oned.conf", "etc/one/monitord.conf")
+_ONED_CONF = "etc/one/oned.conf"
+_STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.oned_conf.merge` begins with (``packaged_conf.sh``).
-_BASIS = {"etc/one/oned.conf": "etc/one/oned.conf.onebaton-dist"}
+_BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
 #: Read by the migrators of the next release, which does not have them any more.
-_FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
+FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A configuration file, with its owner's and its group's name."""
+    """A configuration file, with its owner's and its group's name.
+
+    :param link: it is a symbolic link, and the content is its target.
+    """
 
     content: bytes
     mode: int = 0o640
     owner: str = "root"
     group: str = "oneadmin"
+    link: bool = False
 
     @property
     def text(self) -> str:
@@ -64,16 +69,20 @@ Files = Mapping[str, File]
 class Edited:
     """What differs on a server, as ``changed_configuration.sh`` found it.
 
-    :param present: changed and added files.
+    :param present: changed and added files and links.
     :param originals: changed and removed files as they were, as far as they could be found.
     :param digests: SHA-256 or MD5 of every changed and removed file as it was.
     :param mounts: a line of ``fstab(5)`` for each network file system below ``/var/lib/one``.
+    :param version: of OpenNebula there; empty if it is not known.
+    :param migrated: files that ``onecfg`` has taken to the new release.
     """
 
     present: Files
     originals: Files
     digests: Mapping[str, str]
     mounts: tuple[str, ...] = ()
+    version: str = ""
+    migrated: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,13 +100,16 @@ class Inheritance:
 
 
 def read_files(archive: bytes) -> dict[str, File]:
-    """The files of a tar archive, packed or not."""
+    """The files and symbolic links of a tar archive, packed or not."""
+    files = {}
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        return {
-            one.name: File(content.read(), one.mode, one.uname, one.gname)
-            for one in tar
-            if (content := tar.extractfile(one)) is not None
-        }
+        for one in tar:
+            if one.issym():
+                target = one.linkname.encode("utf-8", "surrogateescape")
+                files[one.name] = File(target, one.mode, one.uname, one.gname, link=True)
+            elif (content := tar.extractfile(one)) is not None:
+                files[one.name] = File(content.read(), one.mode, one.uname, one.gname)
+    return files
 
 
 def pack_files(files: Files) -> bytes:
@@ -108,6 +120,8 @@ def pack_files(files: Files) -> bytes:
             member = tarfile.TarInfo(name)
             member.size, member.mode = len(file.content), file.mode
             member.uname, member.gname = file.owner, file.group
+            if file.link:
+                member.type, member.size, member.linkname = tarfile.SYMTYPE, 0, file.text
             tar.addfile(member, io.BytesIO(file.content))
     return packed.getvalue()
 
@@ -116,8 +130,12 @@ def read_edited(archive: bytes) -> Edited:
     """Read the output of ``changed_configuration.sh``; LookupError or ValueError if it is none."""
     files = read_files(archive)
     pairs = (line.split("  ", 1) for line in files.pop(_DIGESTS).text.splitlines())
-    # Backups of an earlier onebaton have no such file.
+    # Backups of an earlier onebaton have no such files.
     mounts = files.pop(_MOUNTS, File(b"")).text.splitlines()
+    version = files.pop("version", File(b"")).text.strip()
+    if files.pop("own-hostname", None) and (conf := files.get(_ONED_CONF)):
+        # Each new node is given its own.
+        files[_ONED_CONF] = conf.with_text(oned_conf.without(conf.text, "HOSTNAME"))
     return Edited(
         present={name: one for name, one in files.items() if not name.startswith(_ORIGINAL)},
         originals={
@@ -127,6 +145,7 @@ def read_edited(archive: bytes) -> Edited:
         },
         digests={name: digest for digest, name in pairs},
         mounts=tuple(mounts),
+        version=version,
     )
 
 
@@ -147,23 +166,27 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
         present, new = edited.present.get(name), fresh.get(name)
         if present == new or (present and new and present.content == new.content):
             continue  # the image has this change already
-        if name in _FOR_MIGRATORS and present is not None and name not in edited.digests:
-            # It was not changed: this file is always in the archive.
-            files |= {name: present} if new is None else {}
+        if name in FOR_MIGRATORS and present is not None and new is None:
+            files[name] = present
+            changes += [ConfigChange(f"/{name}", "changed")] if name in edited.digests else []
             continue
+        if name in FOR_MIGRATORS and name not in edited.digests:
+            continue  # it is always in the archive, changed or not
         original = edited.originals.get(name)
-        if original is None and new is not None and _has_digest(new, edited.digests.get(name)):
+        if original is None and new is not None and has_digest(new, edited.digests.get(name)):
             original = new
         if present is None:
             what, file = "removed", None
             is_same = original and new and original.content == new.content
             misfit = "" if is_same else "the image has another version of it"
             removed += [] if misfit else [name]
+        elif present.link:
+            what, file, misfit = f"link to {present.text}", present, ""
         elif name not in edited.digests:
             what, file = "added", present if new is None else None
             misfit = "" if new is None else "the image has another file of this name"
         else:
-            what, misfit, file = _carry(name, original, present, new)
+            what, misfit, file = _carry(name, original, present, new, name in edited.migrated)
         if what:
             changes.append(ConfigChange(f"/{name}", what, misfit))
         if file is not None:
@@ -174,18 +197,22 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
 
 
 def _carry(
-    name: str, original: File | None, present: File, new: File | None
+    name: str, original: File | None, present: File, new: File | None, is_migrated: bool
 ) -> tuple[str, str, File | None]:
     """Make the changes of one file in the image's version of it.
 
+    :param is_migrated: ``present`` is a file of the new release, and can replace the image's.
     :returns: what was changed, why that does not fit, and the file with all changes that do.
     """
     if new is None:
         return "changed", "the image has no such file", None
-    if original is None:
+    if original is None and not is_migrated:
         return "changed", "the package that it came with was not found", None
+    original = original or new
     if name not in _STATEMENTS:
         text = merge_lines(original.text, present.text, new.text)
+        if text is None and is_migrated:
+            return "changed; onecfg's file replaces the image's", "", present
         if text is None:
             return "changed", "the image has other lines at the same places", None
         return "changed", "", present.with_text(text)
@@ -198,7 +225,7 @@ def _carry(
     )
 
 
-def _has_digest(file: File, digest: str | None) -> bool:
+def has_digest(file: File, digest: str | None) -> bool:
     """Whether this is the content of which ``digest`` is the MD5 (packages) or the SHA-256."""
     kinds = (hashlib.sha256, partial(hashlib.md5, usedforsecurity=False))
     return any(kind(file.content).hexdigest() == digest for kind in kinds)

@@ -4,6 +4,7 @@
 source sql.sh
 source unit.sh
 source read_conf.sh
+source secret_digest.sh
 
 conf=/etc/one/oned.conf
 as_oneadmin() { runuser -u oneadmin -- "$@" </dev/null >/dev/null 2>&1; }
@@ -17,7 +18,7 @@ may_take_vips() {
   done
 }
 coded() { echo "$1=$(base64 -w 0)"; }
-section "$conf" 'RAFT|RAFT_LEADER_HOOK|RAFT_FOLLOWER_HOOK' | coded config
+section "$conf" 'DB|RAFT|RAFT_LEADER_HOOK|RAFT_FOLLOWER_HOOK' | coded config
 for role in LEADER FOLLOWER; do
   command=$(section "$conf" "RAFT_${role}_HOOK" |
     sed -n 's/.*COMMAND[ \t]*=[ \t]*"\{0,1\}\([^",]*\).*/\1/Ip' | sed -n 1p)
@@ -44,5 +45,7 @@ sizes=$(sql -e "SELECT COALESCE(SUM(IF(table_name = 'logdb', data_length + index
   COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables
   WHERE table_schema = '$database'" 2>/dev/null || true)
 echo "sizes=$sizes"
+echo "charset=$(sql "$database" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
+secret_files | sed -E 's,^(\w+)  \./(.*),secret_\2=\1,'
 timeout 5 timedatectl show -p NTPSynchronized 2>/dev/null || true
 echo "time=$(date +%s.%N)"

@@ -192,6 +192,9 @@ def parse_examination(output: str, *, now: float) -> Examination:
         monitor_address=conf.get("NETWORK/MONITOR_ADDRESS"),
         config_digests=tuple(sorted(digests.items())),
         leftovers=tuple(text for key, text in values.items() if key.startswith("left_")),
+        encoding=conf.get("DB/ENCODING", ""),
+        database_charset=values.get("charset", ""),
+        secret_files={key[7:]: text for key, text in values.items() if key.startswith("secret_")},
     )
 
 
@@ -257,7 +260,8 @@ class Configurations:
             election_timeout_ms=self.config.oned.election_timeout_ms,
         )
         found = oned_conf.settings(managed, file="the rendered part of oned.conf")
-        return {name: value for name, value in found.items() if name != PASSWORD}
+        free = (PASSWORD, *oned_conf.DEFAULTS)
+        return {name: value for name, value in found.items() if name not in free}
 
 
 def parse_configured(output: str) -> Configured:

@@ -36,10 +36,11 @@ note parked /var/lib/onebaton/parked
 note known /var/lib/onebaton/known-servers
 note next /var/lib/onebaton/known-servers.next
 echo "config=$(section /etc/one/oned.conf 'FEDERATION|RAFT' | base64 -w 0)"
-# File systems of other kinds are shared storage, and are not searched.
+# File systems of other kinds are shared storage, and are not searched. Hidden files are the
+# drivers' own marks, such as .monitor.
 own=(-false)
 for kind in ext2 ext3 ext4 xfs btrfs zfs overlay; do own+=(-o -fstype "$kind"); done
-images=$(find -H /var/lib/one/datastores ! \( "${own[@]}" \) -prune -o -type f -print -quit 2>/dev/null || true)
+images=$(find -H /var/lib/one/datastores \( ! \( "${own[@]}" \) -o -name '.*' \) -prune -o -type f -print -quit 2>/dev/null || true)
 if [ -n "$images" ]; then echo stores=local; else echo stores=none; fi
 said=$(sql <<< "$questions")
 read -r blocks size < <(stat -f -c '%a %S' "${said%%$'\n'*}")

@@ -1,7 +1,6 @@
 """Front-end machines over ssh: the port ``FrontEnds`` on real nodes."""
 
 import base64
-import os
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -20,8 +19,11 @@ from onebaton.model import (
     Server,
     Zone,
 )
-from onebaton.node import configuration, object_xml, oned_conf, raft_log
+from onebaton.node import carried, object_xml, oned_conf, raft_log
+from onebaton.node.archives import read_archive
+from onebaton.node.declared import apply_declared
 from onebaton.node.facts import ask_each, facts_script, parse_facts, understand
+from onebaton.node.inherit import ConfigurationCopier
 from onebaton.node.mariadb import literal
 from onebaton.node.seed import Seeding
 from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
@@ -32,8 +34,6 @@ from onebaton.ports import FrontEnds
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
 #: ``3@10.0.0.21``, separated by blanks. The same name with ``.next`` is for the next start.
 KNOWN_SERVERS = "/var/lib/onebaton/known-servers"
-#: Secrets are held in memory; a larger folder holds something else.
-LIMIT_BYTES = 64 * 1024 * 1024
 SECRETS_TIMEOUT_S = 60.0
 FACTS_TIMEOUT_S = 20.0
 #: For shipping the records that were written since the seed: usually few, after a weekend many.
@@ -81,14 +81,16 @@ def write_auth(ssh: Ssh, host: Host, user: str, password: Secret) -> None:
 
 @dataclass(frozen=True, slots=True)
 class FrontEndFiles:
-    """What a front-end has besides its database, as two archives that hold secrets.
+    """What a front-end has besides its database, as archives that hold secrets.
 
     :param secrets: its ``.one`` and ``.ssh``.
     :param configuration: what was changed there, as ``changed_configuration.sh`` prints it.
+    :param carried: what ``inventory.carried`` names; empty if nothing.
     """
 
     secrets: bytes
     configuration: bytes
+    carried: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,27 +129,34 @@ class SshFrontEnds(OnedService, FrontEnds):
 
     # Secrets: copied from node to node through memory, never onto a disk of this machine
 
-    def read_files(self, host: Host) -> FrontEndFiles:
-        """Read what a backup needs besides the database."""
-        return FrontEndFiles(self._read_secrets(host), self._read_configuration(host))
+    def read_files(self, host: Host, others: Sequence[Host] = ()) -> FrontEndFiles:
+        """Read what a backup needs besides the database.
+
+        :param others: machines that may have further carried files; theirs count first.
+        """
+        carried_files = carried.read_carried(self.ssh, [*others, host], self.config.fates)
+        return FrontEndFiles(self._read_secrets(host), self._copier.read(host), carried_files)
 
     def write_files(self, files: FrontEndFiles, target: Host, *, accepted: Collection[str]) -> None:
-        """Put secrets and changed configuration files in place that were read on another node.
+        """Put secrets and other files in place that were read on another node.
 
         :param accepted: as for :meth:`inherit_configuration`, which says what it raises.
         """
         self._write_secrets(files.secrets, target)
-        self._inherit(files.configuration, "the backup", [target], accepted)
+        self._apply_inventory(files.carried, target)
+        self._copier.write(files.configuration, [target], accepted)
 
     def _read_secrets(self, host: Host) -> bytes:
         script = shell.script("node/pack_secrets.sh")
-        return self._read_archive(host, script, f"reading the secrets of {host.name}")
+        return read_archive(self.ssh, host, script, f"reading the secrets of {host.name}")
 
     def _write_secrets(self, packed: bytes, target: Host) -> str | None:
         """Unpack an archive of secrets; returns their digest."""
         done = self.ssh.run(
             target,
-            shell.script("node/unpack_secrets.sh"),
+            shell.script(
+                "node/unpack_secrets.sh", names=",".join([target.address, *self._vips.split()])
+            ),
             stdin=packed,
             timeout_s=SECRETS_TIMEOUT_S,
             what="putting secrets in place",
@@ -170,105 +179,32 @@ class SshFrontEnds(OnedService, FrontEnds):
                     "writes to that folder.",
                 )
 
-    def _read_archive(self, source: Host, script: str, what: str) -> bytes:
-        """What a script prints; its files may hold secrets."""
-        # By pipe() and not run(), whose errors show the output.
-        packed = bytearray()
-        with self.ssh.pipe(source, script, stdin=False, timeout_s=SECRETS_TIMEOUT_S) as pipe:
-            while part := os.read(pipe.stdout.fileno(), 1 << 20):
-                packed += part
-                if len(packed) > LIMIT_BYTES:
-                    raise StepFailedError(
-                        f"{what}: more than {LIMIT_BYTES >> 20} MiB",
-                        resolution="Move files that do not belong there out of /etc/one, and out "
-                        "of .one, .ssh and remotes in /var/lib/one.",
-                    )
-            pipe.finish(timeout_s=SECRETS_TIMEOUT_S, what=what)
-        return bytes(packed)
-
     def set_password(self, host: Host, user: str, password: Secret) -> None:
         write_auth(self.ssh, host, user, password)
 
     # What an operator changed
 
-    def changed_configuration(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
-        return _inheritance(self._read_configuration(host), host.name, image).changes
+    @property
+    def _copier(self) -> ConfigurationCopier:
+        return ConfigurationCopier(self.ssh, self.config, self.reporter)
 
-    def _read_configuration(self, host: Host) -> bytes:
-        script = shell.script("node/changed_configuration.sh")
-        return self._read_archive(host, script, f"reading the configuration files of {host.name}")
+    def changed_configuration(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+        return self._copier.compare(host, image)
 
     def inherit_configuration(
         self, source: Host, targets: Sequence[Host], *, accepted: Collection[str]
     ) -> None:
-        try:
-            edited = self._read_configuration(source)
-        except StepFailedError as error:
-            if configuration.unread(error).blocks(accepted):
-                raise
-            self.reporter.warn(
-                "nothing of /etc/one is carried over, and no network file system is mounted: "
-                f"{error.message}"
-            )
-            return
-        self._inherit(edited, source.name, targets, accepted)
+        self._copier.copy(source, targets, accepted)
 
-    def _inherit(
-        self, edited: bytes, source: str, targets: Sequence[Host], accepted: Collection[str]
-    ) -> None:
-        mounts = understand(source, lambda: configuration.read_edited(edited)).mounts
-        if mounts and configuration.MOUNTS not in accepted:
-            self._mount(mounts, targets)
-        names = ", ".join(target.name for target in targets)
-        script = f"cat {configuration.OF_IMAGE} 2>/dev/null || true"
-        image = self._read_archive(targets[0], script, f"reading the files of {names}")
-        if not image:
-            self.reporter.warn(
-                f"what was changed in configuration files is not carried over to {names}: their "
-                "image was baked by an earlier onebaton"
-            )
-            return
-        found = _inheritance(edited, source, image)
-        if lost := [one for one in found.changes if one.blocks(accepted)]:
-            raise RefusedError(
-                f"changed configuration files of {source} do not fit the new image",
-                details=[f"{one}: {one.misfit}" for one in lost],
-                resolution=configuration.WAY_OUT,
-            )
-        if not found.files and not found.removed:
-            return
-        script = shell.script("node/write_configuration.sh", removed="\n".join(found.removed))
-        for target in targets:
-            self.ssh.run(
-                target,
-                script,
-                stdin=configuration.pack_files(found.files),
-                timeout_s=SECRETS_TIMEOUT_S,
-                what="writing configuration files",
-            )
-        for change in found.changes:
-            if not change.misfit:
-                self.reporter.note(f"carried over to {names}: {change}")
+    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+        archive = carried.read_carried(self.ssh, sources, self.config.fates)
+        on_all(targets, partial(self._apply_inventory, archive))
 
-    def _mount(self, mounts: Sequence[str], targets: Sequence[Host]) -> None:
-        script = shell.script("node/mount.sh", mounts="\n".join(mounts))
-        for target in targets:
-            try:
-                self.ssh.run(
-                    target,
-                    script,
-                    timeout_s=SHORT_TIMEOUT_S * (len(mounts) + 1),
-                    what="mounting file systems",
-                )
-            except StepFailedError as error:
-                raise StepFailedError(
-                    f"{target.name} cannot mount a file system that the old servers have",
-                    details=[*mounts, *error.details],
-                    resolution="Let a script of image.scripts install what it needs (for NFS: "
-                    "apt-get install -y nfs-common), and bake again; or do without it: "
-                    f"--accept-loss {configuration.MOUNTS}",
-                ) from error
-            self.reporter.note(f"mounted on {target.name}: {', '.join(mounts)}")
+    def _apply_inventory(self, archive: bytes, target: Host) -> None:
+        # The files come first: a mount may need its credentials.
+        if archive:
+            carried.write_carried(self.ssh, target, archive, self.config.fates)
+        apply_declared(self.ssh, target, self.config.fates.declared)
 
     # The database
 
@@ -341,7 +277,7 @@ class SshFrontEnds(OnedService, FrontEnds):
         )
         monitored_at = self.config.zone.monitored_at
         contents = [
-            oned_conf.merge(packaged, managed),
+            oned_conf.with_hostname(oned_conf.merge(packaged, managed), host.address, self.config),
             oned_conf.set_attribute(
                 monitord, "NETWORK", "MONITOR_ADDRESS", monitored_at, file="monitord.conf"
             ),
@@ -395,17 +331,3 @@ class SshFrontEnds(OnedService, FrontEnds):
     def note_parked(self, host: Host, at: float | None) -> None:
         script = shell.script("node/note_parked.sh", at="" if at is None else f"{at:.3f}")
         self._run(host, script, "noting that it is parked")
-
-
-def _inheritance(edited: bytes, source: str, image: bytes) -> configuration.Inheritance:
-    """Which of the changes in an archive new nodes take over.
-
-    :param source: where it is from, for messages.
-    :param image: archive of the new nodes' own files.
-    """
-    return understand(
-        source,
-        lambda: configuration.inherit(
-            configuration.read_edited(edited), configuration.read_files(image)
-        ),
-    )

@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 
 from onebaton.config.schema import AwsConfig, ClusterConfig
 from onebaton.errors import StepFailedError
@@ -28,6 +29,18 @@ MANAGED = (
     "LISTEN_ADDRESS",
     "PORT",
 )
+#: The attributes of these statements that onebaton owns. An operator's other ones are kept.
+#: ``TIMEOUT`` is for SQLite only.
+OWNED = {
+    "DB": ("BACKEND", "SERVER", "PORT", "USER", "PASSWD", "DB_NAME", "TIMEOUT"),
+    "FEDERATION": ("MODE", "ZONE_ID", "SERVER_ID", "MASTER_ONED"),
+    "RAFT": (
+        *("LIMIT_PURGE", "LOG_RETENTION"),
+        *("ELECTION_TIMEOUT_MS", "BROADCAST_TIMEOUT_MS", "XMLRPC_TIMEOUT_MS"),
+    ),
+}
+#: Values of other attributes of these statements, unless an operator or the image sets them.
+DEFAULTS = {"DB/CONNECTIONS": "25", "DB/COMPARE_BINARY": "no", "RAFT/LOG_PURGE_TIMEOUT": "60"}
 
 
 class ConfigSyntaxError(StepFailedError):
@@ -144,6 +157,7 @@ def merge(packaged: str, managed: str) -> str:
     """A packaged ``oned.conf`` with the managed statements in it.
 
     Each replaces all statements of its name, at the place of the first, or is added at the end.
+    Attributes that onebaton does not own are kept.
     """
     wanted: dict[str, str] = {}
     for statement in parse(managed, file="the rendered part of oned.conf"):
@@ -163,7 +177,54 @@ def merge(packaged: str, managed: str) -> str:
     missing = [text for name, text in wanted.items() if name not in first]
     if missing:
         merged = merged.rstrip("\n") + "\n\n" + "\n\n".join(missing) + "\n"
+    written = settings(merged, file="oned.conf")
+    for setting, value in _unowned(statements).items():
+        if written.get(setting) != value:
+            merged = set_attribute(merged, *_split(setting), value, file="oned.conf")
     return merged
+
+
+def _unowned(statements: Sequence[Statement]) -> dict[str, str]:
+    """Attributes of managed statements that onebaton does not own, e.g. ``DB/ENCODING``."""
+    return {
+        f"{name}/{key}": value
+        for name, owned in OWNED.items()
+        if (statement := find(statements, name)) is not None
+        for key, value in _attributes(statement).items()
+        if key not in owned
+    }
+
+
+def _split(setting: str) -> tuple[str, str]:
+    name, _, attribute = setting.partition("/")
+    return name, attribute
+
+
+def without(text: str, name: str) -> str:
+    """An ``oned.conf`` without the statements of this name."""
+    for statement in reversed(parse(text, file="oned.conf")):
+        if statement.name == name:
+            text = text[: statement.start] + text[statement.end :]
+    return text
+
+
+def choose_hostname(present: str, address: str, config: ClusterConfig) -> str:
+    """A node's ``HOSTNAME``, by which hypervisors log in to it: its address needs no DNS record.
+
+    :param present: what the image or the old servers set. It stays, unless it is the address of a
+        single machine.
+    """
+    try:
+        is_shared = IPv4Address(present) not in config.network.subnet
+    except ValueError:
+        is_shared = bool(present)
+    return present if is_shared or present in {v.address for v in config.zone.vips} else address
+
+
+def with_hostname(text: str, address: str, config: ClusterConfig) -> str:
+    """An ``oned.conf`` with the result of :func:`choose_hostname`."""
+    name = choose_hostname(settings(text, file="oned.conf").get("HOSTNAME", ""), address, config)
+    return without(text, "HOSTNAME").rstrip("\n") + f"\n\nHOSTNAME = {quote(name)}\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +249,7 @@ _MANAGED_ATTRIBUTE = ("NETWORK", "MONITOR_ADDRESS")
 def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOver:
     """Make the changes between two texts in a third one, statement by statement.
 
-    Statements that onebaton sets are left out. Comments are not carried over.
+    What onebaton owns is left out. Comments are not carried over.
     """
     texts = [parse(text, file=file) for text in (original, present, new)]
     counts = [Counter(one.name for one in statements) for statements in texts]
@@ -212,6 +273,11 @@ def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOv
         edits += made or []
     for start, end, text in sorted(edits, reverse=True):
         new = new[:start] + text + new[end:]
+    packaged, _, fresh = (DEFAULTS | _unowned(statements) for statements in texts)
+    for setting, value in _unowned(texts[1]).items():
+        if value not in (packaged.get(setting), fresh.get(setting)):
+            new = set_attribute(new, *_split(setting), value, file=file)
+            changed[setting] = None
     return CarriedOver(new, tuple(changed), tuple(misfits))
 
 
@@ -324,6 +390,7 @@ def render_managed(
     zone, oned = config.zone, config.oned
     leader, follower = hook_of(config, "leader"), hook_of(config, "follower")
     variables = {
+        "default": DEFAULTS,
         "zone_id": zone.id,
         "server_id": server_id,
         "port": zone.port,

@@ -1,32 +1,48 @@
 # shellcheck shell=bash
 # Functions that read oned.conf and monitord.conf. Passwords stay on the machine.
 
-# section FILE NAMES: print the statements in brackets with these names (separated by |).
-section() {
-  awk -v names="$2" 'toupper($0) ~ "^[ \\t]*(" names ")[ \\t]*=" {on=1}
-    on {print} on && /\]/ {on=0}' "$1" 2>/dev/null || true
-}
-
 # statements FILE WHOLE: print each line after the name of its statement, without comments and
 # surplus blanks. With WHOLE=1 only the password is removed, and the rest can be parsed; otherwise
 # everything that may differ between machines is.
 statements() {
   awk -v whole="$2" '
-    /^[ \t\r]*(#|$)/ { next }
+    !quoted && /^[ \t\r]*(#|$)/ { next }
     {
-      sub(/[ \t]#[^"]*$/, "")
-      gsub(/[ \t\r]+/, " ")
-    }
-    depth <= 0 && match($0, /^ ?[A-Za-z0-9_]+ ?=/) {
-      name = toupper(substr($0, RSTART, RLENGTH)); gsub(/[ =]/, "", name)
-    }
-    {
+      begins = !quoted && depth <= 0
+      rest = $0; text = ""; bare = ""
+      while (rest != "") {
+        if (quoted) {
+          quoted = !match(rest, /^(\\"|[^"])*"/)
+          size = quoted ? length(rest) : RLENGTH
+        } else {
+          size = match(rest, /["#]/) ? RSTART : length(rest)
+          if (substr(rest, size, 1) == "#") rest = substr(rest, 1, --size)
+          quoted = substr(rest, size, 1) == "\""
+          bare = bare substr(rest, 1, size)
+        }
+        text = text substr(rest, 1, size); rest = substr(rest, size + 1)
+      }
+      $0 = text
+      gsub(/[ \t\r]+/, " "); sub(/ $/, "")
+      if (begins && match($0, /^ ?[A-Za-z0-9_]+ ?=/)) {
+        name = toupper(substr($0, RSTART, RLENGTH)); gsub(/[ =]/, "", name)
+      }
       gsub(/[Pp][Aa][Ss][Ss][Ww][Dd] ?= ?("(\\"|[^"])*"|[^ ,\]"]*)/, whole ? "PASSWD = \"\"" : "")
-      bare = $0; gsub(/"(\\"|[^"])*"/, "", bare)
       depth += gsub(/\[/, "", bare); depth -= gsub(/\]/, "", bare)
+      if (!whole && name == "HOSTNAME") next
       if (!whole) gsub(/(SERVER_ID|ELECTION_TIMEOUT_MS) ?= ?"?[-0-9]*"?/, "")
       print (name == "" ? "_" : name) "\t" $0
     }' "$1" 2>/dev/null || true
+}
+
+# section FILE NAMES: print the statements with these names (separated by |), without passwords.
+section() {
+  statements "$1" 1 | awk -F '\t' -v names="^($2)$" '$1 ~ names { print $2 }'
+}
+
+# hostname_setting FILE: print HOSTNAME, the name by which hypervisors log in to oned's machine.
+hostname_setting() {
+  section "$1" HOSTNAME | sed -n -E '1 s/^[^=]*= ?"?([^"]*)"?$/\1/p'
 }
 
 # decided YES NAMES: of the lines of `statements` keep those with one of these names (YES=1), or all

@@ -1,17 +1,24 @@
 # shellcheck shell=bash
 
-# SHA-256 over names and contents of all files in /var/lib/one/.one, to compare nodes: a server with
-# another one_auth makes the leader step down (docs/opennebula.md, "Secrets"). FireEdge makes a key of
-# its own there where it runs.
-secret_digest() (
+# Print the SHA-256 and the name of each secret in /var/lib/one/.one that OpenNebula reads and that
+# all servers must share (docs/opennebula.md, "Secrets"). Backups of them do not count, nor does the
+# key that FireEdge makes wherever it runs.
+secret_files() (
   cd /var/lib/one/.one 2>/dev/null || exit 0
   LC_ALL=C
-  shopt -s globstar dotglob nullglob
+  shopt -s nullglob
   files=()
-  for file in **; do
-    if [ -f "$file" ] && [ ! -L "$file" ] && [ "$file" != fireedge_key ]; then files+=("./$file"); fi
+  for file in *; do
+    if [[ -f $file && ($file == *_auth || $file == one_key) ]]; then files+=("./$file"); fi
   done
-  [ ${#files[@]} -gt 0 ] || exit 0
-  digest=$(sha256sum "${files[@]}" | sha256sum)
-  echo "${digest%% *}"
+  [ ${#files[@]} -eq 0 ] || sha256sum "${files[@]}"
 )
+
+# One SHA-256 over all of them, to compare nodes.
+secret_digest() {
+  local listed digest
+  listed=$(secret_files)
+  [ -n "$listed" ] || return 0
+  digest=$(sha256sum <<< "$listed")
+  echo "${digest%% *}"
+}

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Replace the secrets by those in an archive on standard input, and print their digest. The new ones
 # are complete, and readable by oneadmin alone, before the old ones are moved away.
+: "${names:?}"  # by which the drivers may log in to this machine, separated by commas
 source secret_digest.sh
 
 aside=/var/lib/one/.onebaton-aside  # what this machine held before
@@ -10,12 +11,21 @@ rm -rf .onebaton-new
 mkdir .onebaton-new
 tar -x --no-same-owner -f - -C .onebaton-new
 [ -s .onebaton-new/.one/one_auth ]
+# The copied file knows this address with the keys of an earlier machine, if at all.
+if [ -d .onebaton-new/.ssh ]; then
+  known=.onebaton-new/.ssh/known_hosts
+  touch $known
+  sed -i "/ onebaton@${names%%,*}\$/ d" $known
+  [ -z "$(tail -c 1 $known)" ] || echo >> $known
+  awk -v names="$names" -v mark="onebaton@${names%%,*}" '{ print names, $1, $2, mark }' \
+    /etc/ssh/ssh_host_*_key.pub >> $known
+fi
 chown -R -h oneadmin:oneadmin .onebaton-new
 find .onebaton-new -type d -exec chmod 0700 {} +
 find .onebaton-new -type f -exec chmod 0600 {} +
 rm -rf "$aside"
 mkdir "$aside"
-for folder in .one .ssh; do
+for folder in .one .ssh .ssh-oneprovision; do
   [ -d ".onebaton-new/$folder" ] || continue
   [ ! -e "$folder" ] || mv "$folder" "$aside/"
   mv ".onebaton-new/$folder" "$folder"

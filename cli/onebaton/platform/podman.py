@@ -414,6 +414,7 @@ class PodmanPlatform(TerraformPlatform):
             "subnet": str(self._network.subnet),
             "internal": self._network.fenced,
             "memory_mib": self._memory_mib,
+            "volumes": list(self._settings.volumes),
         }
 
     def _containers(self) -> tuple[Container, ...]:

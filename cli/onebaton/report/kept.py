@@ -61,7 +61,7 @@ def render(view: ReportView, form: str) -> str:
 def headline(view: ReportView) -> str:
     """The run in one line, for somebody who was not there: only what was seen and measured.
 
-    E.g. ``6.10.0 → 6.10.5, one election, writes out for 1.1 s, nothing lost``.
+    E.g. ``6.10.0 → 6.10.5, one election, writes out for 1.1 s, no acknowledged write lost``.
     """
     versions = [sample.version for sample in view.samples if sample.version]
     is_upgrade = view.ending == "finished" and len(set(versions)) > 1

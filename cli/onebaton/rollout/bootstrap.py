@@ -215,6 +215,7 @@ class Found(Step):
         endpoint, facts = site.endpoint(host.address), site.frontends.facts(host)
         server_id = facts.server_id
         if facts.database is None:
+            site.frontends.apply_inventory((), [host])
             site.frontends.create_database(host)
             site.frontends.set_password(host, *site.credentials())
             server_id = None

@@ -8,6 +8,7 @@ that state (``interrupted``, ``exchanged`` and ``handing_over`` of the situation
 rollout can go on.
 """
 
+import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -345,18 +346,28 @@ def same_term(situation: Situation) -> Iterator[Finding]:
             )
 
 
+#: How MariaDB's client reports a rejected login, and a statement that the server does not know.
+_DATABASE_ERROR = re.compile(r"ERROR (1045|1064|1698)\b")
+
+
 def machines_seen(situation: Situation) -> Iterator[Finding]:
     """All machines answer over ssh: one that does not may hold the VIP, and cannot be stopped."""
     for member in situation.world.members:
         # A condemned server that does not lead is removed by destroying its machine.
         going = situation.wanted.condemns(member.node) and not member.is_leader
         if member.facts is None and situation.counts(member) and not going:
-            yield Finding(
-                f"the machine of {member.server.name} cannot be looked into",
-                situation.world.why_unseen(member.host),
+            why = situation.world.why_unseen(member.host)
+            remedy = (
                 "See that the machine runs, that its ssh port is open, and that it accepts the key "
-                "in ssh.key. If it shows another host key, find out first which machine answers.",
+                "in ssh.key. If it shows another host key, find out first which machine answers."
             )
+            if _DATABASE_ERROR.search(why):
+                remedy = (
+                    "Its database has to be MariaDB, not MySQL, and root has to log in to it "
+                    "without being asked for a password: by the socket, or by /root/.my.cnf."
+                )
+            what = f"the machine of {member.server.name} cannot be looked into"
+            yield Finding(what, why, remedy)
 
 
 def nothing_only_there(situation: Situation) -> Iterator[Finding]:

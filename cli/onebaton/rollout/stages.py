@@ -393,7 +393,10 @@ class Run:
 
 @dataclass(slots=True)
 class Boundaries:
-    """What happens between the stages of one run: hooks, soaks, approvals, windows and notices."""
+    """What happens between the stages of one run: hooks, soaks, approvals, windows and notices.
+
+    :param check_cloud: makes the checks of the cloud that are due, and says whether there were any.
+    """
 
     run: Run
     chronicle: Chronicle
@@ -406,6 +409,7 @@ class Boundaries:
     stop: threading.Event
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
     notify: Notify
+    check_cloud: Callable[[Itinerary], bool] = lambda _way: False
     _quiet_until: float | None = None
 
     def reached(self, world: World, plan: Plan) -> Clearance:
@@ -418,7 +422,7 @@ class Boundaries:
         way = itinerary(world, plan, self.run.image_digest)
         if way.must_go_on:
             return Clearance.GO
-        if any(self._leave(stage, way) for stage in way.over):
+        if self.check_cloud(way) or any(self._leave(stage, way) for stage in way.over):
             return Clearance.LOOK_AGAIN
         if way.ahead and self.run.until in way.over:
             return self._stop(way)

@@ -201,13 +201,18 @@ def _lcm_states() -> dict[int, str]:
     return {state.value: state.name for state in LCM_STATE} | later
 
 
+def name_step(lcm_state: int) -> str:
+    """The name of a virtual machine's LCM_STATE."""
+    return _lcm_states().get(lcm_state, f"LCM_STATE {lcm_state}")
+
+
 def vm_state(state: int, lcm_state: int) -> str | None:
     """Name of a virtual machine's current operation; ``None`` without one."""
     if state == _CLONING:
         return name_state(state)
     if state != _ACTIVE or lcm_state in _AT_REST:
         return None
-    name = _lcm_states().get(lcm_state, f"LCM_STATE {lcm_state}")
+    name = name_step(lcm_state)
     return None if name.endswith("_FAILURE") else name
 
 
@@ -351,6 +356,19 @@ class OneZone:
             else:
                 complete = False
         return Transients(tuple(found), looked_at, complete)
+
+    def request(self, endpoint: str, method: str, *params: object) -> str | int:
+        """The value of any call, as ``oned`` sent it: an id, or XML."""
+        try:
+            answer = self._post(
+                endpoint, encode(f"one.{method}", (self._session.reveal(), *params))
+            )
+            value: str | int = decode(answer)[1]
+        except FailedCallError as failed:
+            failure = FailedCallError(self._clean(failed.text), failed.code)
+        else:
+            return value
+        raise self._error(endpoint, f"one.{method}", failure)
 
     def _call(
         self,

@@ -50,11 +50,18 @@ if [ "${MEMORY_MIB:-0}" -gt 0 ]; then
     memory="--memory=${MEMORY_MIB}m"
 fi
 
+set --
+while IFS= read -r volume; do
+    [ -z "$volume" ] || set -- "$@" --volume "$volume"
+done <<VOLUMES
+${VOLUMES:-}
+VOLUMES
+
 # NET_ADMIN and NET_RAW are for the hook that takes the virtual address and announces it.
 # shellcheck disable=SC2086 # no argument at all without a limit
 made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
     --network "$NETWORK" --ip "$ADDRESS" \
-    --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares \
+    --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares "$@" \
     --label "onebaton.cluster=$CLUSTER" \
     --label "onebaton.node=$NODE" \
     --label "onebaton.instance=$INSTANCE" \

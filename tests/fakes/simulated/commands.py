@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
+from tests.fakes.cloud import FakeCloud
 from tests.fakes.danger import DiedError
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
@@ -160,6 +161,8 @@ def simulate(
         "priors": cluster.priors,
         "standby": cluster.standby,
         "hypervisors": FakeHypervisors(),
+        "cloud": FakeCloud(),
+        "find_undecided": lambda _world: (),
         **there,
     }
 

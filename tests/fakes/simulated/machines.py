@@ -316,6 +316,10 @@ class FakeFrontEnds:
     def secret_digest(self, host: Host) -> str | None:
         return self.facts(host).secret_digest
 
+    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+        for host in (*sources, *targets):
+            self._asked("apply_inventory", host)
+
     def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
         secrets = self._asked("copy_secrets", source).secrets
         if secrets is None:

@@ -111,7 +111,7 @@ CASES = {
     "unknown key like none": (
         "  kind: podman",
         "  kind: podman\n  xyz: 1",
-        ["18: platform.xyz: unknown key; known here: kind, memory_mib"],
+        ["18: platform.xyz: unknown key; known here: kind, memory_mib, volumes"],
     ),
     "unknown section": (
         "oned:\n",

@@ -183,7 +183,7 @@ def test_it_holds_every_option_with_a_comment(platform):
     password = "zone.credentials.password"
     others = [name for name in SecretSource.model_fields if name != "file"]
     unsaid = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
-    unsaid.add("backup")
+    unsaid |= {"backup", "inventory", "image.repository.login"}
     # On aws platform.source_ami says it.
     absent = {"image.base"} if platform is AwsConfig else set()
 

@@ -21,6 +21,7 @@ from onebaton.model import (
     Schema,
     Transient,
     Transients,
+    Undecided,
 )
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import GATES
@@ -42,6 +43,7 @@ class Patient(SeenZone):
     baked: bool = True
     under_way: UnderWay = AT_REST
     changes: tuple[ConfigChange, ...] | str = ()
+    undecided: tuple[Undecided, ...] = ()
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -58,7 +60,9 @@ class Patient(SeenZone):
 
     def diagnose(self) -> tuple[Diagnosis, ...]:
         """The doctor's word."""
-        checkup = Checkup(6.0, self.machines, self.readings, self.transients, self.changes)
+        checkup = Checkup(
+            6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
+        )
         situation = Situation(self.lab.wanted, self.world)
         return diagnose(Case(situation, checkup, VIP.address, HOOK, self.baked, self.under_way))
 
@@ -130,6 +134,20 @@ def changed(misfit: str) -> Callable[[Patient], None]:
         p.changes = (ConfigChange("/etc/one/auth/ldap_auth.conf", "changed", misfit),)
 
     return change
+
+
+def added(*, foreign: bool = False, **more: object) -> Callable[[Patient], None]:
+    def add(p: Patient) -> None:
+        p.undecided = (Undecided("/etc/cron.d/purge", "added file", ("z-a2",), "baked", **more),)
+        if foreign:
+            foreign_hook(p)
+
+    return add
+
+
+def other_secret(p: Patient) -> None:
+    says_a2(secret_digest="another")(p)
+    p.machine("z-a2", secret_files={"onegate_auth": "x"})
 
 
 def unread(p: Patient) -> None:
@@ -373,6 +391,11 @@ CASES = [
     ("config-drift", on_a2(config_digests=(("DB", "d1"), ("LOG", "d2"))), W, "RAFT of oned.conf"),
     ("config-drift", on_a2(config_digests=()), U, "no oned.conf"),
     ("own-configuration", changed("the image has no such file"), B, "the image has no such file"),
+    ("inventory", added(), W, "/etc/cron.d/purge has no fate"),
+    ("inventory", added(foreign=True), B, "/etc/cron.d/purge has no fate"),
+    ("inventory", added(foreign=True, problem="other content", is_lost=False), W, "other content"),
+    ("encoding", on_a2(encoding="latin1", database_charset="utf8mb4"), B, "DB/ENCODING is latin1"),
+    ("secrets", other_secret, B, "onegate_auth: z-a1, z-a3 against z-a2"),
     ("own-configuration", unread, W, "no answer"),
     ("known-servers", says_a2(known_servers=frozenset({"0@10.0.0.11"})), W, "z-a3 came later"),
     ("known-servers", says_a2(known_servers=frozenset()), U, "z-a2"),

@@ -35,7 +35,9 @@ def carried(present: str, new: str = CONF):
 
 
 def test_what_onebaton_sets_is_no_change():
-    present = CONF.replace('BACKEND = "sqlite"', 'BACKEND = "mysql"') + "FEDERATION = [ A = 1 ]\n"
+    present = (
+        CONF.replace('BACKEND = "sqlite"', 'BACKEND = "mysql"') + "FEDERATION = [ SERVER_ID = 1 ]\n"
+    )
     found = carried(present)
     assert (found.text, found.changed, found.misfits) == (CONF, (), ())
 

@@ -61,7 +61,7 @@ def test_a_hand_over_proves_that_no_write_was_lost() -> None:
     }
     tool = Tool(running_zone(wanted(3)), wanted(3))
     site = replace(tool.site, frontends=FakeFrontEnds(machines))
-    assert prove_nothing_lost(site, old, new) == "nothing lost"
+    assert prove_nothing_lost(site, old, new) == "no acknowledged write lost"
 
     # Clients were told that these are written. Where one was, the new leader has another record.
     for shown in ("different histories", "z-a1 applied record 4, z-b1 only 3"):

@@ -178,7 +178,7 @@ def prove_nothing_lost(site: Site, old: Host, new: Host) -> str | None:
         if reached >= last:
             # There is nothing to ship, but this is refused if the new leader has another record.
             site.frontends.ship_log(new, old, up_to=last)
-            return "nothing lost"
+            return "no acknowledged write lost"
     except (UnavailableError, DeadlineError) as error:
         site.reporter.warn(f"it is not known whether a write was lost: {error.message}")
         return None

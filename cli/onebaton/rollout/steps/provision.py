@@ -17,6 +17,7 @@ from onebaton.rollout.steps.proof import require_good_source, require_same_secre
 from onebaton.rollout.steps.step import (
     Site,
     Step,
+    carriers,
     host_named,
     nodes_wanted,
     with_facts,
@@ -71,7 +72,7 @@ class Provision(Step):
 
 @dataclass(frozen=True, slots=True)
 class Seed(Step):
-    """Copy database, secrets and changed configuration files from one machine to all targets.
+    """Copy database, secrets, and changed and carried files from one machine to all targets.
 
     :param source: name of the machine that is dumped, without locks: a caught-up follower, or the
         leader if the zone has no other server.
@@ -120,6 +121,7 @@ class Seed(Step):
             elif facts.oned_active:
                 site.frontends.stop(target, mask=False, timeout_s=site.timeouts.stop_s)
         site.frontends.copy_secrets(source, targets)
+        site.frontends.apply_inventory(carriers(world, targets), targets)
         site.frontends.inherit_configuration(source, targets, accepted=site.accepted)
         site.frontends.seed(source, targets, timeout_s=site.seed_s(source))
 

@@ -287,6 +287,13 @@ def host_named(world: World, name: str) -> Host:
     return hosts[name]
 
 
+def carriers(world: World, besides: Container[Host] = ()) -> list[Host]:
+    """The machines that carried files are read from: those of healthy servers, the leader first."""
+    healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
+    members = sorted(healthy, key=lambda member: not member.is_leader)
+    return [member.host for member in members if member.host not in besides]
+
+
 def host_of(world: World, server: Server) -> Host:
     """The machine of a server, even if that is no member any more."""
     hosts = {member.server: member.host for member in world.members}

@@ -7,7 +7,7 @@ import base64
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
 from onebaton import shell
@@ -21,7 +21,7 @@ TIMEOUT_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Repository:
-    """A source of apt, without a login.
+    """A source of packages, without its login.
 
     :param signed_by: path of its key on the machine, or the key itself; empty if it has none.
     """
@@ -30,6 +30,7 @@ class Repository:
     suite: str
     components: tuple[str, ...]
     signed_by: str
+    needs_login: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +45,8 @@ class Foreign:
     :param packages: names of all packages of OpenNebula.
     :param addresses: each with the interface that has it.
     :param gateway: of its default route; empty if it has none.
-    :param mounts: mount points from ``/var/lib/one`` on that new nodes do not take over.
+    :param database: the version of its database server, and the character set of the database; each
+        is empty if it could not be read.
     :param keys: paths of keys of apt with OpenNebula in their name.
     """
 
@@ -56,7 +58,7 @@ class Foreign:
     addresses: tuple[tuple[str, IPv4Interface], ...]
     gateway: str
     nameservers: tuple[str, ...]
-    mounts: tuple[str, ...]
+    database: tuple[str, str]
     repositories: tuple[Repository, ...]
     keys: tuple[str, ...]
 
@@ -67,7 +69,7 @@ class Foreign:
 
 
 def read(ssh: Ssh, host: Host) -> Foreign:
-    script = shell.script("node/foreign.sh", managed=" ".join(oned_conf.MANAGED))
+    script = shell.script("adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED))
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking at the machine")
     return understand(host.name, lambda: parse(done.stdout))
 
@@ -87,10 +89,20 @@ def parse(output: str) -> Foreign:
         addresses=tuple((interface, IPv4Interface(address)) for interface, address in places),
         gateway=values["gateway"],
         nameservers=tuple(values["nameservers"].split()),
-        mounts=tuple(values["mounts"].split()),
-        repositories=tuple(parse_sources(_decode(values["sources"]))),
+        database=(values["database_server"], values["charset"]),
+        repositories=tuple(
+            _without_login(one, values["logins"].split())
+            for one in parse_sources(_decode(values["sources"]))
+        ),
         keys=tuple(values["keys"].split()),
     )
+
+
+def _without_login(repository: Repository, logins: Iterable[str]) -> Repository:
+    """Note whether a repository has a login: in its address, or among these in apt's auth.conf."""
+    url = repository.url.replace("//LOGIN@", "//")
+    known = any(re.match(rf"(\w+://)?{re.escape(machine)}", url) for machine in logins)
+    return replace(repository, url=url, needs_login=known or url != repository.url)
 
 
 def _decode(text: str) -> str:
@@ -98,7 +110,7 @@ def _decode(text: str) -> str:
 
 
 def parse_sources(text: str) -> Iterator[Repository]:
-    """Repositories in files of apt, in both of their formats (sources.list(5))."""
+    """Repositories in files of apt, in both of their formats (sources.list(5)), and of dnf."""
     for paragraph in re.split(r"\n[ \t]*\n", text):
         lines = [line for line in paragraph.splitlines() if not line.startswith("#")]
         fields = dict(re.findall(r"^([\w-]+):[ \t]*(.*(?:\n[ \t].*)*)", "\n".join(lines), re.M))
@@ -110,6 +122,8 @@ def parse_sources(text: str) -> Iterator[Repository]:
             yield Repository(fields["URIs"].split()[0], suite, components, key)
             continue
         for line in lines:
+            if found := re.match(r"baseurl\s*=\s*(\S+)", line):
+                yield Repository(found[1], "./", (), "")
             found = re.match(r"deb\s+(?:\[([^]]*)\]\s+)?(\S+)\s+(\S+)\s*([^#]*)", line)
             if found is not None:
                 options = dict(word.split("=", 1) for word in (found[1] or "").split())
@@ -129,7 +143,9 @@ def find_taken(
 ) -> frozenset[IPv4Address]:
     """Those of the addresses that a machine, a hypervisor or a virtual network of the zone has."""
     wanted = tuple(addresses)
-    script = shell.script("node/taken.sh", addresses=" ".join(map(str, wanted)), database=database)
+    script = shell.script(
+        "adoption/taken.sh", addresses=" ".join(map(str, wanted)), database=database
+    )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking which addresses are free")
     return understand(host.name, lambda: frozenset(_taken(done.stdout, wanted)))
 

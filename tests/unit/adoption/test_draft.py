@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.commands.adopt import Access, Draft, ForeignZone, describe, endpoint_of, platform_of
+from onebaton.adoption.draft import Draft, describe, platform_of
+from onebaton.adoption.foreign import Repository, parse, parse_sources
+from onebaton.adoption.inventory import Inventory
+from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
 from onebaton.model import FrontEndFacts, Host, Schema, Server, Zone
-from onebaton.node.foreign import Repository, parse, parse_sources
 
 CONF = """\
 DB = [ BACKEND = "mysql", SERVER = "localhost", USER = "one", PASSWD = "", DB_NAME = "cloud" ]
@@ -55,7 +57,9 @@ def printed(conf: str = CONF, **changes: str) -> str:
         "addresses": "ens18,10.0.0.11/24 ens18,10.0.0.100/24 ",
         "gateway": "10.0.0.254",
         "nameservers": "10.0.0.3 ",
-        "mounts": "",
+        "database_server": "10.11.6-MariaDB-0+deb12u1",
+        "charset": "utf8mb4",
+        "logins": "",
         "sources": coded(SOURCES),
         "keys": "",
     }
@@ -98,6 +102,7 @@ def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
         host=Host("one0", "10.0.0.11"),
         facts=FACTS,
         free=tuple(IPv4Address(f"10.0.0.{n}") for n in range(14, 40)),
+        inventory=Inventory((), {}),
     )
 
 
@@ -174,7 +179,6 @@ def test_a_hook_of_their_own_is_named(tmp_path):
         (CONF.partition("RAFT_")[0], {}, "a virtual IP"),
         (CONF.replace("10.1.0.100/24", "fd00::1/64"), {}, "the virtual IPv6 address of one0"),
         (CONF, {"packages": "opennebula opennebula-node-kvm"}, "virtual machines on one0"),
-        (CONF, {"mounts": "/var/lib/one/datastores"}, "the mount of /var/lib/one/datastores"),
     ],
 )
 def test_what_cannot_be_taken_over_is_told(tmp_path, conf, changes, loss):

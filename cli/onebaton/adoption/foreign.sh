@@ -2,10 +2,11 @@
 # Print what `onebaton adopt` has to know of a front-end that somebody else built, as key=value lines.
 # Passwords stay on the machine.
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
-source read_conf.sh
+source ../node/read_conf.sh
+source ../node/sql.sh
 
 coded() { echo "$1=$(base64 -w 0)"; }
-no_login() { sed -E 's,//[^/@ ]*@,//,g'; }
+no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; /^(username|password) *=/ d'; }
 
 system=$(. /etc/os-release; echo "${ID-} ${VERSION_ID-} ${VERSION_CODENAME-}")
 echo "system=$system"
@@ -20,11 +21,13 @@ echo "version=$({ dpkg-query -W -f='${source:Upstream-Version}' opennebula ||
 echo "addresses=$(ip -o -4 address show scope global | awk '{print $2 "," $4}' | tr '\n' ' ')"
 echo "gateway=$(ip -4 route show default | awk '{print $3; exit}')"
 echo "nameservers=$(awk '$1 == "nameserver" && $2 !~ /:|^127/ {print $2}' /etc/resolv.conf | tr '\n' ' ')"
-# Network file systems below this folder come along (changed_configuration.sh).
-echo "mounts=$(awk '$2 == "/var/lib/one" || ($2 ~ "^/var/lib/one/" && $1 !~ ":|^//") {print $2}' \
-  /proc/mounts | tr '\n' ' ')"
-for file in /etc/apt/sources.list /etc/apt/sources.list.d/*; do
-  case "$file" in *.list|*.sources) cat "$file" 2>/dev/null && echo;; esac || true
+echo "database_server=$({ mariadbd --version || mysqld --version; } 2>/dev/null | sed 's/.* Ver //' || true)"
+name=$(section /etc/one/oned.conf DB | sed -n -E 's/.*DB_NAME ?= ?"?(\w+).*/\1/Ip' | sed -n 1p)
+echo "charset=$(sql "${name:-opennebula}" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
+echo "logins=$(cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | tr -s ' \t\n' '\n' |
+  awk 'last == "machine" { printf "%s ", $0 } { last = $0 }' || true)"
+for file in /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/yum.repos.d/*; do
+  case "$file" in *.list|*.sources|*.repo) cat "$file" 2>/dev/null && echo;; esac || true
 done | no_login | coded sources
 echo "keys=$(ls /etc/apt/keyrings/*opennebula* /usr/share/keyrings/*opennebula* \
   /etc/apt/trusted.gpg.d/*opennebula* 2>/dev/null | tr '\n' ' ' || true)"

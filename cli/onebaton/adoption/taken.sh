@@ -2,7 +2,7 @@
 # Print the addresses, and "FIRST COUNT" for ranges, that are taken in this machine's subnet: by a
 # machine that answers now, by a hypervisor, or by a virtual network of the zone.
 : "${addresses:?}" "${database:?}"
-source sql.sh
+source ../node/sql.sh
 
 for address in $addresses; do
   # One packet to the port `discard`. Whatever a firewall does with it, who has the address says so to

@@ -1,0 +1,145 @@
+"""What belongs to an operating system or to a platform, and not to the operator's cloud.
+
+The inventory works from differences to the packages. These tables say which differences every
+machine has, and which ones a new node gets from its own image and platform. A pattern also matches
+all that is below it.
+"""
+
+import re
+from collections.abc import Callable
+from fnmatch import translate
+
+
+def _matcher(*patterns: str) -> Callable[[str], bool]:
+    either = re.compile(
+        "|".join(translate(f"{one}{end}") for one in patterns for end in ("", "/*"))
+    )
+    return lambda text: either.match(text) is not None
+
+
+def _words(text: str) -> list[str]:
+    return text.split()
+
+
+def _below(directory: str, names: str) -> tuple[str, ...]:
+    return tuple(f"{directory}/{name}" for name in names.split())
+
+
+SEARCHED = ("/etc", "/var/spool/cron", "/usr/local", "/var/lib/one", "/opt")
+
+#: Never items: a machine's identity, generated files, copies, and what is read in another way.
+MACHINE_STATE = (
+    *("*~", "*.dpkg-*", "*.ucf-*", "*.rpmnew", "*.rpmsave", "*.swp", "*/__pycache__", "*/.uuid"),
+    *_below(
+        "/etc",
+        """passwd passwd- group group- shadow shadow- gshadow gshadow- subuid* subgid* .pwd.lock
+        .updated machine-id machine-info hostname mailname adjtime mtab ssh/ssh_host_* hosts fstab
+        resolv.conf shells ld.so.cache alternatives rc?.d rc.d/rc?.d security/opasswd .git*
+        .etckeeper runit
+        systemd/*.wants systemd/*.requires ssl/certs/ca-certificates.crt ssl/certs/java
+        ssl/certs/????????.[0-9] ca-certificates.conf pki/ca-trust/extracted udev/hwdb.bin
+        mysql/debian.cnf mysql/my.cnf dpkg/origins/default fonts/conf.d xml sgml apparmor.d/local
+        python3*/debian_config console-setup one onecfg.conf onebaton *onebaton*
+        systemd/system/opennebula.service""",
+    ),
+    *_below("/usr/local", "man lib/site_ruby share/ruby/site_ruby share/applications"),
+    *_below(
+        "/var/lib/one",
+        """datastores remotes .one .ssh .ssh-oneprovision .onebaton-* vms config one.db* .cache
+        sunstone sunstone_* fireedge backups/config .npm .pm2 .*_history .lesshst .viminfo .rnd
+        .logrotate.status .bash_logout .bashrc .profile .bash_profile""",
+    ),
+    *_below("/var/spool/cron", "atjobs atspool"),
+)
+is_machine_state = _matcher(*MACHINE_STATE)
+
+#: Written by the installer or the platform of every machine. New nodes have their own.
+is_platform_file = _matcher(
+    *_below(
+        "/etc",
+        """apt dpkg yum* dnf rpm pki/rpm-gpg cloud one-context* netplan network networks
+        NetworkManager systemd/network systemd/resolved.conf* resolvconf dhcp udev default/grub*
+        grub* kernel* initramfs-tools dracut* crypttab lvm mdadm selinux apparmor* sysconfig tuned
+        locale* default/locale timezone localtime default/keyboard default/console-setup
+        vconsole.conf X11 motd* update-motd.d issue* sudoers.d/90-cloud-init-users
+        ssh/sshd_config.d/*cloud* pam.d/common-* authselect crypto-policies libaudit.conf
+        popularity-contest.conf discover* papersize debian_version os-release hosts.allow hosts.deny
+        systemd/system/default.target systemd/system/ctrl-alt-del.target mailcap qemu
+        vmware-tools pki/nssdb pki/product* rhsm ec2_version amazon snap* systemd/system/snap*""",
+    ),
+)
+#: Replaced by ``declared.time_servers``.
+is_time_file = _matcher(*_below("/etc", "chrony* ntp* systemd/timesyncd.conf*"))
+#: A wrong one locks onebaton out of a node, or keeps its database from starting.
+is_delicate_file = _matcher(
+    *_below(
+        "/etc",
+        """ssh pam.d security nsswitch.conf sudoers sudoers.d/opennebula* mysql my.cnf* nftables*
+        iptables firewalld ufw environment ld.so.*""",
+    )
+)
+#: Directories that many packages or operators put files into: never an item as a whole.
+is_shared_directory: Callable[[str], object] = re.compile(
+    "|".join(
+        (
+            *SEARCHED,
+            r"/usr/local/(s?bin|etc|lib(64|exec)?|share|src|include|share/ca-certificates)",
+            r"/usr/local/lib(64)?/python[\d.]+",
+            r"/var/spool/cron/crontabs",
+            r"/etc/(ssl|pki|systemd|sudoers\.d|cron\.\w+)(/\w+)*",
+        )
+    )
+).fullmatch
+
+#: Boot, network, guest tools and package management: the image has what its platform needs.
+is_platform_package = _matcher(
+    *_words(
+        """linux-* grub* shim* efibootmgr firmware-* *-microcode initramfs-tools* dracut* busybox*
+        kmod udev init cloud-* one-context qemu-guest-agent open-vm-tools hyperv-daemons amazon-*
+        ifupdown* netplan* network-manager isc-dhcp-* resolvconf systemd-* libnss-* libpam-systemd
+        dbus* apt* dpkg* debian-* debconf* tasksel* task-* unattended-upgrades software-properties-*
+        reportbug installation-report popularity-contest discover laptop-detect console-* keyboard-*
+        kbd locales lvm2 mdadm cryptsetup* os-prober apparmor mariadb-* mysql-* galera-* ntp
+        ntpsec*"""
+    )
+)
+#: Started by systemd itself, by a platform, or by onebaton.
+is_platform_unit = _matcher(
+    *_words(
+        """systemd-* *getty@* *.target ssh.* sshd.* mariadb.* mysql* opennebula* onebaton-*
+        apt-daily* cloud-* one-context* qemu-guest-agent.*"""
+    )
+)
+#: The first user of a distribution's cloud images, and OpenNebula's own.
+PLATFORM_USERS = frozenset(
+    _words("debian ubuntu admin ec2-user almalinux rocky centos cloud-user oneadmin")
+)
+#: Debian's name of packages that other distributions have too.
+DEBIAN_NAMES = {
+    **{
+        name: name
+        for name in _words(
+            """apache2 autofs bc ceph-common chrony cifs-utils cron git haproxy jq nfs-common nginx
+            postfix restic rsync rsyslog wget"""
+        )
+    },
+    "cronie": "cron",
+    "nfs-utils": "nfs-common",
+    "glusterfs-fuse": "glusterfs-client",
+    "nginx-core": "nginx",
+    "nginx-light": "nginx",
+}
+DEBIAN_UNITS = {"crond.service": "cron.service", "chronyd.service": "chrony.service"}
+
+#: The kernel's own file systems, and those of a machine's system disks and containers.
+is_system_mount = _matcher(
+    *_words(
+        """/proc /sys /dev /run /boot /efi /snap /tmp /var/tmp /var/log /var/cache /var/lib/mysql
+        /var/lib/containers /var/lib/docker /var/lib/nfs /var/snap /etc/hosts /etc/hostname
+        /etc/resolv.conf"""
+    )
+)
+#: These are a machine's own, unless they come from the network.
+SYSTEM_PARTITIONS = ("/", "/var", "/var/lib", "/usr", "/home", "/srv", "/opt", "/root")
+#: Time servers that a distribution sets.
+is_default_time_server = _matcher("*.pool.ntp.org", "pool.ntp.org", "ntp.ubuntu.com", "169.254.*")

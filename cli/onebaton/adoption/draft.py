@@ -1,0 +1,325 @@
+"""Decides what the ``cluster.yaml`` of a foreign zone says.
+
+What is not certain is marked as a guess, and what a rollout cannot take over is reported.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from ipaddress import IPv4Interface
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from onebaton.adoption import proposal
+from onebaton.adoption.foreign import Foreign, Repository
+from onebaton.adoption.item import Item
+from onebaton.adoption.network import bound_directory
+from onebaton.adoption.software import BROUGHT_ALONG
+from onebaton.adoption.survey import ForeignZone, own_address, vips_of
+from onebaton.config.schema import OnedConfig
+from onebaton.config.starter import (
+    GENERATIONS,
+    KEY_LINE,
+    PLATFORMS,
+    interface_of,
+    render_short,
+    vendors_repository,
+)
+from onebaton.model import VENDORS_HOOK, is_same_charset
+
+#: The platform to suggest, by what `systemd-detect-virt` says of a machine.
+_PLATFORMS: Mapping[str, str] = {"amazon": "aws", "kvm": "kvm", "qemu": "kvm", "podman": "podman"}
+LOGIN_FILE = "repository_login"
+
+
+@dataclass(slots=True)
+class Draft:
+    """What a ``cluster.yaml`` is written from.
+
+    :ivar remarks: comments to write above settings, by their dotted keys.
+    :ivar losses: what cannot be taken over, a sentence each.
+    :ivar missing: commands that make files which the configuration names.
+    :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
+    :ivar proposals: the entries of the section ``inventory``.
+    """
+
+    title: str
+    settings: dict[str, dict[str, object]]
+    remarks: dict[str, str] = field(default_factory=dict)
+    losses: list[str] = field(default_factory=list)
+    missing: list[str] = field(default_factory=list)
+    key: str = ""
+    proposals: list[proposal.Proposal] = field(default_factory=list)
+
+    @property
+    def text(self) -> str:
+        settings = render_short(self.title, self.settings, self.remarks, self.missing)
+        return settings + proposal.render(self.proposals)
+
+    def guess(self, key: str, text: str) -> None:
+        self.remarks[key] = f"GUESS: {text}"
+
+
+def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
+    """Decide what the configuration says.
+
+    :param folder: of the file: paths below it are written without it.
+    """
+    access, machine, zone = found.access, found.machine, found.zone
+    servers = ", ".join(f"{server.name} ({server.address})" for server in zone.servers)
+    leader = f"led by {found.leader.name}" if found.leader is not None else "without a leader"
+    schema = found.facts.schema if found.facts is not None else None
+    draft = Draft(
+        f"the zone {zone.name} of {servers}, {leader}, with OpenNebula {machine.version} and "
+        f"schema {schema or 'unknown'}, on {datetime.now(UTC):%Y-%m-%d}",
+        {key: {} for key in ("zone", "image", "platform", "network", "ssh", "database", "oned")},
+    )
+    draft.settings["zone"] = _zone(draft, found, platform, folder)
+    draft.settings["image"] = _image(draft, machine)
+    draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
+    draft.guess("platform", _reason(machine.virtualisation, platform))
+    draft.settings["network"] = _network(draft, found, platform)
+    draft.settings["ssh"] = {
+        **({"user": access.ssh_user} if access.ssh_user != "root" else {}),
+        **({"port": access.ssh_port} if access.ssh_port != 22 else {}),
+        "key": _path(access.ssh_key, folder),
+    }
+    names = {"name": ("DB_NAME", "opennebula"), "user": ("USER", "oneadmin")}
+    for key, (attribute, usual) in names.items():
+        if (value := machine.settings.get(f"DB/{attribute}", usual)) != usual:
+            draft.settings["database"][key] = value
+    draft.settings["oned"] = dict(_raft(machine))
+    broadcast_ms = draft.settings["oned"].get("broadcast_timeout_ms", 0)
+    if isinstance(broadcast_ms, int) and broadcast_ms > 500:
+        draft.settings["rollout"] = {"steered_election_timeout_ms": 2 * broadcast_ms}
+    draft.settings = {key: section for key, section in draft.settings.items() if section}
+    draft.losses += _losses(found)
+    draft.proposals = proposal.propose(_place_items(draft, found, platform))
+    return draft
+
+
+def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[Item]:
+    """The items for the section ``inventory``. Some belong into other sections."""
+    volumes = []
+    is_moved = platform == "aws" and found.machine.virtualisation != "amazon"
+    for item in found.inventory.items:
+        kind, _, name = item.id.partition(":")
+        if platform == "podman" and (directory := bound_directory(item)):
+            volumes.append(f"{directory}:{name}")
+        elif is_moved and kind in ("nameserver", "route", "time-server") and not item.doubt:
+            yield replace(item, doubt="it may not be reachable from AWS")
+        elif not item.id.startswith("package:opennebula"):  # these are in image.packages
+            yield item
+    if volumes:
+        draft.settings["platform"]["volumes"] = volumes
+        draft.guess("platform.volumes", "directories of this machine that the old servers share.")
+
+
+def platform_of(machine: Foreign) -> str:
+    """The platform that fits where a machine runs now."""
+    return _PLATFORMS.get(machine.virtualisation, "module")
+
+
+def _reason(virtualisation: str, platform: str) -> str:
+    """Why this platform was written, and what a person has to do about it."""
+    seen = {"": "run on something unknown", "none": "are no virtual machines"}.get(
+        virtualisation, f"run on {virtualisation}"
+    )
+    todo = {
+        "podman": "`podman` makes containers on the machine that runs onebaton, to try things.",
+        "kvm": "Name the hosts with libvirt, and their bridge. On Proxmox, OpenStack or OpenNebula "
+        "take the kind `module`.",
+        "module": "`module` is a folder with your own Terraform module (docs/platforms.md).",
+    }.get(platform, "All ids and addresses are examples: put your own.")
+    return f"the old servers {seen}. {todo}"
+
+
+def _path(path: Path, folder: Path) -> str:
+    whole = path.absolute()
+    return str(whole.relative_to(folder)) if whole.is_relative_to(folder) else str(whole)
+
+
+def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict[str, object]:
+    access, machine = found.access, found.machine
+    name = re.sub(r"[^a-z0-9]+", "-", found.zone.name.lower()).strip("-") or "cloud"
+    name = (name if name[0].isalpha() else f"z{name}")[:40].strip("-")
+    if name != found.zone.name:
+        draft.guess(
+            "zone.name",
+            f"OpenNebula calls the zone {found.zone.name}. New nodes are named by this: "
+            f"{name}-a1 and so on. Choose it now: it cannot be changed later.",
+        )
+    if found.size != len(found.zone.servers):
+        draft.guess("zone.size", "the zone has one server less, and needs an odd number.")
+    vips = vips_of(machine)
+    at = urlsplit(access.endpoint).hostname
+    subnet = own_address(machine, found.host.address).network
+    # First the virtual IP that was given on the command line, then those in the servers' subnet.
+    vips.sort(key=lambda vip: (str(vip[1].ip) != at, vip[1].ip not in subnet))
+    settings: dict[str, object] = {"name": name, "size": found.size}
+    if found.zone.id:
+        settings["id"] = found.zone.id
+    port = int(machine.settings.get("PORT", "2633"))
+    if port != 2633:
+        settings["port"] = port
+    if not vips:
+        vips = [("eth0", IPv4Interface("192.0.2.100/24"))]
+        draft.losses.append("a virtual IP: no hook of Raft has one, and a rollout needs it")
+    olds, new = {interface for interface, _ in vips}, interface_of(platform)
+    vips = [(new, address) for _, address in vips]
+    if olds != {new}:
+        draft.guess(
+            "zone.vip",
+            f"new nodes have the interface {new}, the old servers {' and '.join(sorted(olds))}.",
+        )
+    first, *more = ({"address": str(address), "interface": nic} for nic, address in vips)
+    settings["vip"] = first
+    if more:
+        settings["more_vips"] = more
+    monitored_at = machine.settings.get("NETWORK/MONITOR_ADDRESS", "auto")
+    own = {str(address.ip) for _, address in machine.addresses} - {str(vip.ip) for _, vip in vips}
+    if monitored_at not in ("auto", str(vips[0][1].ip), *own):
+        settings["monitor_address"] = monitored_at
+    hook = machine.hook("leader")
+    options = hook.arguments[1 + 2 * len(hook.vips) :]
+    if hook.command is not None and (hook.command, options) != (VENDORS_HOOK, ()):
+        settings["hook"] = [hook.command, *options]
+        draft.guess(
+            "zone.hook",
+            "the old servers' own hook. It is taken over if it is below /var/lib/one/remotes; "
+            "otherwise a script of image.scripts has to bring it.",
+        )
+    credentials: dict[str, object] = {"password": {"file": _path(access.password_file, folder)}}
+    if access.user != "oneadmin":
+        credentials = {"user": access.user, **credentials}
+    settings["credentials"] = credentials
+    return settings
+
+
+def _image(draft: Draft, machine: Foreign) -> dict[str, object]:
+    distribution, release, name = machine.system
+    source = _choose(machine.repositories)
+    settings: dict[str, object] = {"version": machine.version}
+    if source is None or distribution != "debian":
+        settings["repository"] = vendors_repository(machine.version)
+        draft.missing.append(KEY_LINE)
+        where = f"from {source.url}" if source is not None else "from a source that was not found"
+        draft.guess(
+            "image.repository",
+            f"new nodes run Debian 12. The old servers run {distribution} {release}, and got their "
+            f"packages {where}.",
+        )
+    else:
+        repository: dict[str, object] = {"url": source.url, "suite": source.suite}
+        if source.components:
+            repository["components"] = list(source.components)
+        if source.url.startswith("http"):
+            draft.key = next((key for key in (source.signed_by, *machine.keys) if _is_key(key)), "")
+            repository["key"] = "opennebula.asc"
+            if not draft.key:
+                draft.missing.append(KEY_LINE)
+        else:
+            text = "a folder on the old servers: name the one that this machine has."
+            draft.guess("image.repository", text)
+        settings["repository"] = repository
+        if name not in ("bookworm", ""):
+            settings["base"] = f"mmdebstrap:{name}"
+    if source is not None and source.needs_login:
+        _ask_for_login(draft, settings, source)
+    packages = [one for one in machine.packages if not BROUGHT_ALONG.fullmatch(one)]
+    settings["packages"] = packages or ["opennebula"]
+    return settings
+
+
+def _ask_for_login(draft: Draft, image: dict[str, object], source: Repository) -> None:
+    """The login stays on the old servers: name a file for it."""
+    repository = image["repository"]
+    if isinstance(repository, dict) and repository["url"].startswith("http"):
+        # On another distribution, the address is a guess, but its server is that of the login.
+        parts = urlsplit(repository["url"])
+        repository["url"] = parts._replace(netloc=urlsplit(source.url).netloc).geturl()
+        repository["login"] = {"file": LOGIN_FILE}
+        draft.missing.append(f"(umask 077; cat > {LOGIN_FILE})  # type USER:PASSWORD")
+    draft.losses.append(
+        f"the login of the package repository {source.url}: write it into {LOGIN_FILE} "
+        "(image.repository.login), as USER:PASSWORD"
+    )
+
+
+def _is_key(text: str) -> bool:
+    """Whether this is a key or its path, and not only its fingerprint."""
+    return text.startswith(("/", "-----BEGIN"))
+
+
+def _choose(repositories: Sequence[Repository]) -> Repository | None:
+    """OpenNebula's repository: by its name, or else the last that is not the distribution's."""
+    named = [one for one in repositories if "opennebula" in one.url.lower()]
+    others = [one for one in repositories if not re.search(r"debian\.|ubuntu\.", one.url)]
+    return next(iter((*named, *reversed(others))), None)
+
+
+def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
+    subnet = own_address(found.machine, found.host.address).network
+    free = [str(address) for address in found.free]
+    others = "" if found.facts is None else ", and no hypervisor or virtual network has them"
+    draft.guess(
+        "network.generations",
+        f"nothing answers at these addresses now{others}. They have to be free for ever: reserve "
+        f"them, outside of DHCP's range. {GENERATIONS}",
+    )
+    own: dict[str, object] = {}
+    if platform in ("kvm", "module") and found.machine.gateway:
+        nameservers = list(found.machine.nameservers)
+        own = {"gateway": found.machine.gateway, "nameservers": nameservers}
+    return {
+        "subnet": str(subnet),
+        **own,
+        "generations": {"a": free[: found.size], "b": free[found.size : 2 * found.size]},
+    }
+
+
+def _raft(machine: Foreign) -> Iterator[tuple[str, object]]:
+    """Settings of the section RAFT that are not the usual ones."""
+    for name, setting in OnedConfig.model_fields.items():
+        value = int(machine.settings.get(f"RAFT/{name.upper()}", setting.default))
+        if value != setting.default:
+            yield name, value
+
+
+def _database_losses(machine: Foreign) -> Iterator[str]:
+    server, charset = machine.database
+    encoding = machine.settings.get("DB/ENCODING", "")
+    if server and "mariadb" not in server.lower():
+        yield f"the database in MySQL ({server}): move it to MariaDB first"
+    elif not charset:
+        yield "the database, to which root cannot log in: put its password into /root/.my.cnf"
+    elif not is_same_charset(encoding or charset, charset):
+        yield f"DB/ENCODING {encoding} with a database in {charset}: convert the database first"
+
+
+def _losses(found: ForeignZone) -> Iterator[str]:
+    """What new nodes would not take over, and what would stop a rollout."""
+    settings = found.machine.settings
+    mode = settings.get("FEDERATION/MODE", "STANDALONE")
+    if mode.upper() != "STANDALONE":
+        yield f"the federation (MODE {mode}): a federated zone is not rolled"
+    if settings.get("DB/BACKEND", "sqlite").lower() == "sqlite":
+        yield "the database in SQLite: move it to MariaDB first (`onedb sqlite2mysql`)"
+    elif (server := settings.get("DB/SERVER", "localhost")) not in ("localhost", "127.0.0.1"):
+        yield f"the database on {server}: every server needs a MariaDB on its own machine"
+    else:
+        yield from _database_losses(found.machine)
+    if len(found.zone.servers) == 1:
+        yield "a single server: without two others it cannot be replaced while the zone serves"
+    for name, why in found.unread.items():
+        yield f"the machine of {name}, which ssh does not reach: {why}"
+    for name, machine in found.machines.items():
+        if any(package.startswith("opennebula-node") for package in machine.packages):
+            yield f"virtual machines on {name}, which is a hypervisor too: it stays one"
+        if any(":" in address for _, address in machine.hook("leader").vips):
+            yield f"the virtual IPv6 address of {name}: only IPv4 is moved"
+    for name, why in found.inventory.unread.items():
+        yield f"what was added to {name}, which could not be inventoried: {why}"
+    if found.facts is not None and found.facts.local_datastores:
+        yield f"images on the disk of {found.host.name}: move the datastores to shared storage"

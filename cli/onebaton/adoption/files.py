@@ -1,0 +1,153 @@
+"""The files and symbolic links of a front-end that differ from what its packages brought."""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import groupby
+from pathlib import PurePosixPath
+
+from onebaton.adoption import debian
+from onebaton.adoption.item import Item
+from onebaton.adoption.scan import Entry, Scan
+from onebaton.adoption.software import Software
+from onebaton.node.carried import debian_path, is_link_directory
+
+#: More than this is not proposed for a git repository, and not for a copy through memory.
+BAKED_BYTES, CARRIED_BYTES = 1 << 20, 16 << 20
+#: Links that packages make: to a CA certificate, and the alias of a unit.
+_GENERATED_LINK = re.compile(
+    r"/etc/ssl/certs/[^/]+ /usr/(local/)?share/ca-certificates/.*"
+    r"|/etc/systemd/(system|user)/[^/]+ (/usr)?/lib/systemd/.*"
+)
+
+
+@dataclass(frozen=True)
+class Files:
+    """The differences of one machine."""
+
+    scan: Scan
+
+    @cached_property
+    def _digests(self) -> Mapping[str, str]:
+        return self.scan.by_path("digest")
+
+    @cached_property
+    def _packaged(self) -> Mapping[str, str]:
+        return self.scan.by_path("packaged")
+
+    @cached_property
+    def _different(self) -> tuple[Entry, ...]:
+        templates = set(self.scan.names("template"))
+
+        def differs(entry: Entry) -> bool:
+            path, digest = entry.path, self._digests.get(entry.path)
+            if entry.kind == "d":
+                return is_link_directory(path) and self.scan.is_like_image
+            if entry.kind == "l" and (path.startswith("/var/lib/one/") or self._packaged.get(path)):
+                return True  # a package may have had a file or a directory there
+            if not entry.size and debian.is_delicate_file(path):
+                return False
+            if path in self.scan.owners or path in self._packaged:
+                return bool(digest and self._packaged.get(path) not in (None, "", digest))
+            if entry.kind == "l":
+                return not _GENERATED_LINK.fullmatch(f"{path} {entry.target}")
+            # What a package's script has copied is in /etc; a hook may be a copy of an example.
+            return not (entry.size and digest in templates and path.startswith("/etc/"))
+
+        return tuple(filter(differs, self.scan.entries))
+
+    @property
+    def edited_packages(self) -> frozenset[str]:
+        paths = (one.path for one in self._different if not debian.is_platform_file(one.path))
+        return frozenset(self.scan.owners[path] for path in paths if path in self.scan.owners)
+
+    def items(self, software: Software) -> Iterator[Item]:
+        grouped = sorted((self._group(one.path), one.path, one) for one in self._different)
+        for group, found in groupby(grouped, key=lambda row: row[0]):
+            entries = [entry for _, _, entry in found]
+            proposed = self._propose(group, entries, software)
+            for entry in entries:
+                value = entry.target or self._digests.get(entry.path) or str(entry.size)
+                value = "" if entry.kind == "d" else value
+                yield replace(proposed, id=debian_path(entry.path), value=value)
+        yield from self._removed(software)
+
+    def _group(self, path: str) -> str:
+        """The topmost directory that no package has, or the path itself."""
+        for parent in map(str, reversed(PurePosixPath(path).parents[:-2])):
+            is_searched = any(parent.startswith(f"{root}/") for root in debian.SEARCHED)
+            is_own = parent not in self.scan.owners and not debian.is_shared_directory(parent)
+            if is_link_directory(parent) or (is_searched and is_own):
+                return parent
+        return path
+
+    def _propose(self, group: str, entries: list[Entry], software: Software) -> Item:
+        first, package = entries[0], self._package_of(group)
+        is_changed = first.path in self._packaged
+        what = "changed file" if is_changed else "added file"
+        if first.path != group or first.kind == "d":
+            what = "directory"
+        owner = software.package_item(package)
+        item = Item(group, what, "carried", group=debian_path(group))
+        if debian.is_platform_file(group) or debian.is_time_file(group):
+            is_time = debian.is_time_file(group)
+            area = group if is_time else self._platform_area(group)
+            return replace(item, fate="dropped", group=area)
+        if is_changed and owner is not None:
+            item = replace(item, package=owner.id)
+            if owner.fate == "dropped":
+                return replace(item, fate="dropped")
+        if first.path == group and first.kind == "l":
+            entry = ("links", {"path": group, "target": first.target})
+            item = replace(item, what=f"link to {first.target}", fate="declared", entry=entry)
+        elif self._is_plain(entries):
+            item = replace(item, fate="baked")
+        return self._with_doubts(item, entries, is_changed=is_changed)
+
+    def _with_doubts(self, item: Item, entries: list[Entry], *, is_changed: bool) -> Item:
+        size = sum(entry.size for entry in entries)
+        if size > CARRIED_BYTES:
+            doubt = f"{size >> 20} MiB is too much to carry: install it by image.scripts"
+            return replace(item, fate="dropped", doubt=doubt)
+        if not self.scan.is_like_image and (is_changed or debian.is_delicate_file(item.id)):
+            doubt = f"written for {self.scan.distribution}: make the change in Debian's file"
+            return replace(item, fate="dropped", doubt=doubt)
+        if debian.is_delicate_file(item.id):
+            return replace(item, doubt="it may lock onebaton out of a node, or stop its database")
+        return item
+
+    def _package_of(self, path: str) -> str:
+        return self.scan.owners.get(path, "")
+
+    def _platform_area(self, path: str) -> str:
+        """The topmost of the platform's directories above a file: one entry drops all of it."""
+        parents = map(str, reversed(PurePosixPath(path).parents))
+        return next(filter(debian.is_platform_file, parents), path)
+
+    @cached_property
+    def _public_texts(self) -> frozenset[str]:
+        return frozenset(self.scan.names("text")) - frozenset(self.scan.names("secret"))
+
+    def _is_plain(self, entries: list[Entry]) -> bool:
+        """Whether these are small public texts of root, which git keeps as they are."""
+        return sum(entry.size for entry in entries) <= BAKED_BYTES and all(
+            entry.kind == "f"
+            and (entry.path in self._public_texts or not entry.size)
+            and (entry.owner, entry.mode | 0o111) == ("root:root", 0o755)
+            and not entry.path.startswith("/var/")
+            for entry in entries
+        )
+
+    def _removed(self, software: Software) -> Iterator[Item]:
+        """Files in /etc that a package brought and that are gone."""
+        if self.scan.is_own or not self.scan.is_like_image:
+            return
+        present = {entry.path for entry in self.scan.entries}
+        searched = {"/etc", *self.scan.names("directory")}
+        for path in self._packaged.keys() & self.scan.owners.keys() - present:
+            is_seen = path.rpartition("/")[0] in searched and not debian.is_machine_state(path)
+            owner = software.package_item(self._package_of(path))
+            if path.startswith("/etc/") and is_seen and not debian.is_platform_file(path):
+                package = owner.id if owner is not None else ""
+                yield Item(f"removed:{path}", "removed file", "baked", package=package)

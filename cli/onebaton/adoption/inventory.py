@@ -1,0 +1,160 @@
+"""The inventory of a zone: what its front-ends have and an image lacks, and each item's fate."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from onebaton.adoption import network
+from onebaton.adoption.files import Files
+from onebaton.adoption.item import Item
+from onebaton.adoption.scan import Scan, scan
+from onebaton.adoption.software import Software
+from onebaton.config.inventory import Fate
+from onebaton.config.schema import ClusterConfig, PodmanConfig
+from onebaton.image.baked import local_copy
+from onebaton.model import Host, Undecided
+from onebaton.node.configuration import File, has_digest
+from onebaton.node.facts import ask_each
+from onebaton.node.ssh import Ssh
+
+#: How many items of a group a message names.
+NAMED = 30
+
+
+@dataclass(frozen=True, slots=True)
+class Inventory:
+    """The items of all servers.
+
+    :param unread: why the other machines could not be read, by name.
+    """
+
+    items: tuple[Item, ...]
+    unread: Mapping[str, str]
+
+
+def take(ssh: Ssh, hosts: Sequence[Host]) -> Inventory:
+    """Read all machines at once; changes nothing."""
+    answers = ask_each(hosts, lambda host: scan(ssh, host))
+    scans = {name: one for name, one in answers.items() if isinstance(one, Scan)}
+    unread = {name: why for name, why in answers.items() if isinstance(why, str)}
+    return Inventory(compare({name: find_items(one) for name, one in scans.items()}), unread)
+
+
+def find_items(machine: Scan) -> Iterator[Item]:
+    """The items of one machine."""
+    files = Files(machine)
+    software = Software(machine, files.edited_packages)
+    yield from software.items()
+    yield from files.items(software)
+    yield from network.find_items(machine)
+
+
+def compare(servers: Mapping[str, Iterable[Item]]) -> tuple[Item, ...]:
+    """Merge the items of all servers. One that is not the same on all of them needs a decision."""
+    found: defaultdict[str, dict[str, Item]] = defaultdict(dict)
+    for server, items in servers.items():
+        for item in items:
+            found[item.id].setdefault(server, item)
+    return tuple(_merge(found[key], len(servers)) for key in sorted(found))
+
+
+def _merge(versions: Mapping[str, Item], count: int) -> Item:
+    # A file is baked only if no server's version of it may hold a secret.
+    item = replace(
+        max(versions.values(), key=lambda one: one.fate != "baked"), servers=(*versions,)
+    )
+    if item.doubt or item.fate == "dropped":
+        return item
+    if len({one.value for one in versions.values()}) > 1:
+        fate: Fate = "carried" if item.fate == "baked" else item.fate
+        return replace(
+            item, fate=fate, doubt="it differs between servers; new nodes get one version"
+        )
+    # More names or packages do no harm, and only the leader has some of the ports.
+    if len(versions) < count and not item.id.startswith(("host:", "package:", "port:")):
+        return replace(
+            item, doubt=f"it is only on {', '.join(versions)}; all new nodes would get it"
+        )
+    return item
+
+
+def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
+    """What the configuration does with an item; ``None`` if it does not say."""
+    fates = config.fates
+    kind, _, name = item.id.partition(":")
+    fate = fates.fate_of(item.id)
+    if fate == "declared" and not fates.declarations[item.id] & {"", item.value}:
+        return None
+    if fate is not None:
+        return fate
+    if kind == "package" and name in (*config.image.packages, *fates.packages):
+        return "baked"
+    if item.package and fates.fate_of(item.package) == "dropped":
+        return "dropped"
+    if kind == "unit" and item.package.removeprefix("package:") in fates.packages:
+        return "baked"  # Debian enables a package's units
+    return "declared" if _is_given_elsewhere(kind, name, config) else None
+
+
+def _is_given_elsewhere(kind: str, name: str, config: ClusterConfig) -> bool:
+    """Whether other settings than ``inventory`` give an item to new nodes."""
+    if kind == "nameserver":
+        return name in map(str, config.network.nameservers)
+    if kind == "interface":
+        return name in {vip.interface for vip in config.zone.vips}
+    volumes = config.platform.volumes if isinstance(config.platform, PodmanConfig) else ()
+    return kind == "mount" and name in {volume.partition(":")[2] for volume in volumes}
+
+
+def without_fate(inventory: Inventory, config: ClusterConfig) -> list[Item]:
+    return [item for item in inventory.items if fate_of(item, config) is None]
+
+
+def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]:
+    """What new nodes would lack although nobody decided that."""
+    lacking = without_fate(inventory, config)
+    dropped = {item.id for item in lacking if item.id.startswith("package:")}
+    # The fate of a package decides that of its units and files.
+    lacking = [item for item in lacking if item.package not in dropped]
+    found = [
+        Undecided(name, describe(items), servers_of(items), items[0].fate)
+        for name, items in by_name(lacking).items()
+    ]
+    found += [
+        Undecided(name, "could not be inventoried", (name,), problem=why)
+        for name, why in inventory.unread.items()
+    ]
+    return (*found, *_outdated_copies(inventory, config))
+
+
+def _outdated_copies(inventory: Inventory, config: ClusterConfig) -> Iterator[Undecided]:
+    """Baked files whose copy on this machine is missing, or differs from the servers' file."""
+    for item in inventory.items:
+        if item.id.startswith("/") and fate_of(item, config) == "baked":
+            copy = local_copy(config.fates, item.id)
+            if not copy.is_file():
+                yield Undecided(item.id, item.what, item.servers, problem=f"there is no {copy}")
+            elif not has_digest(File(copy.read_bytes()), item.value):
+                problem = f"{copy} has another content"
+                yield Undecided(item.id, item.what, item.servers, problem=problem, is_lost=False)
+
+
+def by_name(items: Iterable[Item]) -> dict[str, list[Item]]:
+    """The items that each entry of ``cluster.yaml`` would stand for."""
+    groups: dict[str, list[Item]] = {}
+    for item in items:
+        groups.setdefault(item.name, []).append(item)
+    return groups
+
+
+def servers_of(items: Iterable[Item]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(server for item in items for server in item.servers))
+
+
+def describe(items: Sequence[Item]) -> str:
+    """Say what the items of one entry are."""
+    if len(items) == 1 and items[0].id == items[0].name:
+        return items[0].what
+    names = [item.id.rpartition("/")[2] for item in items if item.id != item.name]
+    more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
+    return f"{items[0].what}: {', '.join(names[:NAMED]) or 'empty'}{more}"

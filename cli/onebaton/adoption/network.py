@@ -1,0 +1,115 @@
+"""The names, DNS, time servers, interfaces, routes and mounts of a front-end."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from ipaddress import ip_address, ip_interface
+
+from onebaton.adoption import debian
+from onebaton.adoption.item import Item
+from onebaton.adoption.scan import Scan
+from onebaton.config.inventory import SECRET_OPTION
+
+#: Names that every machine, or every container, has in its own ``/etc/hosts``.
+_LOCAL_NAME = re.compile(
+    r"(ip6-)?(localhost|loopback).*|ip6-.*|host\.(containers|docker)\.internal"
+)
+#: Options that the kernel adds to a mount, and that hold for one machine or one connection.
+_NEGOTIATED = re.compile(r"(client|mount)?addr=.*|mountport=.*|seclabel")
+#: The virtual interfaces of containers and VMs that run on the machine.
+_VIRTUAL = re.compile(r"(docker|virbr|podman|cni|veth|vnet|lxcbr).*")
+
+
+def find_items(scan: Scan) -> Iterator[Item]:
+    yield from _hosts(scan)
+    for address in scan.names("nameserver"):
+        # A loopback address is a local cache, and belongs to its package.
+        if ":" not in address and not address.startswith("127."):
+            yield _declared("nameserver", address, "DNS server", "nameservers")
+    for domain in scan.names("search"):
+        if domain != ".":
+            yield _declared("search", domain, "DNS search domain", "search")
+    for server in scan.names("time-server"):
+        if not debian.is_default_time_server(server):
+            yield _declared("time-server", server, "time server", "time_servers")
+    yield from _interfaces_and_routes(scan)
+    yield from _mounts(scan)
+
+
+def _declared(kind: str, name: str, what: str, key: str) -> Item:
+    return Item(f"{kind}:{name}", what, "declared", entry=(key, name))
+
+
+def _hosts(scan: Scan) -> Iterator[Item]:
+    own = scan.names("hostname")[0].partition(".")[0]
+    seen: set[str] = set()
+    for address, *names in map(str.split, scan.names("hosts")):
+        try:
+            parsed = ip_address(address)
+        except ValueError:
+            continue
+        is_own = any(name.partition(".")[0] == own for name in names)
+        if parsed.is_multicast or (is_own and (parsed.is_loopback or scan.is_own)):
+            continue
+        # Of several lines with one name, the first one counts.
+        for name in (
+            name for name in names if name not in seen and not _LOCAL_NAME.fullmatch(name)
+        ):
+            seen.add(name)
+            entry = ("hosts", f"{address} {name}")
+            yield Item(f"host:{name}", f"{address} in /etc/hosts", "declared", "", address, entry)
+
+
+def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
+    addresses = [(name, str(ip_interface(one).ip)) for name, one in scan.rows("address")]
+    names = list(dict.fromkeys(name for name, _ in addresses if not _VIRTUAL.fullmatch(name)))
+    main = next((name for name, one in addresses if one == scan.address), None) or "".join(
+        names[:1]
+    )
+    for name in names:
+        if name != main:
+            doubt = "only the platform `module` can give nodes further interfaces"
+            yield replace(_declared("interface", name, "interface", "interfaces"), doubt=doubt)
+    for network, gateway, interface in scan.rows("route"):
+        cidr = network if "/" in network else f"{network}/32"
+        doubt = "" if interface == main else f"it needs the interface {interface}"
+        entry = ("routes", f"{cidr} via {gateway}")
+        yield Item(f"route:{cidr}", f"route via {gateway}", "declared", doubt, gateway, entry)
+
+
+def _mounts(scan: Scan) -> Iterator[Item]:
+    """The entries of fstab(5) come first, and count before what is mounted at the same place."""
+    seen: set[str] = set()
+    for escaped, kind, source, options in scan.rows("mount"):
+        place = _unescape(escaped)
+        is_remote = bool(re.match(r"[^/]*:|//", source))
+        is_system = debian.is_system_mount(place) or not place.startswith("/")
+        if place in seen or kind in ("swap", "autofs") or (is_system and not is_remote):
+            continue
+        if place == "/" or (place in debian.SYSTEM_PARTITIONS and not is_remote):
+            continue
+        seen.add(place)
+        kept = [one for one in options.split(",") if not _NEGOTIATED.fullmatch(one)]
+        mount = {"source": _unescape(source).replace(" ", r"\040"), "path": place, "type": kind}
+        mount["options"] = (
+            ",".join(one for one in kept if not SECRET_OPTION.search(one)) or "defaults"
+        )
+        item = Item(f"mount:{place}", f"mount of {source}", "declared", entry=("mounts", mount))
+        if any(map(SECRET_OPTION.search, kept)):
+            item = replace(item, doubt="its options hold a secret: move that into a carried file")
+        elif not is_remote:
+            doubt = "not a network file system: new nodes do not have what is on it"
+            item = replace(item, fate="dropped", doubt=doubt)
+        yield item
+
+
+def bound_directory(item: Item) -> str:
+    """For a bind mount, the directory that it shows, within its file system; otherwise empty."""
+    found = re.fullmatch(r"mount of /dev/\S+\[(/.*)\]", item.what)
+    return _unescape(found[1]) if found else ""
+
+
+def _unescape(text: str) -> str:
+    """Undo the ``\\xNN`` of ``findmnt --raw``."""
+    raw = re.sub(rb"\\x([0-9a-f]{2})", lambda found: bytes([int(found[1], 16)]), text.encode())
+    return raw.decode("utf-8", "replace")

@@ -1,0 +1,122 @@
+"""Reads everything that a front-end has, and what its packages brought (``scan.sh``)."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from onebaton import shell
+from onebaton.adoption import debian
+from onebaton.errors import StepFailedError
+from onebaton.model import Host
+from onebaton.node.facts import understand
+from onebaton.node.ssh import Ssh
+
+TIMEOUT_S = 120.0
+#: Of files and links in the searched directories.
+MOST_FILES = 200_000
+#: How many fields these kinds of records have; the last one is a path, and may hold tabs.
+_FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2}
+_WHOLE = ("target", "secret", "text", "directory")
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A file (``f``), a symbolic link (``l``) or a directory (``d``).
+
+    :param owner: ``user:group``.
+    """
+
+    path: str
+    kind: str
+    mode: int
+    owner: str
+    size: int
+    target: str = ""
+
+
+@dataclass(frozen=True)
+class Scan:
+    """The records of one machine.
+
+    :param address: by which the zone knows it.
+    """
+
+    address: str
+    records: Mapping[str, Sequence[Sequence[str]]]
+    entries: tuple[Entry, ...]
+
+    def rows(self, kind: str) -> Sequence[Sequence[str]]:
+        return self.records.get(kind, ())
+
+    def names(self, kind: str) -> list[str]:
+        """The first field of each record of a kind, without repetitions."""
+        return list(dict.fromkeys(row[0] for row in self.rows(kind)))
+
+    def by_path(self, kind: str) -> dict[str, str]:
+        """For records of a value and a path: the values."""
+        return {path: value for value, path in self.rows(kind)}
+
+    @property
+    def is_own(self) -> bool:
+        """onebaton made it, and the records are only of what is newer than its first boot."""
+        return bool(self.rows("own"))
+
+    @property
+    def distribution(self) -> str:
+        return self.rows("system")[0][0]
+
+    @property
+    def is_like_image(self) -> bool:
+        """Whether its packages and their files have the names and the syntax of a new node's."""
+        return self.distribution == "debian" and bool(self.rows("manual"))
+
+    @cached_property
+    def owners(self) -> Mapping[str, str]:
+        """The package of each path that has one."""
+        return self.by_path("owned")
+
+
+def scan(ssh: Ssh, host: Host) -> Scan:
+    script = shell.script(
+        "adoption/scan.sh",
+        roots="\n".join(debian.SEARCHED),
+        pruned="\n".join(debian.MACHINE_STATE),
+        most=MOST_FILES,
+    )
+    done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="taking the inventory")
+    found = understand(host.name, lambda: parse(done.stdout, host.address))
+    if len(found.entries) + sum(bool(one.target) for one in found.entries) >= MOST_FILES:
+        raise StepFailedError(
+            f"{host.name} has more than {MOST_FILES} files in {', '.join(debian.SEARCHED)}",
+            resolution="Move data out of these directories, or onto a file system of its own.",
+        )
+    return found
+
+
+def parse(output: str, address: str) -> Scan:
+    """Read the output of ``scan.sh``; ValueError if it is incomplete."""
+    if not output.endswith("end\0"):
+        raise ValueError("its end is missing")
+    records: defaultdict[str, list[list[str]]] = defaultdict(list)
+    entries: list[list[str]] = []
+    for kind, fields in _split(output):
+        if kind == "file":
+            entries.append(fields)
+        elif kind == "target":
+            entries[-1] += fields
+        else:
+            records[kind].append(fields)
+    files = (
+        Entry(path, kind, int(mode, 8), owner, int(size), *target)
+        for kind, mode, owner, size, path, *target in entries
+    )
+    return Scan(address, dict(records), tuple(files))
+
+
+def _split(output: str) -> Iterator[tuple[str, list[str]]]:
+    for record in output.split("\0"):
+        kind, _, rest = record.partition("\t")
+        # A start-up file of the shell may have printed lines before the first record.
+        kind = kind.rpartition("\n")[2]
+        yield kind, rest.split("\t", 0 if kind in _WHOLE else _FIELDS.get(kind, 0) - 1)

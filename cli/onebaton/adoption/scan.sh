@@ -1,0 +1,110 @@
+# shellcheck shell=bash
+# Print what this front-end has, and what its packages brought. Changes nothing, prints no file's
+# content, and does not look into datastores or other mounts.
+#
+# A record is its kind and its fields, separated by tabs and ended by a zero byte.
+: "${roots:?}" "${pruned:?}"  # directories to search, and patterns to leave out; a line each
+: "${most:?}"  # number of files
+source ../node/packages.sh
+source ../node/listening.sh
+
+set -f
+mapfile -t roots <<< "$roots"
+records() { sed "s/^/$1\t/" | tr '\n' '\0'; }
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+# On a node that onebaton made, only what is newer than this was added by hand.
+born=/var/lib/onebaton/first-boot.done
+is_new=(-true)
+if [ -e $born ]; then is_new=(-cnewer "$born"); echo yes | records own; fi
+is_recent() { [ -n "$(find "$@" -maxdepth 0 "${is_new[@]}" 2>/dev/null)" ]; }
+owned="^($(IFS='|'; echo "${roots[*]}")|(/usr)?/lib/systemd/system)(/|\$)"
+
+(. /etc/os-release; printf '%s\t%s\n' "${ID-}" "${VERSION_ID-}") | records system
+echo "$HOSTNAME" | records hostname
+
+# Packages: name, what it needs, recommends and provides, and its priority. Then their files.
+if has_dpkg; then
+  dpkg-query -W -f='${db:Status-Status}\t${Package}\t${Pre-Depends},${Depends}\t${Recommends}\t${Provides}\t${Priority}\n' |
+    sed -n 's/^installed\t//p' | records package
+  apt-mark showmanual | records manual &
+  # Without apt's lists, the origin of a package is not known.
+  if [ -n "$(find /var/lib/apt/lists -maxdepth 1 -name '*_dists_*_main_binary-*Packages*' -print -quit 2>/dev/null)" ]; then
+    apt list '?installed?not(?origin("^(Debian|Ubuntu)"))' 2>/dev/null | sed -n 's,/.*,,p' > "$scratch/foreign"
+  fi
+  wait
+  [ ! -e "$scratch/foreign" ] || records third-party < "$scratch/foreign"
+  cd /var/lib/dpkg/info || exit
+  find . -name '*.list' "${is_new[@]}" -printf '%f\n' | sed -E 's/(:.*)?\.list$//' | records installed
+  find . -name '*.list' -exec grep -H -E "$owned" {} + |
+    sed -E 's,^\./([^:]+)(:[a-z0-9]+)?\.list:,\1\t,' | records owned
+  {
+    dpkg-query -W -f='${Conffiles}\n' | awk 'NF > 1 { print $2 "\t" $1 }'
+    find . -name '*.md5sums' -exec grep -h -E '^\w+  (etc|opt|usr/local|var/lib/one)/' {} + | sed 's,  ,\t/,' || true
+    sed -E 's/ +/\t/' /var/lib/ucf/hashfile 2>/dev/null || true
+  } | records packaged
+  find /var/lib/systemd/deb-systemd-helper-enabled -mindepth 2 -type f -printf 'preset\t%f\0' 2>/dev/null || true
+else
+  rpm -qa --qf '%{NAME}\t[%{REQUIRENAME},]\t\t[%{PROVIDENAME},]\t\n' | records package
+  rpm -qa --qf '[%{FILENAMES}\t%{=NAME}\t%{FILEDIGESTS}\n]' | grep -E "$owned" > "$scratch/rpm" || true
+  awk -F '\t' '{ print $2 "\t" $1 }' "$scratch/rpm" | records owned
+  awk -F '\t' '{ print $3 "\t" $1 }' "$scratch/rpm" | records packaged
+fi
+
+# Files. Only the links directly in the directory of the datastores are looked at.
+prune=(-false)
+while IFS= read -r pattern; do prune+=(-o -path "$pattern"); done <<< "$pruned"
+while IFS= read -r place; do
+  [[ " ${roots[*]} " == *" $place "* ]] || prune+=(-o -path "$place")
+done < <(findmnt -l -n -o TARGET)
+search() {
+  find -H "${roots[@]}" -xdev -mindepth 1 \( "${prune[@]}" \) -prune -o "$@" 2>/dev/null || true
+}
+entry=(-printf 'file\t%y\t%m\t%u:%g\t%s\t%p\0' -type l -printf 'target\t%l\0')
+{
+  find /var/lib/one/datastores -maxdepth 1 -type l "${is_new[@]}" "${entry[@]}" 2>/dev/null || true
+  search \( -type f -o -type l -o -type d -name '*-enabled' \) "${is_new[@]}" "${entry[@]}"
+} | sed -z -n "1,$most p"
+# Contents are read only up to 1 MiB a file, and of 5000 files; /etc comes first.
+search -type f -size -1025k "${is_new[@]}" -print0 | sed -z -n '1,5000 p' > "$scratch/small"
+xargs -0 -r "$(digest_program)" -z < "$scratch/small" > "$scratch/digests" 2>/dev/null || true
+sed -z -E 's/^(\w+)  /digest\t\1\t/' "$scratch/digests"
+secret='PRIVATE KEY|://[^/@ ]+:[^/@ ]+@|passw(or)?d|passphrase|auth_?pass|secret|token|credential|authorization'
+secret+='|api.?key|community|(pass|pwd?|\bkey|psk)["'\'']?[[:blank:]]*[=:]|[[:blank:]]-p[^ -]|/hooks?/[^ ]*[0-9]|hooks\.'
+xargs -0 -r grep -l -Z -i -E -e "$secret" < "$scratch/small" 2>/dev/null | sed -z 's/^/secret\t/' || true
+xargs -0 -r grep -l -Z -I -e '' < "$scratch/small" 2>/dev/null | sed -z 's/^/text\t/' || true
+# A package's script may copy a file of its own into /etc.
+if has_dpkg; then
+  cut -z -c 1-32 "$scratch/digests" | tr '\0' '\n' > "$scratch/sums"
+  find /var/lib/dpkg/info -name '*.md5sums' -exec cat {} + | grep -F -f "$scratch/sums" |
+    cut -c 1-32 | sort -u | records template || true
+fi
+[ -e $born ] || search -type d -printf 'directory\t%p\0' | sed -z -n "1,$most p"
+
+find /etc/systemd/system -mindepth 2 -maxdepth 2 -type l \( -path '*.wants/*' -o -path '*.requires/*' \) \
+  "${is_new[@]}" -printf 'unit\t%f\0'
+listening | records port
+if is_recent /etc/passwd; then
+  awk -F : '$3 >= 1000 && $3 < 60000 { print $1 }' /etc/passwd | records user
+fi
+
+# Mounts, without the values of options that are secrets.
+{ findmnt -r -n -s -o TARGET,FSTYPE,SOURCE,OPTIONS || true; findmnt -r -n -o TARGET,FSTYPE,SOURCE,OPTIONS; } |
+  sed -E 's/([ ,](pass|password2?|secret)=)[^,]*/\1/g' | tr ' ' '\t' | records mount
+
+if is_recent /etc/hosts; then sed -n -E 's/#.*//; s/[ \t\r]+/ /g; /[^ ]/ p' /etc/hosts | records hosts; fi
+if [ ! -e $born ] || { [ ! -L /etc/resolv.conf ] && is_recent /etc/resolv.conf; }; then
+  # The second file has the servers behind systemd-resolved's stub.
+  cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | tr -d '\r' |
+    awk '$1 == "nameserver" { print "nameserver\t" $2 }
+      $1 == "search" || $1 == "domain" { for (i = 2; i <= NF && $i !~ /^[#;]/; i++) print "search\t" $i }' |
+    tr '\n' '\0' || true
+fi
+find /etc/chrony /etc/chrony.conf /etc/chrony.d /etc/ntp.conf /etc/ntpsec /etc/systemd/timesyncd.conf{,.d} \
+  -type f \( -name '*.conf' -o -name '*.sources' \) "${is_new[@]}" -exec cat {} + 2>/dev/null |
+  awk '$1 == "server" || $1 == "pool" { print $2 } sub(/^NTP=/, "") { for (i = 1; i <= NF; i++) print $i }' |
+  records time-server || true
+ip -o address show scope global | awk '{ print $2 "\t" $4 }' | records address
+ip -4 route show | awk '$2 == "via" && $1 != "default" && !/proto (dhcp|bgp|ospf|bird|zebra)/ { print $1 "\t" $3 "\t" $5 }' |
+  records route
+printf 'end\0'

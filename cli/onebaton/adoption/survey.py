@@ -1,0 +1,154 @@
+"""Reads a running zone that somebody else built, by its API and over ssh. Changes nothing."""
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Interface
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from onebaton.adoption import foreign
+from onebaton.adoption.foreign import Foreign
+from onebaton.adoption.inventory import Inventory, take
+from onebaton.errors import OnebatonError, UnavailableError
+from onebaton.model import FrontEndFacts, Host, RaftState, Server, Zone
+from onebaton.node.facts import ask_each, facts_script, parse_facts
+from onebaton.node.ssh import Ssh
+from onebaton.ports import Reporter, ZoneApi
+
+
+def endpoint_of(text: str) -> str:
+    """The URL of the API on a host; a text that is a URL already stays as it is."""
+    if "://" in text:
+        return text
+    return f"http://{text if ':' in text else f'{text}:2633'}/RPC2"
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """Where the zone is, and how to get in."""
+
+    endpoint: str
+    user: str
+    password_file: Path
+    ssh_user: str
+    ssh_port: int
+    ssh_key: Path
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignZone:
+    """A zone that somebody else built.
+
+    :param leader: ``None`` if no server says that it leads.
+    :param machines: by name of the server.
+    :param unread: why the others could not be read, by name.
+    :param host: the machine that the configuration is taken from: the leader's, if it was read.
+    :param facts: of this machine; ``None`` without a MariaDB there.
+    :param free: addresses for new nodes, beside those of the servers.
+    :param inventory: what the machines have that a fresh image lacks.
+    """
+
+    access: Access
+    zone: Zone
+    leader: Server | None
+    machines: Mapping[str, Foreign]
+    unread: Mapping[str, str]
+    host: Host
+    facts: FrontEndFacts | None
+    free: tuple[IPv4Address, ...]
+    inventory: Inventory
+
+    @property
+    def hosts(self) -> list[Host]:
+        """The machines that were read; the one that the configuration is taken from comes first."""
+        hosts = (Host(server.name, server.address) for server in self.zone.servers)
+        return sorted((one for one in hosts if one.name in self.machines), key=self.host.__ne__)
+
+    @property
+    def machine(self) -> Foreign:
+        return self.machines[self.host.name]
+
+    @property
+    def size(self) -> int:
+        """The number of servers, or one more if it is even."""
+        count = len(self.zone.servers)
+        return count if count % 2 else count + 1
+
+
+def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
+    """Read everything; UnavailableError if no machine of the zone can be read over ssh."""
+    zone = api.zone(access.endpoint)
+    if not zone.servers:
+        # A server without Raft is in no list.
+        address = urlsplit(access.endpoint).hostname or ""
+        zone = Zone(zone.id, zone.name, zone.enabled, (Server(-1, address, access.endpoint),))
+    leader = next((server for server in zone.servers if _leads(api, server)), None)
+    reporter.progress("reading the machines")
+    hosts = [Host(server.name, server.address) for server in zone.servers]
+    answers = ask_each(hosts, lambda host: foreign.read(ssh, host))
+    machines = {name: one for name, one in answers.items() if not isinstance(one, str)}
+    unread = {name: why for name, why in answers.items() if isinstance(why, str)}
+    if not machines:
+        raise UnavailableError(
+            "no machine of the zone can be read over ssh",
+            details=[f"{name}: {why}" for name, why in unread.items()],
+            resolution="Correct --ssh-user, --ssh-port and --ssh-key; the servers are "
+            f"{', '.join(host.address for host in hosts)}. If these are names that only the "
+            "servers' /etc/hosts has, add them to this machine's too.",
+        )
+    read = [host for host in hosts if host.name in machines]
+    host = next((one for one in read if leader and one.name == leader.name), read[0])
+    machine = machines[host.name]
+    database = machine.settings.get("DB/DB_NAME", "opennebula")
+    vips = " ".join(str(vip.ip) for _, vip in vips_of(machine)) or "192.0.2.100"
+    script = facts_script(vips=vips, database=database)
+    done = ssh.run(host, script, timeout_s=30, what="looking at the machine", check=False)
+    reporter.progress("looking for free addresses")
+    own = own_address(machine, host.address)
+    after = max(_address(one) or own.ip for one in hosts)
+    addresses = foreign.candidates(own.network, after)
+    taken = set(foreign.find_taken(ssh, host, addresses, database=database))
+    for one in machines.values():
+        taken |= {address.ip for _, address in (*one.addresses, *vips_of(one))}
+    taken |= {address for address in map(_address, hosts) if address is not None}
+    reporter.progress("taking the inventory of the machines")
+    return ForeignZone(
+        access=access,
+        zone=zone,
+        leader=leader,
+        machines=machines,
+        unread=unread,
+        host=host,
+        facts=parse_facts(done.stdout) if done.status == 0 else None,
+        free=tuple(address for address in addresses if address not in taken),
+        inventory=take(ssh, sorted(read, key=host.__ne__)),
+    )
+
+
+def _leads(api: ZoneApi, server: Server) -> bool:
+    with contextlib.suppress(OnebatonError):
+        return api.raft_status(server.endpoint).state is RaftState.LEADER
+    return False
+
+
+def _address(host: Host) -> IPv4Address | None:
+    """A server's IPv4 address; ``None`` if the zone lists it by a host name."""
+    with contextlib.suppress(ValueError):
+        return IPv4Address(host.address)
+    return None
+
+
+def vips_of(machine: Foreign) -> list[tuple[str, IPv4Interface]]:
+    """Interface and address of each virtual IP that a machine's hook moves; IPv6 is left out."""
+    pairs = machine.hook("leader").vips
+    return [(interface, IPv4Interface(vip)) for interface, vip in pairs if ":" not in vip]
+
+
+def own_address(machine: Foreign, address: str) -> IPv4Interface:
+    """The address of a machine in the zone's subnet."""
+    vips = [vip for _, vip in vips_of(machine)]
+    own = [one for _, one in machine.addresses if one.ip not in {vip.ip for vip in vips}]
+    exact = [one for one in own if str(one.ip) == address]
+    beside_vip = [one for one in own if any(vip.ip in one.network for vip in vips)]
+    return next(iter((*exact, *beside_vip, *own)), IPv4Interface("192.0.2.1/24"))

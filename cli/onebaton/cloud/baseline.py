@@ -1,0 +1,42 @@
+"""What worked under the old leader: the measure for the checks after a rollout."""
+
+from dataclasses import dataclass
+
+from onebaton.model import World
+from onebaton.ports import Store
+from onebaton.state.store import Note
+
+
+@dataclass(frozen=True, slots=True)
+class Baseline:
+    """What the old leader could do just before the new nodes joined.
+
+    :param passed: its checks that passed, without those of datastores: files come and go.
+    :param ports: TCP ports on which it listened at the virtual IP.
+    :param answered: those of them that answered the machine that runs onebaton.
+    :param monitored: names of the hypervisors that were on, and that it could log in to.
+    :param digest: of the image of the rollout.
+    :param is_verified: the cloud has worked on that image since.
+    """
+
+    passed: tuple[tuple[str, str], ...] = ()
+    ports: tuple[int, ...] = ()
+    answered: tuple[int, ...] = ()
+    monitored: tuple[str, ...] = ()
+    digest: str = ""
+    is_verified: bool = False
+
+    def is_due(self, world: World) -> bool:
+        """Whether a node of the rollout leads, and the cloud has not been seen to work since."""
+        node = world.leader.node if world.leader is not None else None
+        return not self.is_verified and node is not None and node.spec.image_digest == self.digest
+
+
+def baselines(store: Store) -> Note[Baseline]:
+    return Note(
+        store,
+        Baseline,
+        key="cloud.json",
+        about="the note of what worked before the last rollout",
+        resolution="Remove it, and check the cloud with `onebaton verify`.",
+    )

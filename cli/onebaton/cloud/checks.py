@@ -1,0 +1,182 @@
+"""The results of checks on a front-end, and which of them are failures. No input or output."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from onebaton.errors import StepFailedError
+
+#: How many failures a message lists.
+NAMED = 20
+#: By kind of item: what is wrong, and the remedy.
+_WORDS = {
+    "hypervisor": (
+        "oneadmin on {node} cannot log in to the hypervisor {name}",
+        "Put its name into inventory.declared.hosts or DNS, and let it accept ssh from the new "
+        "nodes' addresses.",
+    ),
+    "bridge": (
+        "oneadmin on {node} cannot log in to the storage bridge {name}",
+        "Put its name into inventory.declared.hosts or DNS, and let it accept ssh from the new "
+        "nodes' addresses.",
+    ),
+    "way-back": (
+        "oneadmin on {name} cannot log in back to {node}, as undeploying a VM needs",
+        "Let hypervisors reach port 22 of the new nodes (on AWS: platform.access.hypervisors). "
+        "oneadmin's public key has to be in its own authorized_keys.",
+    ),
+    "drivers": (
+        "the drivers of {node}'s release cannot run on {name}",
+        "Upgrade OpenNebula's node packages on the hypervisors; the old drivers keep working.",
+    ),
+    "datastore": (
+        "datastore {name} on {node} is not as it should be",
+        "Give new nodes the shared storage: `mounts` and `links` in inventory.declared.",
+    ),
+    "hook": (
+        "the hook {name} cannot run on {node}",
+        "Bake or carry its command and the packages that it uses: inventory.baked.",
+    ),
+    "ldap": (
+        "{node} does not reach the LDAP server {name}",
+        "Declare its name or DNS server in inventory.declared, and let it accept the new nodes.",
+    ),
+    "server": (
+        "{node} does not know the server {name}, which the zone lists by name",
+        "Put the name into inventory.declared.hosts.",
+    ),
+    "unit": (
+        "{name} does not run on {node}",
+        "See `systemctl status` there: a file that it needs may be missing in inventory.carried.",
+    ),
+    "interface": ("{node} lacks the interface {name}", "Have the platform give it to each node."),
+    "port": (
+        "port {name} does not answer on {node}",
+        "Bake the package and the unit of its service, and carry its files: `onebaton inventory`.",
+    ),
+    "monitoring": (
+        "the monitoring of {name} does not reach {node}",
+        "See /var/log/one/monitor.log there, and zone.monitor_address. If hosts report less often "
+        "than verify.timeout_s, raise that.",
+    ),
+    "canary": ("the canary VM from {name} failed", "See its log in /var/log/one on the leader."),
+    "": ("{node} lacks {name}", "Name it in inventory.carried."),
+}
+
+
+class Result(NamedTuple):
+    """The result of one check. What is ``absent`` is a failure only if it was there before."""
+
+    status: Literal["ok", "fail", "absent"]
+    detail: str = ""
+
+
+#: An item such as ``hook:billing``, and a part of it such as ``jq``, which may be empty.
+Key = tuple[str, str]
+Results = Mapping[Key, Result]
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """An item that does not work on a node.
+
+    :param parts: of the item that do not work, e.g. the missing files of a datastore.
+    """
+
+    item: str
+    node: str
+    detail: str
+    parts: frozenset[str] = frozenset({""})
+
+    @property
+    def _kind_and_name(self) -> tuple[str, str]:
+        kind, _, name = self.item.partition(":")
+        return ("", self.item) if self.item.startswith("/") else (kind, name)
+
+    @property
+    def remedy(self) -> str:
+        return _WORDS[self._kind_and_name[0]][1]
+
+    def __str__(self) -> str:
+        kind, name = self._kind_and_name
+        return f"{_WORDS[kind][0].format(node=self.node, name=name)}: {self.detail}"
+
+
+def passed(results: Results) -> frozenset[Key]:
+    return frozenset(key for key, result in results.items() if result.status == "ok")
+
+
+def find_failures(
+    node: str, results: Results, before: Iterable[Key], *, strict: bool = False
+) -> list[Failure]:
+    """What worked before and does not work on a node, one failure for each item.
+
+    A file of a datastore is missing if the node does not list it. Anything else that has no result
+    was removed from the cloud meanwhile.
+
+    :param strict: what fails counts even if it did not work before.
+    """
+    unlisted = Result("absent")
+    wrong = {
+        key: result
+        for key in before
+        if (result := results.get(key, unlisted if _is_file(key) else Result("ok"))).status != "ok"
+    }
+    if strict:
+        wrong |= {key: result for key, result in results.items() if result.status == "fail"}
+    items: dict[str, dict[str, Result]] = {}
+    for (item, part), result in sorted(wrong.items()):
+        items.setdefault(item, {})[part] = result
+    return [
+        Failure(item, node, _explain(item, parts), frozenset(parts))
+        for item, parts in items.items()
+    ]
+
+
+def _is_file(key: Key) -> bool:
+    return key[0].startswith("datastore:") and key[1] not in ("", "/")
+
+
+def _explain(item: str, parts: Mapping[str, Result]) -> str:
+    files = [part for part in parts if _is_file((item, part))]
+    if files:
+        more = f" and {len(files) - 1} more" if len(files) > 1 else ""
+        return f"it lacks the file {files[0]}{more}"
+    details = dict.fromkeys(result.detail for result in parts.values())
+    return "; ".join(filter(None, details)) or "no answer"
+
+
+def confirmed(first: Iterable[Failure], second: Iterable[Failure]) -> list[Failure]:
+    """Those of a second round that the first one had too: files come and go, and logins flap."""
+    earlier = {(one.item, one.node): one.parts for one in first}
+    return [one for one in second if one.parts & earlier.get((one.item, one.node), frozenset())]
+
+
+def list_failures(failures: Sequence[Failure]) -> Iterator[str]:
+    """A line for each item with its name; of several nodes, the first one stands for all."""
+    items: dict[str, list[Failure]] = {}
+    for failure in failures:
+        items.setdefault(failure.item, []).append(failure)
+    for item, (first, *others) in list(items.items())[:NAMED]:
+        also = f" (also on {', '.join(one.node for one in others)})" if others else ""
+        yield f"{item}: {first}{also}"
+    if len(items) > NAMED:
+        yield f"and {len(items) - NAMED} more"
+
+
+def list_remedies(failures: Sequence[Failure]) -> str:
+    return " ".join(dict.fromkeys(failure.remedy for failure in failures))
+
+
+class CloudError(StepFailedError):
+    """The zone serves, and its cloud does not work. The message is the report's first line."""
+
+    def __init__(self, failures: Sequence[Failure], then: str) -> None:
+        lines = [*list_failures(failures)]
+        count = len({failure.item for failure in failures})
+        more = f", and {count - 1} more" if count > 1 else ""
+        super().__init__(
+            f"the cloud does not work: {failures[0]}{more}",
+            details=lines,
+            resolution=f"{list_remedies(failures)} {then}",
+        )

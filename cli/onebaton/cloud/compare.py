@@ -1,0 +1,321 @@
+"""Compares new nodes with the old leader, and verifies the cloud under a new one."""
+
+import socket
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import compress
+
+from onebaton.cloud.baseline import Baseline
+from onebaton.cloud.canary import Canary
+from onebaton.cloud.checks import Failure, Key, Result, Results, confirmed, find_failures, passed
+from onebaton.cloud.guard import Cloud, Findings
+from onebaton.cloud.probe import Probe, Services, Targets, choose_way_back
+from onebaton.config.inventory import VerifyConfig, is_accepted
+from onebaton.errors import DeadlineError, RefusedError, StepFailedError
+from onebaton.model import Host, World
+from onebaton.node.listening import is_operators, is_stable
+from onebaton.parallel import map_limited, on_all
+from onebaton.rollout.steps.step import Site, carriers, leader_of
+from onebaton.zone.api import OneZone
+
+#: Before failed checks are repeated: a service may still be starting.
+PAUSE_S = 2.0
+CONNECT_S = 2.0
+_EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    """The results of all machines, and what runs on them."""
+
+    targets: Targets
+    results: Mapping[Host, Results]
+    services: Mapping[Host, Services]
+
+
+@dataclass(frozen=True, slots=True)
+class SshCloud(Cloud):
+    """The port ``Cloud`` on real machines.
+
+    :param accepted: items whose failure is accepted, besides those that the inventory drops.
+    """
+
+    probe: Probe
+    api: OneZone
+    accepted: Collection[str]
+
+    def compare(self, site: Site, world: World, nodes: Sequence[Host]) -> tuple[Baseline, Findings]:
+        leader, *followers = carriers(world, nodes) or [leader_of(world).host]
+        follower = self.probe.read_services(followers[0]) if followers else None
+
+        def judge(seen: Seen) -> list[Failure]:
+            # The leader's own services start only with its hook.
+            always = _ports(seen.services[leader]) & _ports(follower or seen.services[leader])
+            before = passed(seen.results[leader]) | {(f"port:{port}", "") for port in always}
+            return [
+                failure
+                for node in nodes
+                for failure in find_failures(
+                    node.name,
+                    {**seen.results[node], **_listens(seen.services[node], always)},
+                    before,
+                )
+            ]
+
+        seen, failures = self._check_twice(site, world, leader, nodes, judge)
+        baseline = self._record(seen, leader, seen.services[nodes[0]])
+        return baseline, self._sort(failures, checked=_count(seen.results[nodes[0]]))
+
+    def verify(self, site: Site, world: World, baseline: Baseline, *, strict: bool) -> Findings:
+        leader, *followers = carriers(world) or [leader_of(world).host]
+
+        def judge(seen: Seen) -> list[Failure]:
+            return [
+                failure
+                for host, results in seen.results.items()
+                for failure in find_failures(host.name, results, baseline.passed, strict=strict)
+            ]
+
+        seen, failures = self._check_twice(site, world, leader, followers, judge)
+        own = passed(seen.results[leader])
+        ports = [
+            *dict.fromkeys((site.port, *self.probe.config.fates.declared.ports, *baseline.ports))
+        ]
+        ports = [port for port in ports if self._counts(f"port:{port}")]
+        hosts = [
+            name
+            for name in (seen.targets.hypervisors if strict else baseline.monitored)
+            if (f"hypervisor:{name}", "") in own and self._counts(f"monitoring:{name}")
+        ]
+        silent = partial(self._silent_ports, site, leader, ports, baseline.answered, strict=strict)
+        failures += self._wait(site, "the ports of the virtual IP", silent)
+        failures += self._wait(site, "the monitoring", partial(self._unmonitored, leader, hosts))
+        checked = [_plural(len(ports), "port answers", "ports answer")]
+        checked += (
+            [_plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
+        )
+        findings = self._sort(failures, checked=checked)
+        return findings if findings.failures else self._run_canary(site, leader, findings)
+
+    # Checks on the machines
+
+    def _check_twice(
+        self,
+        site: Site,
+        world: World,
+        leader: Host,
+        others: Sequence[Host],
+        judge: Callable[[Seen], list[Failure]],
+    ) -> tuple[Seen, list[Failure]]:
+        """Check all machines. What fails is checked again, and counts only if it fails again."""
+        targets, servers = self.probe.read_targets(leader), [s.address for s in world.zone.servers]
+        seen = self._check(site, leader, others, targets, servers)
+        failures = [one for one in judge(seen) if self._counts(one.item)]
+        settled = [one for one in failures if one.item.startswith("drivers:")]
+        if doubtful := [one for one in failures if not one.item.startswith("drivers:")]:
+            site.clock.sleep(PAUSE_S)
+            names = {one.item.partition(":")[2] for one in doubtful}
+            back = _way_back_of(seen, leader)
+            targets = _narrow(self.probe.read_targets(leader), names, back)
+            again = self._check(site, leader, others, targets, servers, back=back)
+            doubtful = confirmed(doubtful, judge(again))
+        return seen, [*doubtful, *settled]
+
+    def _check(
+        self,
+        site: Site,
+        leader: Host,
+        others: Sequence[Host],
+        targets: Targets,
+        servers: Sequence[str],
+        *,
+        back: Sequence[str] = (),
+    ) -> Seen:
+        """Check all machines at once.
+
+        :param back: the hypervisors that log in back; by default some that the leader reaches.
+        """
+        probe, hosts = self.probe, [leader, *others]
+        names = ", ".join(host.name for host in hosts)
+        site.reporter.progress(f"checking {len(targets.hypervisors)} hypervisors from {names}")
+        services = on_all(hosts, probe.read_services)
+        logins = on_all(hosts, lambda host: probe.check_logins(host, targets, services[host]))
+        reached = passed(logins[leader])
+        back = back or choose_way_back(
+            targets, (name for name in targets.hypervisors if (f"hypervisor:{name}", "") in reached)
+        )
+        site.reporter.progress(f"checking the way back, datastores and hooks on {names}")
+
+        def rest(host: Host) -> Results:
+            logged_in = passed(logins[host])
+            own = [name for name in back if (f"hypervisor:{name}", "") in logged_in]
+            way_back = probe.check_way_back(host, own, services[host])
+            return {**logins[host], **way_back, **probe.check_local(host, targets, servers)}
+
+        return Seen(targets, on_all(hosts, rest), services)
+
+    def _record(self, seen: Seen, leader: Host, new: Services) -> Baseline:
+        # A service of OpenNebula that the new image lacks was left out of image.packages.
+        gone = seen.services[leader].units - new.units
+        ports = sorted(
+            {
+                port
+                for port, unit in self._at_vip(seen.services[leader])
+                if is_stable(port, unit) and unit not in gone
+                if unit.startswith("opennebula") or is_operators(port, unit)
+            }
+        )
+        keys = passed(seen.results[leader])
+        return Baseline(
+            passed=tuple(sorted(key for key in keys if not key[0].startswith("datastore:"))),
+            ports=tuple(ports),
+            answered=tuple(self._answering(ports)),
+            monitored=tuple(n for n in seen.targets.monitored if (f"hypervisor:{n}", "") in keys),
+        )
+
+    def _counts(self, item: str) -> bool:
+        is_dropped = self.probe.config.fates.fate_of(item) == "dropped"
+        return not is_dropped and not is_accepted(item, self.accepted)
+
+    def _sort(self, failures: Sequence[Failure], *, checked: Sequence[str]) -> Findings:
+        """Hypervisors keep their old drivers, which work, unless the rollout updates them."""
+        syncs = self.probe.config.rollout.hypervisors.sync
+        later = [one for one in failures if one.item.startswith("drivers:") and not syncs]
+        warnings = []
+        if names := [*dict.fromkeys(one.item.partition(":")[2] for one in later)]:
+            more = f" and {len(names) - 5} more" if len(names) > 5 else ""
+            warnings.append(
+                f"upgrade OpenNebula's node packages on {', '.join(names[:5])}{more} now: the new "
+                "drivers cannot run there, and OpenNebula installs them on a host that was silent "
+                "for 3 minutes"
+            )
+        others = (one for one in failures if syncs or not one.item.startswith("drivers:"))
+        return Findings((*others,), (*checked,), (*warnings,))
+
+    # After the change of the leader
+
+    @property
+    def _settings(self) -> VerifyConfig:
+        return self.probe.config.verify or VerifyConfig()
+
+    def _wait(self, site: Site, what: str, find: Callable[[], list[Failure]]) -> list[Failure]:
+        """The failures that remain until the deadline."""
+        left: list[Failure] | None = None
+
+        def look() -> bool | str:
+            nonlocal left
+            left = find()
+            return f"{len(left)} missing, e.g. {left[0].item}" if left else True
+
+        try:
+            site.wait_for(what, look, timeout_s=self._settings.timeout_s, interval_s=2.0)
+        except DeadlineError:
+            if not left:
+                raise
+        return left or []
+
+    def _at_vip(self, services: Services) -> Iterator[tuple[int, str]]:
+        places = (*_EVERYWHERE, *(vip.address for vip in self.probe.config.zone.vips))
+        return ((port, unit) for port, address, unit in services.ports if address in places)
+
+    def _answering(self, ports: Sequence[int]) -> list[int]:
+        """Those ports of the virtual IP that accept a connection from this machine."""
+
+        def accepts(port: int) -> bool:
+            try:
+                address = self.probe.config.zone.vips[0].address
+                socket.create_connection((address, port), CONNECT_S).close()
+            except OSError:
+                return False
+            return True
+
+        return [*compress(ports, map_limited(accepts, ports, at_once=16))]
+
+    def _silent_ports(
+        self,
+        site: Site,
+        leader: Host,
+        ports: Sequence[int],
+        answered: Collection[int],
+        *,
+        strict: bool,
+    ) -> list[Failure]:
+        services = self.probe.read_services(leader)
+        listening = {port for port, _ in self._at_vip(services)}
+        outside = [port for port in ports if port in listening and port in (*answered, site.port)]
+        reasons = dict.fromkeys(sorted({*ports} - listening), "nothing listens at the virtual IP")
+        blocked = {*outside} - {*self._answering(outside)}
+        reasons |= dict.fromkeys(sorted(blocked), "it listens, but this machine gets no connection")
+        down = [unit for unit in services.down if strict and self._counts(f"unit:{unit}")]
+        return [
+            *(Failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
+            *(Failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
+        ]
+
+    def _unmonitored(self, leader: Host, hosts: Sequence[str]) -> list[Failure]:
+        if not hosts:
+            return []
+        timeout_s = self._settings.timeout_s
+        fresh = self.probe.read_monitored(leader, window_s=timeout_s)
+        why = f"no report within {timeout_s:g} s, or the host is not on"
+        return [
+            Failure(f"monitoring:{name}", leader.name, why) for name in hosts if name not in fresh
+        ]
+
+    def _run_canary(self, site: Site, leader: Host, findings: Findings) -> Findings:
+        template = self._settings.template
+        if template is None or not self._counts(f"canary:{template}"):
+            return findings
+        try:
+            Canary(site, self.api, template, self._settings.timeout_s).run()
+        except (StepFailedError, RefusedError) as error:
+            failure = Failure(f"canary:{template}", leader.name, error.message)
+            return replace(findings, failures=(failure,))
+        return replace(findings, checked=(*findings.checked, "a canary VM ran"))
+
+
+def _ports(services: Services) -> set[int]:
+    return {port for port, _, unit in services.ports if is_operators(port, unit)}
+
+
+def _listens(services: Services, ports: Iterable[int]) -> dict[Key, Result]:
+    own = {port for port, _, _ in services.ports}
+    silent = Result("fail", "nothing listens there, as it does on the old servers")
+    return {(f"port:{port}", ""): Result("ok") if port in own else silent for port in ports}
+
+
+def _way_back_of(seen: Seen, leader: Host) -> list[str]:
+    names = (
+        item.removeprefix("way-back:") for item, _ in seen.results[leader] if "way-back:" in item
+    )
+    return [name for name in names if name in seen.targets.hypervisors]
+
+
+def _narrow(targets: Targets, names: Collection[str], back: Sequence[str]) -> Targets:
+    """Only the machines with these names, and those that logged in back."""
+    return replace(
+        targets,
+        hypervisors={n: c for n, c in targets.hypervisors.items() if n in names or n in back},
+        bridges=tuple(name for name in targets.bridges if name in names),
+        disabled=(),
+    )
+
+
+def _count(results: Results) -> list[str]:
+    """What a new node was seen to have, in words."""
+    items = {item.partition(":") for item, _ in passed(results)}
+    words = {
+        "hypervisor": ("hypervisor", "hypervisors"),
+        "bridge": ("storage bridge", "storage bridges"),
+        "way-back": ("login back", "logins back"),
+        "datastore": ("datastore", "datastores"),
+        "hook": ("hook", "hooks"),
+        "ldap": ("LDAP server", "LDAP servers"),
+    }
+    counts = {kind: sum(one[0] == kind for one in items) for kind in words}
+    return [_plural(count, *words[kind]) for kind, count in counts.items() if count]
+
+
+def _plural(count: int, one: str, several: str) -> str:
+    return f"{count} {one if count == 1 else several}"

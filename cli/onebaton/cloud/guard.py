@@ -1,0 +1,193 @@
+"""When a rollout checks the cloud: before a new node joins, and before an old machine is destroyed.
+
+The checks are not steps of the plan. The world does not show whether they have passed, so each run
+makes them again. A run that failed in them can be repeated after ``cluster.yaml`` was corrected.
+"""
+
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Protocol
+
+from onebaton.cloud.baseline import Baseline
+from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remedies
+from onebaton.errors import InterruptedRunError, RefusedError
+from onebaton.model import AheadStage, Host, World
+from onebaton.rollout.runner import Chronicle
+from onebaton.rollout.situation import Situation, Wanted
+from onebaton.rollout.stages import Itinerary
+from onebaton.rollout.steps.provision import Destroy, Provision, Seed
+from onebaton.rollout.steps.step import Site, carriers
+from onebaton.state.store import Note
+from onebaton.views import StepRow
+
+ACCEPT = "To do without an item: --accept-loss ITEM, or name it in inventory.dropped."
+#: A zone with fewer servers survives no failure, and its next server must not wait for checks.
+REDUNDANT = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """What the checks found.
+
+    :param checked: what they looked at, a few words each.
+    :param warnings: what works now and will fail later, a sentence each.
+    """
+
+    failures: tuple[Failure, ...] = ()
+    checked: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class Cloud(Protocol):
+    """What the cloud depends on besides its database, as the front-ends see it."""
+
+    def compare(self, site: Site, world: World, nodes: Sequence[Host]) -> tuple[Baseline, Findings]:
+        """Find what the leader can do and these seeded nodes cannot.
+
+        The hypervisors get the ssh host keys of the nodes.
+        """
+
+    def verify(self, site: Site, world: World, baseline: Baseline, *, strict: bool) -> Findings:
+        """Check all servers, the ports of the virtual IP, the monitoring, and the canary.
+
+        :param strict: everything has to work; otherwise only what the baseline has.
+        """
+
+
+@dataclass(slots=True)
+class CloudGuard:
+    """The checks of one run.
+
+    :param again: the command that repeats the run.
+    :ivar warnings: for the report.
+    """
+
+    cloud: Cloud
+    site: Site
+    note: Note[Baseline]
+    again: str
+    warnings: list[str] = field(default_factory=list)
+    _compared: set[Host] = field(default_factory=set)
+
+    def between_steps(
+        self, wanted: Wanted, chronicle: Chronicle, stop: threading.Event
+    ) -> Callable[[Itinerary], bool]:
+        """What a rollout calls before each step that may wait; it says whether time has passed."""
+
+        def watch() -> None:
+            if stop.is_set():
+                message = "stopped while the cloud was checked"
+                raise InterruptedRunError(message, resolution=f"To go on: {self.again}")
+
+        def check(way: Itinerary) -> bool:
+            if nodes := self._list_new(Situation(wanted, way.world), way):
+                self._require_like_leader(wanted, way.world, nodes)
+                return True
+            # A cut-over destroys nothing, and is verified at its very end.
+            is_due = self.is_due(way.world) and not way.world.kept_servers
+            if is_due:
+                self.verify(way.world, chronicle, site=replace(self.site, watch=watch))
+            return is_due
+
+        return check
+
+    def _list_new(self, situation: Situation, way: Itinerary) -> list[Host]:
+        """The seeded nodes that this run has not compared with the leader, and can compare now."""
+        steps, world = way.plan.steps, way.world
+        if not steps or isinstance(steps[0], Provision | Seed | Destroy):
+            return []
+        if not situation.old_leads and len(world.members) < REDUNDANT:
+            return []
+        hosts = []
+        for spec in situation.targets if situation.old_leads else situation.waiting:
+            node, facts = situation.node_of(spec), situation.facts_of(spec)
+            if node is None or facts is None or not (facts.database or facts.ahead):
+                continue
+            # A held stand-by is fenced. It was compared before it was held.
+            if facts.ahead is None or facts.ahead.stage is not AheadStage.HELD:
+                hosts.append(node.host)
+        return [host for host in hosts if host not in self._compared]
+
+    def _require_like_leader(self, wanted: Wanted, world: World, nodes: Sequence[Host]) -> None:
+        # The configuration may have been corrected since the nodes were seeded.
+        self.site.frontends.apply_inventory(carriers(world, nodes), nodes)
+        baseline, findings = self.cloud.compare(self.site, world, nodes)
+        self._warn(findings)
+        names = ", ".join(node.name for node in nodes)
+        if findings.failures:
+            raise RefusedError(
+                f"the cloud would not work on {names}; the old generation still serves",
+                details=[*list_failures(findings.failures)],
+                resolution=f"{list_remedies(findings.failures)} Then: {self.again}. For another "
+                f"image, run `onebaton abort` before the bake. {ACCEPT}",
+            )
+        if findings.checked:
+            self.site.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
+        if Situation(wanted, world).old_leads:
+            self.note.save(self._with_owed(replace(baseline, digest=wanted.image.digest), world))
+        self._compared |= {*nodes}
+
+    def _with_owed(self, baseline: Baseline, world: World) -> Baseline:
+        """A rollout that repairs a failed one has to bring back what that one lost."""
+        owed = self.note.load()
+        if owed is None or not owed.is_due(world):
+            return baseline
+        return replace(
+            baseline,
+            passed=tuple(sorted({*owed.passed, *baseline.passed})),
+            ports=tuple(sorted({*owed.ports, *baseline.ports})),
+            answered=tuple(sorted({*owed.answered, *baseline.answered})),
+            monitored=tuple(sorted({*owed.monitored, *baseline.monitored})),
+        )
+
+    def is_due(self, world: World) -> bool:
+        """Whether the cloud has not been verified since the leader changed."""
+        baseline = self.note.load()
+        return baseline is not None and baseline.is_due(world)
+
+    def verify(
+        self, world: World, chronicle: Chronicle, *, strict: bool = False, site: Site | None = None
+    ) -> None:
+        """Verify the cloud, and add that to the steps of the report.
+
+        :param strict: see :meth:`Cloud.verify`.
+        :raises CloudError: if it does not work.
+        """
+        clock, baseline = self.site.clock, self.note.load()
+        started_at, begin = clock.now(), clock.monotonic()
+        findings = self.cloud.verify(
+            site or self.site, world, baseline or Baseline(), strict=strict
+        )
+        self._warn(findings)
+        if findings.failures or findings.checked:
+            proved = "" if findings.failures else ", ".join(findings.checked)
+            row = StepRow("verify:cloud", "verify the cloud", started_at, None, "done", proved)
+            outcome = "failed" if findings.failures else row.outcome
+            chronicle.steps.append(
+                replace(row, duration_s=clock.monotonic() - begin, outcome=outcome)
+            )
+        is_due = baseline is not None and baseline.is_due(world)
+        if findings.failures:
+            kept = "The old machines are kept. " if is_due else ""
+            back = " `onebaton rollback` brings them back." if kept and world.kept_servers else ""
+            raise CloudError(findings.failures, f"{kept}Then: {self.again}.{back} {ACCEPT}")
+        if baseline is not None and is_due:
+            self.note.save(replace(baseline, is_verified=True))
+
+    def warn_of_differences(self, world: World) -> None:
+        """After a repair: give the hypervisors the host keys of all nodes, and compare these."""
+        leader = world.leader
+        if leader is None:
+            return
+        # A new leader's keys are given to the hypervisors in the same way as those of the others.
+        nodes = [host for host in carriers(world, [leader.host]) if host.identity]
+        if nodes:
+            _, findings = self.cloud.compare(self.site, world, nodes)
+            self._warn(replace(findings, warnings=(*list_failures(findings.failures),)))
+
+    def _warn(self, findings: Findings) -> None:
+        for warning in findings.warnings:
+            if warning not in self.warnings:
+                self.warnings.append(warning)
+                self.site.reporter.warn(warning)

@@ -1,0 +1,27 @@
+# shellcheck shell=bash
+# Log in to many machines as oneadmin, as OpenNebula's drivers do, and run a script there. Reads
+# their names, a line each. Prints a line for each: its name, the exit status, and the last line of
+# the output, separated by tabs.
+: "${remote:?}"  # the script, for sh
+: "${forward:?}"  # yes: with the ssh agent, so that the script can log in elsewhere
+: "${at_once:?}" "${deadline_s:?}"
+
+# shellcheck disable=SC2016 # expanded by the shell that runs it
+log_in='
+  said=$(timeout -k 1 "$DEADLINE_S" ssh $OPTIONS -- "$1" sh 2>&1 <<< "$REMOTE"); status=$?
+  said=${said//[$'\''\r\t'\'']/}; said=${said##*$'\''\n'\''}
+  printf "%s\t%s\t%s\n" "$1" "$status" "${said:0:300}"'
+options="-T -o BatchMode=yes -o ConnectTimeout=5 -o ControlPath=none -o LogLevel=ERROR"
+options+=" -o ForwardAgent=$forward"
+# The default key exchange costs ten times the processor time.
+cheap="-o KexAlgorithms=^curve25519-sha256"
+# shellcheck disable=SC2086 # a list of words
+if ssh -G $cheap localhost &>/dev/null; then options+=" $cheap"; fi
+
+# The drivers' own agent may hold keys with a passphrase. It runs only with oned.
+socket=$(sed -n 's/^SSH_AUTH_SOCK=\([^;]*\).*/\1/p' /run/one/ssh-agent.env 2>/dev/null || true)
+agent=(env "SSH_AUTH_SOCK=$socket")
+[ -S "$socket" ] || agent=(ssh-agent sh -c 'ssh-add </dev/null >/dev/null 2>&1; exec "$@"' sh)
+cd /
+runuser -u oneadmin -- env HOME=/var/lib/one "REMOTE=$remote" "OPTIONS=$options" "DEADLINE_S=$deadline_s" \
+  "${agent[@]}" xargs -r -d '\n' -n 1 -P "$at_once" bash -c "$log_in" log_in

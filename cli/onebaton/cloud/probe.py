@@ -1,0 +1,272 @@
+"""Asks front-ends over ssh whether they have what the cloud depends on."""
+
+import html
+import posixpath
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from ipaddress import ip_address
+from math import ceil
+
+from onebaton import shell
+from onebaton.cloud.checks import Key, Result, Results
+from onebaton.config.schema import ClusterConfig
+from onebaton.model import Host
+from onebaton.node.facts import understand
+from onebaton.node.oned_conf import choose_hostname
+from onebaton.node.ssh import Ssh
+
+#: Logins at a time. Each is one ``ssh``, so this bounds the memory on the front-end.
+AT_ONCE = 100
+#: Logins back to a front-end at a time: its sshd drops more than 10 that have not logged in yet.
+BACK_AT_ONCE = 4
+LOGIN_S = 15
+#: Of each cluster so many hypervisors log in back, and at most so many of all.
+BACK_PER_CLUSTER, BACK_IN_ALL = 2, 16
+TIMEOUT_S = 60.0
+#: Exit status of the script on a hypervisor that lacks the drivers' library.
+NO_LIBRARY = 7
+#: STATE of a host.
+_MONITORED, _DISABLED = ("1", "2"), ("4", "7")
+#: TYPE of a datastore that holds images, or kernels and files.
+_IMAGE_TYPES = ("0", "2")
+#: The drivers also log in from the front-end to itself.
+ITSELF = "the front-end"
+
+
+@dataclass(frozen=True, slots=True)
+class Targets:
+    """What the cloud depends on, as a database says.
+
+    :param hypervisors: the cluster of each enabled one, by its name.
+    :param disabled: hypervisors that only get the host keys of new nodes.
+    :param monitored: hypervisors in the state ``on``.
+    :param datastores: the directory of each, by its id.
+    :param images: the names of the files that each datastore on the front-end must have.
+    :param hooks: the command of each hook that runs on the leader, by its name.
+    """
+
+    hypervisors: Mapping[str, str]
+    disabled: tuple[str, ...]
+    monitored: tuple[str, ...]
+    bridges: tuple[str, ...]
+    datastores: Mapping[str, str]
+    images: Mapping[str, frozenset[str]]
+    hooks: Mapping[str, str]
+
+
+def parse_targets(output: str) -> Targets:
+    """Read the output of ``targets.sh``."""
+    rows: dict[str, list[list[str]]] = {"host": [], "datastore": [], "image": [], "hook": []}
+    for kind, *fields in (line.split("\t") for line in output.splitlines()):
+        rows.get(kind, []).append([html.unescape(field) for field in fields])
+    stores = [row for row in rows["datastore"] if row[1].startswith("/")]
+    paths = {number: posixpath.normpath(path) for number, path, *_ in stores}
+    images: dict[str, set[str]] = {n: set() for n, _, k, b in stores if k in _IMAGE_TYPES and not b}
+    for number, source in rows["image"]:
+        directory, name = posixpath.split(posixpath.normpath(source))
+        if number in images and directory == paths[number]:
+            images[number].add(name)
+    return Targets(
+        hypervisors={name: cid for name, cid, state in rows["host"] if state not in _DISABLED},
+        disabled=tuple(name for name, _, state in rows["host"] if state in _DISABLED),
+        monitored=tuple(name for name, _, state in rows["host"] if state in _MONITORED),
+        bridges=tuple(dict.fromkeys(one for row in rows["datastore"] for one in row[3].split())),
+        datastores=paths,
+        images={number: frozenset(names) for number, names in images.items()},
+        hooks={name: command for name, command in rows["hook"] if command},
+    )
+
+
+def choose_way_back(targets: Targets, reached: Iterable[str]) -> list[str]:
+    """The hypervisors that log in back: a few of each cluster, the clusters taking turns."""
+    clusters: dict[str, list[str]] = {}
+    for name in reached:
+        clusters.setdefault(targets.hypervisors[name], []).append(name)
+    turns = (
+        names[turn : turn + 1] for turn in range(BACK_PER_CLUSTER) for names in clusters.values()
+    )
+    return [name for names in turns for name in names][:BACK_IN_ALL]
+
+
+@dataclass(frozen=True, slots=True)
+class Services:
+    """What runs on a machine.
+
+    :param ports: the port, the address and the unit of each listening socket.
+    :param units: those of OpenNebula that are installed.
+    :param down: services of the leader that are enabled and do not run.
+    :param library: the Ruby library that its drivers need on hypervisors; empty if none.
+    """
+
+    machine: str
+    ports: tuple[tuple[int, str, str], ...]
+    units: frozenset[str]
+    down: tuple[str, ...]
+    library: str
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """Runs the checks on one machine at a time. It changes nothing but ``known_hosts`` files."""
+
+    ssh: Ssh
+    config: ClusterConfig
+
+    def read_targets(self, host: Host) -> Targets:
+        script = shell.script("cloud/targets.sh", database=self.config.database.name)
+        output = self._run(host, script, "listing hypervisors, datastores and hooks")
+        return understand(host.name, lambda: parse_targets(output))
+
+    def read_services(self, host: Host) -> Services:
+        output = self._run(host, shell.script("cloud/services.sh"), "listing services")
+        rows = [line.split("\t") for line in output.splitlines()]
+
+        def of(kind: str) -> list[str]:
+            return [row[1] for row in rows if row[0] == kind]
+
+        ports = tuple((int(row[1]), row[2], row[3]) for row in rows if row[0] == "port")
+        machine, library = "".join(of("machine")), "".join(of("library"))
+        return Services(machine, ports, frozenset(of("unit")), tuple(of("down")), library)
+
+    def read_monitored(self, leader: Host, *, window_s: float) -> frozenset[str]:
+        script = shell.script(
+            "cloud/monitored.sh", database=self.config.database.name, window_s=ceil(window_s)
+        )
+        return frozenset(self._run(leader, script, "reading the monitoring").splitlines())
+
+    def check_local(self, host: Host, targets: Targets, servers: Iterable[str]) -> Results:
+        """Datastores, hooks, LDAP, baked units, interfaces, and the names of these servers."""
+        fates = self.config.fates
+        rows = [
+            *(("datastore", number, path) for number, path in targets.datastores.items()),
+            *(("hook", name, command) for name, command in targets.hooks.items()),
+            *(("server", name) for name in servers if not _is_address(name)),
+            *(("unit", name) for name in fates.baked_names("unit")),
+            *(("interface", name) for name in fates.declared.interfaces),
+        ]
+        output = self._run(
+            host,
+            shell.script("cloud/local.sh"),
+            "checking datastores, hooks and LDAP",
+            stdin="".join("\t".join(row) + "\n" for row in rows),
+            timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
+        )
+        results = understand(host.name, lambda: dict(_parse_results(output)))
+        for number, names in targets.images.items():
+            keys = ((f"datastore:{number}", name) for name in names)
+            results |= {key: Result("fail") for key in keys if key not in results}
+        return results
+
+    def check_logins(self, host: Host, targets: Targets, services: Services) -> Results:
+        """Log in to all hypervisors and bridges; give them the host keys of a node of ours."""
+        remote = self._publishing(host)
+        if services.library:
+            ruby = shlex.join(["ruby", "-e", f"require '{services.library}'"])
+            remote += f"{ruby} >/dev/null 2>&1 || exit {NO_LIBRARY}\n"
+        names = dict.fromkeys((*targets.hypervisors, *targets.bridges, *targets.disabled))
+        answers = self._log_in(host, [*names], f"{remote}exit 0\n", at_once=AT_ONCE)
+        results: dict[Key, Result] = {}
+        for kind, judged in (("hypervisor", targets.hypervisors), ("bridge", targets.bridges)):
+            for name in judged:
+                status, said = answers[name]
+                results[f"{kind}:{name}", ""] = _judge(status in (0, NO_LIBRARY), said)
+                if kind == "hypervisor" and status in (0, NO_LIBRARY):
+                    lacking = f"its Ruby lacks {services.library}"
+                    results[f"drivers:{name}", ""] = _judge(status == 0, lacking)
+        return results
+
+    def check_way_back(self, host: Host, hypervisors: Sequence[str], services: Services) -> Results:
+        """Have hypervisors log in to the machine by the name that its ``oned`` gives them."""
+        if not hypervisors:
+            return {}
+        name, _ = self._identity(host)
+        # A name that all servers share leads to the leader: a follower is tried at its address.
+        is_shared = bool(host.identity) and name not in (host.address, host.name)
+        place = host.address if is_shared or self._is_vip(name) else name
+        remote = shell.script(
+            "cloud/way_back.sh", hostname=name, place=place, machine=services.machine
+        )
+        answers = self._log_in(host, hypervisors, remote, at_once=BACK_AT_ONCE, forward=True)
+        results = {
+            (f"way-back:{one}", ""): _judge(not s, said) for one, (s, said) in answers.items()
+        }
+        done = self.ssh.run(
+            host,
+            "cd /; runuser -u oneadmin -- env HOME=/var/lib/one sh",
+            stdin=self._publishing(host) + remote,
+            timeout_s=TIMEOUT_S,
+            what="logging in to itself",
+            check=False,
+        )
+        said = (done.stdout + done.stderr).strip().rpartition("\n")[2]
+        return results | {(f"way-back:{ITSELF}", ""): _judge(done.status == 0, said)}
+
+    def _is_vip(self, name: str) -> bool:
+        return name in {vip.address for vip in self.config.zone.vips}
+
+    def _identity(self, host: Host) -> tuple[str, list[str]]:
+        """The name that the machine's ``oned`` gives or will give to its drivers, and its keys."""
+        output = self._run(host, shell.script("cloud/identity.sh"), "reading its host name")
+        first, *keys = output.splitlines()
+        state, _, name = first.partition(" ")
+        if state == "planned":
+            name = choose_hostname(name, host.address, self.config)
+        return name, keys
+
+    def _publishing(self, host: Host) -> str:
+        """The script that makes a node's host keys known; empty for a machine of somebody else."""
+        if not host.identity:
+            return ""
+        name, keys = self._identity(host)
+        names, mark = ",".join(dict.fromkeys((host.address, name))), f"onebaton@{host.address}"
+        lines = "\n".join(f"{names} {key} {mark}" for key in keys)
+        return shell.script("cloud/publish_keys.sh", lines=lines, mark=mark)
+
+    def _log_in(
+        self, host: Host, names: Sequence[str], remote: str, *, at_once: int, forward: bool = False
+    ) -> dict[str, tuple[int, str]]:
+        """The exit status of the script on each machine, and its last line."""
+        if not names:
+            return {}
+        script = shell.script(
+            "cloud/logins.sh",
+            remote=remote,
+            forward="yes" if forward else "no",
+            at_once=at_once,
+            deadline_s=LOGIN_S,
+        )
+        output = self._run(
+            host,
+            script,
+            "logging in to hypervisors",
+            stdin="".join(f"{name}\n" for name in names),
+            timeout_s=TIMEOUT_S + (LOGIN_S + 1) * ceil(len(names) / at_once),
+        )
+        rows = (line.split("\t", 2) for line in output.splitlines())
+        answers = {row[0]: (int(row[1]), row[2]) for row in rows if len(row) == 3}
+        return {name: answers.get(name, (1, "it was not tried")) for name in names}
+
+    def _run(
+        self, host: Host, script: str, what: str, *, stdin: str = "", timeout_s: float = TIMEOUT_S
+    ) -> str:
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what).stdout
+
+
+def _judge(is_ok: bool, said: str) -> Result:
+    return Result("ok") if is_ok else Result("fail", said or f"no answer within {LOGIN_S} s")
+
+
+def _parse_results(output: str) -> Iterator[tuple[Key, Result]]:
+    for line in output.splitlines():
+        match line.split("\t"):
+            case [item, part, "ok" | "fail" | "absent" as status, detail]:
+                yield (item, part), Result(status, detail)
+
+
+def _is_address(name: str) -> bool:
+    try:
+        ip_address(name)
+    except ValueError:
+        return False
+    return True

@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# Print what the cloud depends on, from this front-end's database: a kind and its fields a line.
+# Left out are hosts that are offline (state 8), and those that have no machine behind them.
+: "${database:?}"
+source ../node/sql.sh
+
+sql "$database" <<'SQL'
+SELECT 'host', name, cid, state FROM host_pool WHERE state <> 8
+  AND EXTRACTVALUE(body, '/HOST/IM_MAD') NOT IN ('dummy', 'vcenter')
+  AND EXTRACTVALUE(body, '/HOST/VM_MAD') NOT IN ('dummy', 'vcenter')
+  AND EXTRACTVALUE(body, '/HOST/TEMPLATE/PUBLIC_CLOUD') <> 'YES' ORDER BY oid;
+SELECT 'datastore', oid, EXTRACTVALUE(body, '/DATASTORE/BASE_PATH'),
+  EXTRACTVALUE(body, '/DATASTORE/TYPE'), EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/BRIDGE_LIST')
+  FROM datastore_pool WHERE EXTRACTVALUE(body, '/DATASTORE/DS_MAD') <> 'dummy' ORDER BY oid;
+-- Images that are ready, used or disabled.
+SELECT 'image', EXTRACTVALUE(body, '/IMAGE/DATASTORE_ID'), EXTRACTVALUE(body, '/IMAGE/SOURCE')
+  FROM image_pool WHERE EXTRACTVALUE(body, '/IMAGE/STATE') IN ('1', '2', '3', '8');
+SELECT 'hook', name, EXTRACTVALUE(body, '/HOOK/TEMPLATE/COMMAND') FROM hook_pool
+  WHERE EXTRACTVALUE(body, '/HOOK/TEMPLATE/REMOTE') <> 'YES' ORDER BY oid;
+SQL

@@ -1,0 +1,62 @@
+"""Gives a node what ``inventory.declared`` says: names, DNS, time, routes, mounts and links."""
+
+from collections.abc import Sequence
+
+from onebaton import shell
+from onebaton.config.inventory import DeclaredConfig
+from onebaton.errors import StepFailedError
+from onebaton.model import Host
+from onebaton.node.ssh import Ssh
+
+TIMEOUT_S = 60.0
+
+
+def apply_declared(ssh: Ssh, target: Host, declared: DeclaredConfig) -> None:
+    """Apply all of it; this may be repeated. A mount may need a name, and a link a mount."""
+    lists = (declared.hosts, declared.routes, declared.nameservers, declared.search)
+    if any(lists) or declared.time_servers:
+        script = shell.script(
+            "node/declare.sh",
+            hosts="\n".join(declared.hosts),
+            routes="\n".join(declared.routes),
+            nameservers=" ".join(map(str, declared.nameservers)),
+            search=" ".join(declared.search),
+            time_servers=" ".join(declared.time_servers),
+        )
+        ssh.run(
+            target,
+            shell.script("node/install_declared.sh"),
+            stdin=script,
+            timeout_s=TIMEOUT_S,
+            what="applying inventory.declared",
+        )
+    if declared.mounts:
+        mount(ssh, target, [one.fstab_line for one in declared.mounts])
+    if declared.links:
+        ssh.run(
+            target,
+            shell.script("node/link.sh"),
+            stdin="".join(f"{link.path}\n{link.target}\n" for link in declared.links),
+            timeout_s=TIMEOUT_S,
+            what="making the links of inventory.declared",
+        )
+
+
+def mount(ssh: Ssh, target: Host, lines: Sequence[str]) -> None:
+    """Mount these lines of fstab(5), now and at each boot."""
+    try:
+        ssh.run(
+            target,
+            shell.script("node/mount.sh"),
+            stdin="".join(f"{line}\n" for line in lines),
+            timeout_s=TIMEOUT_S * len(lines),
+            what="mounting file systems",
+        )
+    except StepFailedError as error:
+        raise StepFailedError(
+            f"{target.name} cannot mount a file system",
+            details=error.details,
+            resolution="Export it to the addresses of the new nodes. If the image lacks its "
+            "client, declare the mount in inventory.declared.mounts, which bakes nfs-common and "
+            "others, and bake again. To do without it, put mount:PATH into inventory.dropped.",
+        ) from error

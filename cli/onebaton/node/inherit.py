@@ -1,0 +1,151 @@
+"""Gives new nodes what an operator changed in OpenNebula's configuration on an old one."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+
+from onebaton import shell
+from onebaton.config.inventory import is_accepted
+from onebaton.config.schema import ClusterConfig
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import ConfigChange, Host
+from onebaton.node import configuration, onecfg
+from onebaton.node.archives import TIMEOUT_S, read_archive
+from onebaton.node.configuration import Edited, Files, pack_files, read_edited, read_files
+from onebaton.node.declared import mount
+from onebaton.node.facts import understand
+from onebaton.node.ssh import Ssh
+from onebaton.ports import Reporter
+
+ONECFG_TIMEOUT_S = 300.0
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigurationCopier:
+    """Reads changed configuration files on one machine, and writes them on others."""
+
+    ssh: Ssh
+    config: ClusterConfig
+    reporter: Reporter
+
+    def read(self, host: Host) -> bytes:
+        """The output of ``changed_configuration.sh``."""
+        vips = " ".join(vip.address for vip in self.config.zone.vips)
+        script = shell.script("node/changed_configuration.sh", vips=vips)
+        return read_archive(
+            self.ssh, host, script, f"reading the configuration files of {host.name}"
+        )
+
+    def compare(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+        """See ``FrontEnds.changed_configuration``."""
+        edited = self._understand(host.name, self.read(host))
+        fresh = understand(host.name, lambda: read_files(image))
+        migrated = onecfg.list_migrated(edited, fresh)
+        changes = configuration.inherit(edited, fresh).changes
+        return tuple(onecfg.preview(change, migrated) for change in changes)
+
+    def copy(self, source: Host, targets: Sequence[Host], accepted: Collection[str]) -> None:
+        """See ``FrontEnds.inherit_configuration``."""
+        try:
+            archive = self.read(source)
+        except StepFailedError as error:
+            if configuration.unread(error).blocks(accepted):
+                raise
+            self.reporter.warn(
+                "nothing of /etc/one is carried over, and only declared file systems are mounted: "
+                f"{error.message}"
+            )
+            return
+        self.write(archive, targets, accepted, source)
+
+    def write(
+        self,
+        archive: bytes,
+        targets: Sequence[Host],
+        accepted: Collection[str],
+        source: Host | None = None,
+    ) -> None:
+        """Make the changes in an archive of :meth:`read` on the targets.
+
+        :param source: the machine that it is from; ``None`` for a backup.
+        """
+        origin = source.name if source is not None else "the backup"
+        edited = self._understand(origin, archive)
+        self._mount(edited.mounts, targets, accepted)
+        names = ", ".join(target.name for target in targets)
+        script = f"cat {configuration.OF_IMAGE} 2>/dev/null || true"
+        image = read_archive(self.ssh, targets[0], script, f"reading the files of {names}")
+        if not image:
+            self.reporter.warn(
+                f"what was changed in configuration files is not carried over to {names}: their "
+                "image was baked by an earlier onebaton"
+            )
+            return
+        fresh = understand(names, lambda: read_files(image))
+        if source is not None:
+            edited = self._migrate(edited, fresh, source, targets[0], accepted)
+        found = configuration.inherit(edited, fresh)
+        if lost := [one for one in found.changes if one.blocks(accepted)]:
+            raise RefusedError(
+                f"changed configuration files of {origin} do not fit the new image",
+                details=[f"{one}: {one.misfit}" for one in lost],
+                resolution=configuration.WAY_OUT,
+            )
+        if not found.files and not found.removed:
+            return
+        script = shell.script("node/write_configuration.sh", removed="\n".join(found.removed))
+        for target in targets:
+            what = "writing configuration files"
+            self.ssh.run(
+                target, script, stdin=pack_files(found.files), timeout_s=TIMEOUT_S, what=what
+            )
+        for change in found.changes:
+            if not change.misfit:
+                self.reporter.note(f"carried over to {names}: {change}")
+
+    def _migrate(
+        self, edited: Edited, fresh: Files, source: Host, target: Host, accepted: Collection[str]
+    ) -> Edited:
+        """Take the changes to the target's release, with its ``onecfg``."""
+        migrated = onecfg.list_migrated(edited, fresh, accepted)
+        if not migrated:
+            return edited
+        version = onecfg.version_of(fresh)
+        what = f"migrating configuration files from {edited.version} to {version} with onecfg"
+        self.reporter.progress(what)
+        whole = read_files(read_archive(self.ssh, source, onecfg.PACK_SCRIPT, what))
+        results = read_archive(
+            self.ssh,
+            target,
+            shell.script("node/onecfg.sh", old=edited.version, new=version),
+            what,
+            stdin=pack_files(onecfg.make_copies(whole, edited, migrated)),
+            timeout_s=ONECFG_TIMEOUT_S,
+        )
+        rebased, notes = onecfg.rebase(edited, migrated, read_files(results), fresh)
+        for note in notes:
+            self.reporter.warn(str(note))
+        return rebased
+
+    def _mount(
+        self, lines: Sequence[str], targets: Sequence[Host], accepted: Collection[str]
+    ) -> None:
+        lines = [line for line in lines if not is_accepted(_item(line), accepted)]
+        if lines:
+            for target in targets:
+                mount(self.ssh, target, lines)
+                self.reporter.note(f"mounted on {target.name}: {', '.join(map(_place, lines))}")
+
+    def _understand(self, origin: str, archive: bytes) -> Edited:
+        """Read an archive. Mounts that the inventory names are left to it."""
+        edited, fates = understand(origin, lambda: read_edited(archive)), self.config.fates
+        mounts = tuple(line for line in edited.mounts if fates.fate_of(_item(line)) is None)
+        return replace(edited, mounts=mounts)
+
+
+def _place(line: str) -> str:
+    """A line of fstab(5) without its options, which may hold a password."""
+    return " at ".join(line.split()[:2])
+
+
+def _item(line: str) -> str:
+    return f"mount:{line.split()[1]}"

@@ -1,0 +1,16 @@
+"""The TCP ports on which a front-end listens (``listening.sh``)."""
+
+#: From here on, the kernel chooses ports: another machine has other ones.
+FIRST_EPHEMERAL = 32768
+#: Units that every image has.
+_OF_IMAGE = ("ssh", "opennebula", "systemd-", "mariadb", "mysql")
+
+
+def is_stable(port: int, unit: str) -> bool:
+    """Whether clients of the cloud may rely on a port, unlike on those of NFS's helpers."""
+    return port < FIRST_EPHEMERAL and not unit.startswith(("rpc", "systemd-")) and port != 111
+
+
+def is_operators(port: int, unit: str) -> bool:
+    """Whether it is the port of a service that an operator added."""
+    return is_stable(port, unit) and not unit.startswith(_OF_IMAGE) and port != 22

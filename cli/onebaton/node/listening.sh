@@ -1,0 +1,24 @@
+# shellcheck shell=bash
+
+# Print each listening TCP socket that is not on loopback: port, address and systemd unit ("-" if
+# its process belongs to none), separated by tabs.
+#
+# The owner of each socket is asked for its process: in a container, root may not see those of others.
+listening() {
+  local uid gid address rest owner unit
+  for uid in $(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { print $8 }' | sort -u); do
+    gid=$(id -g "$uid" 2>/dev/null) || gid=$uid
+    while read -r _ _ _ address _ rest; do
+      owner=0 unit=-
+      if [[ " $rest" =~ \ uid:([0-9]+) ]]; then owner=${BASH_REMATCH[1]}; fi
+      [ "$owner" = "$uid" ] || continue
+      case $address in 127.* | '[::1]'* | '[::ffff:127.'* | *%lo:*) continue ;; esac
+      if [[ $rest =~ cgroup:[^\ ]*/([^/\ ]+\.(service|socket)) ]]; then
+        unit=${BASH_REMATCH[1]}
+      elif [[ $rest =~ pid=([0-9]+) ]]; then
+        unit=$(grep -oE '[^/]+\.service' "/proc/${BASH_REMATCH[1]}/cgroup" 2>/dev/null | tail -n 1) || unit=-
+      fi
+      printf '%s\t%s\t%s\n' "${address##*:}" "${address%:*}" "$unit"
+    done < <(setpriv --reuid "$uid" --regid "$gid" --clear-groups ss -H -l -t -n -p -e)
+  done
+}

@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# Functions that ask the machine's package manager, dpkg or rpm, about OpenNebula's packages.
+
+has_dpkg() { dpkg-query -W opennebula >/dev/null 2>&1; }
+# The program that makes the digests which the package manager has of its files.
+digest_program() { if has_dpkg; then echo md5sum; else echo sha256sum; fi; }
+
+opennebula_packages() {
+  if has_dpkg; then
+    dpkg-query -W -f='${db:Status-Status} ${Package}\n' 'opennebula*' | sed -n 's/^installed //p'
+  else
+    rpm -qa --qf '%{NAME}\n' 'opennebula*'
+  fi
+}
+
+# Print "DIGEST  /PATH" for each regular file of these packages, as it was packaged.
+packaged_digests() {
+  local name
+  if has_dpkg; then
+    dpkg-query -W -f='${Conffiles}\n' "$@" | awk 'NF == 2 { print $2 "  " $1 }'
+    for name; do sed 's,  ,  /,' "/var/lib/dpkg/info/$name.md5sums" 2>/dev/null || true; done
+  else
+    rpm -q --qf '[%{FILEDIGESTS}  %{FILENAMES}\n]' "$@" | sed -n '/^[0-9a-f]/ p'
+  fi
+}
+
+packaged_paths() { if has_dpkg; then dpkg-query -L "$@"; else rpm -ql "$@"; fi; }
+
+package_of() {
+  if has_dpkg; then dpkg -S "$1" | sed 's/[:,].*//; q'; else rpm -qf --qf '%{NAME}\n' "$1" | sed q; fi
+}
+
+# find_package NAME DIRECTORY...: print the path of the file of an installed package, if it is there.
+find_package() {
+  local file
+  if has_dpkg; then
+    file=$(dpkg-query -W -f='${Package}_${Version}_*.deb' "$1")
+  else
+    file=$(rpm -q --qf '%{NAME}-%{VERSION}-%{RELEASE}.*rpm' "$1")
+  fi
+  find "${@:2}" -name "${file//:/%3a}" -print -quit 2>/dev/null || true
+}
+
+# Download the file of an installed package into the working directory, within 20 s.
+download_package() {
+  if has_dpkg; then
+    timeout 20 apt-get -q download "$1=$(dpkg-query -W -f='${Version}' "$1")"
+  else
+    timeout 20 dnf -q download "$(rpm -q "$1")"
+  fi
+}
+
+# Print the content of a package's file as a tar archive.
+package_archive() {
+  if has_dpkg; then dpkg-deb --fsys-tarfile "$1"; else rpm2archive - < "$1" | gzip -d -c -f; fi
+}
