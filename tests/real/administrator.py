@@ -1,6 +1,7 @@
 """What the zone's administrator does: runs onebaton, and edits ``cluster.yaml``."""
 
 import contextlib
+import re
 import secrets
 import sys
 from collections.abc import Iterator
@@ -9,12 +10,13 @@ from pathlib import Path
 
 from ruamel.yaml import YAML
 from tests.e2e.running import Outcome, run
+from tests.real.cloud import CANARY
 from tests.real.estate import Estate
-from tests.real.images import SCRIPTS, installation
-from tests.real.packages import HYPERVISOR_PACKAGES, Packages
+from tests.real.images import SCRIPTS
+from tests.real.packages import Packages
 
 #: Exit statuses of onebaton.
-CHANGES, REFUSED = 3, 4
+FAILED, CHANGES, REFUSED = 1, 3, 4
 
 
 @dataclass(frozen=True)
@@ -57,10 +59,17 @@ class Administrator:
             # A bake starts oned once, on the image's own configuration.
             image["scripts"] = [str(SCRIPTS / "disable_marketplaces.sh")]
             settings["network"]["generations"] = {name: estate.addresses(name) for name in "ab"}
-            settings["rollout"] = {"hypervisors": {"sync": True}}
+            settings["verify"] = {"template": CANARY}
             settings["backup"] = {"repository": "backups", "password": {"file": password.name}}
             settings["state"] = "state"
         return outcome
+
+    def accept_proposals(self) -> int:
+        """Accept every entry of the inventory that needs a decision; returns their number."""
+        entry = re.compile(r"^( +)# - ", re.MULTILINE)
+        text, count = entry.subn(r"\1- ", self.config.read_text())
+        self.config.write_text(text)
+        return count
 
     def choose_release(self, version: str) -> None:
         """Set the release and its repository."""
@@ -68,14 +77,15 @@ class Administrator:
             settings["image"]["version"] = version
             settings["image"]["repository"] = self.packages.repository(version)
 
-    def upgrade_hypervisor(self, version: str) -> None:
-        """Install a release's packages on the hypervisor: its drivers need them."""
-        variables = installation(HYPERVISOR_PACKAGES, self.packages, version)
-        self.estate.run_script(self.estate.hypervisor, "install_packages.sh", **variables)
+    def sync_drivers(self, *, sync: bool) -> None:
+        """Say whether rollouts update the hypervisors' drivers."""
+        with self._edit() as settings:
+            settings["rollout"] = {"hypervisors": {"sync": sync}}
 
     @contextlib.contextmanager
     def _edit(self) -> Iterator[dict]:
         yaml = YAML()
+        yaml.indent(sequence=4, offset=2)
         settings = yaml.load(self.config)
         yield settings
         yaml.dump(settings, self.config)

@@ -1,19 +1,27 @@
 """The cloud as its users see it: virtual machines on the hypervisor, through the virtual IP."""
 
+import socket
+from functools import partial
 from xml.etree import ElementTree as ET
 
 from tests.e2e.running import wait_until
 from tests.real.estate import Estate
 
-#: An empty volatile disk is enough: the emulated machine stays in its firmware.
-TEMPLATE = """
-NAME = tiny
+#: The disk is a copy of an image in the shared datastore. It is empty: the emulated machine stays
+#: in its firmware.
+CANARY = "tiny"
+TEMPLATE = f"""
+NAME = {CANARY}
 CPU = 0.1
 MEMORY = 32
-DISK = [ TYPE = fs, SIZE = 8, FORMAT = qcow2 ]
+DISK = [ IMAGE = shared ]
 """
+IMAGE = "NAME = shared\nTYPE = DATABLOCK\nSIZE = 8\nFORMAT = qcow2"
+HOOK = "NAME=billing\nTYPE=state\nRESOURCE=VM\nON=RUNNING\nCOMMAND=billing.sh\nARGUMENTS=started"
+#: What answers at the virtual IP besides the API.
+PORTS = {"OneGate": 5030, "OneFlow": 2474, "the TLS proxy": 443}
 #: ``STATE`` and ``LCM_STATE`` of a virtual machine.
-RUNNING, DONE = (3, 3), (6, 0)
+RUNNING, DONE, UNDEPLOYED = (3, 3), (6, 0), (9, 0)
 #: ``STATE`` of a host.
 MONITORED = "2"
 TIMEOUT_S = 180.0
@@ -29,8 +37,16 @@ class Cloud:
         self._processes: dict[int, int] = {}
 
     def set_up(self) -> None:
-        """Register the hypervisor, by its address, and the template."""
-        host = self._call("one.host.allocate", self._estate.hypervisor, "qemu", "qemu", -1)
+        """Register the hypervisor, by a name in /etc/hosts, a hook, an image and the template."""
+        host = self._call("one.host.allocate", "kvm1", "qemu", "qemu", -1)
+        self._call("one.hook.allocate", HOOK)
+        image = self._call("one.image.allocate", IMAGE, 1, True)
+        wait_until(
+            "the image to be ready",
+            lambda: ET.fromstring(self._call("one.image.info", image)).findtext("STATE") == "1",
+            timeout_s=TIMEOUT_S,
+            interval_s=1,
+        )
         self._template = self._call("one.template.allocate", TEMPLATE)
 
         def is_monitored() -> bool:
@@ -40,6 +56,29 @@ class Cloud:
             return info.findtext("STATE") == MONITORED
 
         wait_until("monitoring of the hypervisor", is_monitored, timeout_s=TIMEOUT_S, interval_s=1)
+
+    def require_working(self) -> None:
+        """Ask what a user of the cloud would ask. Leaves one more running VM."""
+        estate = self._estate
+        leader = estate.leader()
+
+        def billed() -> int:
+            return int(estate.sh(leader, "cat /var/lib/one/billing.log 2>/dev/null | wc -l"))
+
+        before = billed()
+        self.deploy_vm()
+        wait_until("the operator's hook to work", lambda: billed() > before, timeout_s=60)
+        vm = self.newest_vm
+        self._call("one.vm.action", "undeploy-hard", vm)
+        self._wait_for_state(vm, UNDEPLOYED)
+        self._call("one.vm.action", "resume", vm)
+        self._wait_for_process(vm)
+        host = ET.fromstring(self._call("one.host.info", 0, False))
+        assert host.findtext("STATE") == MONITORED, host.findtext("TEMPLATE/ERROR")
+        self.require_vms_running()
+        for name, port in PORTS.items():
+            wait_until(f"{name} to answer", partial(_answers, estate.vips[0], port), timeout_s=60)
+        estate.sh(leader, "ls /etc/cron.d/one-purge /etc/ceph/ceph.conf /etc/ceph/*.keyring")
 
     def require_drivers(self, version: str) -> None:
         """The hypervisor has the drivers of this release, whatever the database says."""
@@ -53,6 +92,9 @@ class Cloud:
     def deploy_vm(self) -> None:
         """Create a virtual machine, and wait until the scheduler has it running."""
         vm = self._call("one.template.instantiate", self._template, "", False, "", False)
+        self._wait_for_process(vm)
+
+    def _wait_for_process(self, vm: int) -> None:
         self._wait_for_state(vm, RUNNING)
         # The monitor may report it as running while libvirt is still starting it.
         self._processes[vm] = wait_until(
@@ -89,6 +131,12 @@ class Cloud:
 
     def _call(self, method: str, *arguments):
         return self._estate.call(self._estate.vip, method, *arguments)
+
+
+def _answers(address: str, port: int) -> bool:
+    with socket.socket() as client:
+        client.settimeout(3)
+        return client.connect_ex((address, port)) == 0
 
 
 def _state_of(vm: ET.Element) -> tuple[int, int]:

@@ -73,7 +73,7 @@ def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
 
 def _clear_previous_run(directory: Path) -> None:
     state = [path for path in directory.glob("state/*") if path.name not in CATALOGUE]
-    for path in (*state, directory / ".onebaton", directory / "backups", LOGS):
+    for path in (*state, directory / ".onebaton", directory / "backups", directory / "files", LOGS):
         if path.is_dir():
             shutil.rmtree(path)
         else:

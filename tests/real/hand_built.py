@@ -1,5 +1,7 @@
 """Builds the zone that the suite adopts, and its hypervisor, without onebaton."""
 
+import shutil
+
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import wait_until
 from tests.real.estate import HAND_BUILT, MACHINES, Estate
@@ -7,14 +9,20 @@ from tests.real.images import FRONT_END, HYPERVISOR, PODMAN, build_image, reposi
 from tests.real.packages import Packages
 
 DUMP = "/var/tmp/zone.sql"
+#: Where the front-ends have the shared storage.
+SHARED = "/mnt/shared"
 
 
 def build_zone(estate: Estate, packages: Packages) -> None:
     """Start the machines, and wait until the three servers have a leader."""
     _start_machines(estate, packages)
     first, *others = servers = estate.addresses(HAND_BUILT)
+    estate.run_script(first, "make_certificate.sh")
+    for address in others:
+        estate.copy(first, address, "/etc/ssl/private/cloud.key", "/etc/ssl/certs/cloud.pem")
     for address in servers:
         estate.run_script(address, "configure_front_end.sh", VIP=estate.vips[0])
+        estate.run_script(address, "customise_front_end.sh", VIP=estate.vips[0], SHARED=SHARED)
     estate.run_script(first, "set_password.sh", SESSION=estate.session)
     estate.run_script(first, "start_server.sh", SERVER_ID=-1)
     estate.run_script(
@@ -57,20 +65,27 @@ def _start_machines(estate: Estate, packages: Packages) -> None:
         timeout_s=30,
     )
     addresses = {machine: f"{estate.net}.{number}" for machine, number in MACHINES.items()}
+    storage = estate.folder / "storage"
+    shutil.rmtree(storage, ignore_errors=True)
+    storage.mkdir()
     for machine, address in addresses.items():
+        shared = [] if address == estate.hypervisor else ["--volume", f"{storage}:{SHARED}"]
         PODMAN.run(
             [
                 *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),
                 *("--systemd=always", "--network", network, "--ip", address),
-                *("--cap-add", "NET_ADMIN,NET_RAW", *repository_mount(packages)),
+                *("--cap-add", "NET_ADMIN,NET_RAW", *shared, *repository_mount(packages)),
                 *(hypervisor if address == estate.hypervisor else front_end, "/sbin/init"),
             ],
             timeout_s=120,
         )
     key = (estate.folder / "ssh_key.pub").read_text()
+    names = " ".join(f"{address} {machine}" for machine, address in addresses.items())
     for address in addresses.values():
         _wait_for_boot(estate, address)
         estate.run_script(address, "enable_ssh.sh", PUBLIC_KEY=key)
+        # There is no DNS. The hypervisor knows only these front-ends.
+        estate.sh(address, f"printf '%s %s\\n' {names} >> /etc/hosts")
 
 
 def _wait_for_boot(estate: Estate, address: str) -> None:

@@ -14,7 +14,7 @@ from onebaton.platform.podman_images import Podman, PodmanBuild
 SCRIPTS = Path(__file__).parent / "scripts"
 PODMAN = Podman(ROOT / ".cache" / "podman")
 #: Where a machine sees a local repository. onebaton reads the packaged configuration from it.
-MOUNTED_REPOSITORY = "/srv/packages"
+MOUNTED_REPOSITORY = "/var/cache/packages"
 BUILD_TIMEOUT_S = 1200.0
 
 
@@ -30,7 +30,9 @@ class Role:
     scripts: tuple[str, ...]
 
 
-FRONT_END = Role("front-end", FRONT_END_PACKAGES, ("disable_marketplaces.sh",))
+FRONT_END = Role(
+    "front-end", (*FRONT_END_PACKAGES, "cron", "jq", "nginx-light"), ("disable_marketplaces.sh",)
+)
 HYPERVISOR = Role(
     "hypervisor",
     (

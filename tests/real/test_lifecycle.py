@@ -1,13 +1,26 @@
 """The life of one zone on real OpenNebula. Each test starts from the result of the previous one."""
 
-from tests.real.administrator import CHANGES, REFUSED, Administrator
+from tests.real.administrator import CHANGES, FAILED, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.images import PODMAN
 from tests.real.packages import FIRST, LATEST, Packages
 from tests.real.zone import Zone
 
+#: Prints settings that the operator made, where 7.4 has them.
+SETTINGS = """cd /etc/one
+grep -hE '^ *(MAX_ACTIONS_PER_CLUSTER|MAC_PREFIX|CONNECTIONS|HOSTNAME) *=' oned.conf
+grep -A 1 '^DEFAULT_SCHED' schedulers/rank.conf
+grep -h '^CPU_MODEL' vmm_exec/vmm_exec_kvm.conf
+grep '^export SHUTDOWN_TIMEOUT' /var/lib/one/remotes/etc/vmm/kvm/kvmrc
+"""
+
+
+def first_line_of_report(administrator: Administrator) -> str:
+    return administrator.onebaton("report", "last", "--format", "md").out.partition("\n")[0]
+
 
 def test_adopt(zone: Zone, administrator: Administrator):
+    zone.cloud.require_working()
     with zone.under_writes("adoption"):
         adopted = administrator.adopt()
         administrator.onebaton("config", "check")
@@ -19,14 +32,22 @@ def test_roll(zone: Zone, administrator: Administrator, packages: Packages):
     version = packages.roll_target
     administrator.choose_release(version)
     administrator.onebaton("bake")
+    # The hook has written its log on the leader only.
+    refusal = administrator.onebaton("plan", status=REFUSED)
+    assert "/var/lib/one/billing.log has no fate" in " ".join(refusal.err.split())
+    assert administrator.accept_proposals() == 1
+    administrator.sync_drivers(sync=True)
     administrator.onebaton("doctor")
     administrator.onebaton("plan", status=CHANGES)
     with zone.under_writes(f"roll to {version}"):
         administrator.onebaton("rollout")
+    assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("a", version, led_by=[HAND_BUILT, "a"])
+    zone.cloud.require_drivers(version)
     before, after = zone.leaderships
     assert after.term == before.term + 1, "an election failed before the intended one"
     administrator.onebaton("plan")
+    administrator.onebaton("drift")
 
 
 def test_rehearse(zone: Zone, administrator: Administrator, packages: Packages):
@@ -39,10 +60,21 @@ def test_rehearse(zone: Zone, administrator: Administrator, packages: Packages):
 
 
 def test_cut_over(zone: Zone, administrator: Administrator):
-    administrator.upgrade_hypervisor(LATEST)
+    # The hypervisor keeps the packages of 6.10, on which the drivers of 7.4 do not run.
+    refusal = administrator.onebaton("rollout", status=REFUSED)
+    assert "drivers:kvm1" in refusal.err
+    administrator.sync_drivers(sync=False)
     with zone.under_writes(f"cut-over to {LATEST}"):
         administrator.onebaton("rollout")
+    assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("b", LATEST, led_by=["a", "b"])
+    for address in zone.estate.addresses("b"):
+        settings = "".join(zone.estate.sh(address, SETTINGS).replace('"', "").split())
+        for made in (
+            *("MAX_ACTIONS_PER_CLUSTER=60", "MAC_PREFIX=02:4e", "CONNECTIONS=30", "POLICY=0"),
+            *(f"HOSTNAME={address}", "MODEL=qemu64", "SHUTDOWN_TIMEOUT=20"),
+        ):
+            assert made in settings
     zone.last_on_old_schema, first_on_new_schema = zone.leaderships
     assert zone.last_on_old_schema.last_seen < first_on_new_schema.first_seen
 
@@ -77,4 +109,15 @@ def test_restore(zone: Zone, administrator: Administrator, packages: Packages):
         PODMAN.remove(node)
     with zone.under_writes("restore", is_down=True):
         administrator.onebaton("restore", "--yes")
+    assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("a", packages.roll_target, led_by=["a"])
+
+
+def test_verify(zone: Zone, administrator: Administrator):
+    administrator.onebaton("verify")
+    estate = zone.estate
+    follower = next(one for one in estate.addresses("a") if one != estate.leader())
+    estate.sh(follower, "rm /usr/bin/jq /var/lib/one/datastores/1")
+    failed = administrator.onebaton("verify", status=FAILED)
+    assert "the cloud does not work: datastore 1" in failed.out.partition("\n")[0]
+    assert "there is no jq" in " ".join(failed.err.split())

@@ -64,9 +64,7 @@ class Zone:
         self._require_servers(servers, version)
         self._require_elections(led_by)
         self._require_writes(servers)
-        self.cloud.require_drivers(version)
-        self.cloud.deploy_vm()
-        self.cloud.require_vms_running()
+        self.cloud.require_working()
         self._require_same_leader()
 
     def _require_servers(self, servers: list[str], version: str) -> None:
