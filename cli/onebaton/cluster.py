@@ -358,11 +358,16 @@ class Cluster:
 
     def find_undecided(self, world: World) -> tuple[Undecided, ...]:
         """What the servers have and new nodes would lack, although nobody decided that."""
-        from onebaton.adoption.inventory import review, take
+        from onebaton.adoption.inventory import review, review_image, take
 
+        if self.config.clone is not None:
+            return ()
         members = sorted(world.members, key=lambda member: not member.is_leader)
         hosts = [member.host for member in members if member.facts is not None]
-        return review(take(self.ssh, hosts), self.config) if self.config.clone is None else ()
+        wanted, is_baked = self.wanted_or_unbaked
+        files = self.catalogue.configuration(wanted.image) if is_baked else None
+        of_image = review_image(self.config, files, tuple(host.name for host in hosts))
+        return (*review(take(self.ssh, hosts), self.config), *of_image)
 
     @cached_property
     def seeding(self) -> Seeding:

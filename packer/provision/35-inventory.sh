@@ -7,6 +7,9 @@ echo "## the baked part of the inventory"
 mkdir /opt/onebaton-bake/inventory
 cd /opt/onebaton-bake/inventory
 tar -x -f ../inventory.tar
+# By this a plan sees whether the image has what cluster.yaml says.
+mkdir -p /usr/share/onebaton
+sha256sum <../inventory.tar | cut -d ' ' -f 1 >/usr/share/onebaton/inventory.sha256
 
 xargs -r -d '\n' apt-get install -q -y --no-install-recommends <package
 while IFS= read -r user; do

@@ -4,11 +4,10 @@
 set -eu
 
 echo "## keeping the configuration"
-mkdir -p /usr/share/onebaton
+set -- usr/share/onebaton/inventory.sha256
 # With migrators, onecfg takes the files of this list from an older release to this one.
-set --
 if [ -n "$(ls -A /usr/share/one/onecfg/migrators 2>/dev/null)" ]; then
-    set -- usr/share/one/onecfg/etc/files.yaml
+    set -- "$@" usr/share/one/onecfg/etc/files.yaml
 fi
 tar -c -C / --sort=name --mtime=@0 --exclude='*.pyc' -f - etc/one var/lib/one/remotes "$@" |
     gzip -n > /usr/share/onebaton/configuration.tar.gz

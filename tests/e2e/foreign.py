@@ -1,7 +1,8 @@
 """A zone that somebody built by hand, years ago, as the vendor's documentation says it.
 
 Three machines with their own names, and with what people change: a restricted attribute, a login by
-LDAP, a hook with a line of its own, a second virtual IP. Nothing here uses onebaton's code but to
+LDAP, a hook with a line of its own, a second virtual IP, a service, a datastore on shared storage.
+A fourth machine stands for a hypervisor: it has only sshd. Nothing here uses onebaton's code but to
 have the machines' image.
 """
 
@@ -21,13 +22,29 @@ from onebaton.platform.podman_images import Podman
 #: The zone's name, and its machines with the last number of their addresses.
 ZONE = "Harbour"
 MACHINES = {"north": 8, "south": 9, "west": 10}
+HYPERVISOR, HYPERVISOR_NUMBER = "quay", 50
+#: Port of the operator's own service.
+PORT = 8443
 
-#: sshd, MariaDB, and the files that an operator edits, on each machine.
-INSTALL = r"""
+SSH = """
 mkdir -p -m 700 /root/.ssh
 cat > /root/.ssh/authorized_keys
-ssh-keygen -A
+ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 until systemctl restart ssh; do sleep 0.5; systemctl reset-failed ssh; done
+printf '@NET@.%s\\n' '8 north' '9 south' '10 west' '50 quay' >> /etc/hosts
+"""
+#: The key by which oneadmin logs in everywhere, as the vendor's packages make it.
+ONEADMINS_KEY = """
+install -d -m 700 -o oneadmin -g oneadmin /var/lib/one/.ssh
+cd /var/lib/one/.ssh
+ssh-keygen -q -t ed25519 -N '' -f id_ed25519
+cp id_ed25519.pub authorized_keys
+echo 'StrictHostKeyChecking accept-new' > config
+chown oneadmin: *
+"""
+
+#: MariaDB, and the files that an operator edits, on each machine.
+INSTALL = r"""
 mariadb -e "CREATE DATABASE opennebula CHARACTER SET utf8mb4;
   CREATE USER oneadmin@localhost IDENTIFIED BY 'salt';
   GRANT ALL PRIVILEGES ON opennebula.* TO oneadmin@localhost"
@@ -53,6 +70,18 @@ mkdir -p auth
 printf 'server 1:\n  :host: ldap.harbour.example\n' > auth/ldap_auth.conf
 chown -R root:oneadmin auth
 echo '# The port office is told of each new leader.' >> /var/lib/one/remotes/hooks/raft/vip.sh
+install -d -o oneadmin -g oneadmin /var/lib/one/datastores /mnt/storage/1
+ln -s /mnt/storage/1 /var/lib/one/datastores/1
+touch /mnt/storage/1/an-image
+(umask 077; echo 'made up' > /etc/ssl/private/harbour.key)
+cat > /etc/systemd/system/harbour.service <<'UNIT'
+[Service]
+ExecStartPre=test -s /etc/ssl/private/harbour.key
+ExecStart=python3 -m http.server --directory /srv 8443
+[Install]
+WantedBy=multi-user.target
+UNIT
+systemctl enable -q --now harbour.service
 """
 
 
@@ -63,7 +92,7 @@ class ForeignZone:
     lab: Lab
 
     def address(self, machine: str) -> str:
-        return f"{self.lab.net}.{MACHINES[machine]}"
+        return f"{self.lab.net}.{MACHINES.get(machine, HYPERVISOR_NUMBER)}"
 
     def endpoint(self, machine: str) -> str:
         return self.lab.endpoint(self.address(machine))
@@ -111,12 +140,15 @@ def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
         ],
         timeout_s=30,
     )
+    storage = lab.folder / "storage"
+    storage.mkdir(exist_ok=True)
     try:
-        for machine in MACHINES:
+        for machine in (*MACHINES, HYPERVISOR):
             podman.run(
                 [
                     *("run", "--detach", "--name", f"harbour-{machine}", "--hostname", machine),
                     *("--systemd=always", "--network", network, "--ip", zone.address(machine)),
+                    *("--volume", f"{storage}:/mnt/storage"),
                     *("--cap-add", "NET_ADMIN,NET_RAW", image, "/sbin/init"),
                 ],
                 timeout_s=60,
@@ -124,7 +156,7 @@ def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
         _build(zone)
         yield zone
     finally:
-        for machine in MACHINES:
+        for machine in (*MACHINES, HYPERVISOR):
             words = ["rm", "--force", "--time", "0", "--volumes", f"harbour-{machine}"]
             podman.run(words, timeout_s=60, check=False)
 
@@ -132,9 +164,13 @@ def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
 def _build(zone: ForeignZone) -> None:
     """The vendor's documentation, "Front-end High Availability", typed by hand."""
     key = (zone.lab.folder / "ssh_key.pub").read_text()
-    for machine in MACHINES:
+    for machine in (*MACHINES, HYPERVISOR):
         wait_until(f"{machine} to boot", partial(_is_up, zone, machine))
-        zone.sh(machine, INSTALL.replace("@NET@", zone.lab.net), stdin=key)
+        script = SSH + (INSTALL if machine in MACHINES else ONEADMINS_KEY)
+        zone.sh(machine, script.replace("@NET@", zone.lab.net), stdin=key)
+    keys = zone.sh(HYPERVISOR, "tar -C /var/lib/one -cf - .ssh | base64")
+    for machine in MACHINES:
+        zone.sh(machine, "base64 -d | tar -C /var/lib/one -xpf -", stdin=keys)
     zone.sh("north", "cat > /var/lib/one/.one/one_auth", stdin=f"{zone.lab.session}\n")
     zone.serve_as("north", -1)
     zone.as_oneadmin("north", f"onezone rename 0 {ZONE}")
@@ -154,6 +190,7 @@ def _build(zone: ForeignZone) -> None:
     zone.wait_level("south")
     # The vendor's hook takes it 10 s after the other one.
     wait_until("the virtual IP", lambda: zone.lab.raft(f"{zone.lab.net}.100"))
+    zone.lab.call(zone.lab.vip, "one.host.allocate", HYPERVISOR, "kvm", "kvm", 0)
 
 
 def _is_up(zone: ForeignZone, machine: str) -> bool:

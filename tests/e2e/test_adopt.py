@@ -1,22 +1,29 @@
-"""A zone that somebody else built: adopted, examined, and rolled onto new machines under writes."""
+"""A zone that somebody else built: adopted, examined, and rolled onto new machines under writes.
 
+Each test starts from the result of the previous one.
+"""
+
+import json
+import re
+import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from tests.e2e.conftest import NEW, OLD, lab_of, wait_whole
-from tests.e2e.foreign import MACHINES, ForeignZone, foreign_zone
-from tests.e2e.lab import standin_repository
-from tests.e2e.running import run
+from tests.e2e.foreign import HYPERVISOR, MACHINES, PORT, ForeignZone, foreign_zone
+from tests.e2e.lab import Lab, standin_repository
+from tests.e2e.running import Outcome, run
 from tests.e2e.traffic import Traffic
 
 pytestmark = pytest.mark.e2e
 
-CHANGES, REFUSED = 3, 4
+FAILED, CHANGES, REFUSED = 1, 3, 4
 MOST_RUNS = 3
 #: The image brings a file of this name too, with another content.
 MISFIT = "/etc/one/standin.conf"
+ACCEPTED = ("--accept-loss", MISFIT)
 #: Prints what the owner of the old machines had changed.
 CHANGED = """
 grep -o 'AUTHN *= *"ldap' /etc/one/oned.conf
@@ -28,9 +35,9 @@ tail -n 1 /var/lib/one/remotes/hooks/raft/vip.sh
 
 @pytest.fixture(scope="module")
 def old() -> Iterator[ForeignZone]:
-    """The living zone, and a lab of its name with an image of the next release."""
+    """The living zone, and a lab of its name."""
     with (
-        lab_of("adopted", "harbour", "10.201.45", version=NEW, bakes=(NEW,)) as lab,
+        lab_of("adopted", "harbour", "10.201.45", version=NEW, bakes=()) as lab,
         foreign_zone(lab, OLD) as zone,
     ):
         yield zone
@@ -42,6 +49,7 @@ def adopt(old: ForeignZone) -> str:
     for place in (".onebaton", "state"):
         # The machines of an earlier run had the same names, and other ssh host keys.
         (folder / place / "known_hosts").unlink(missing_ok=True)
+    shutil.rmtree(folder / "files", ignore_errors=True)
     path = folder / "cluster.yaml"
     done = run(
         [
@@ -59,16 +67,43 @@ def adopt(old: ForeignZone) -> str:
     for before, after in (
         (f"version: {OLD}", f"version: {NEW}"),
         ("file:/srv/packages", str(standin_repository())),
+        ("  packages: [", "  scripts: [shorter.sh]\n  packages: ["),
     ):
         assert before in text
         text = text.replace(before, after)
-    path.write_text(f"{text}state: state\nstages: {{interrupt_after_s: 60}}\n")
+    path.write_text(
+        f"{text}state: state\nstages: {{interrupt_after_s: 60}}\nverify: {{timeout_s: 30}}\n"
+    )
     return done.out
 
 
-def test_a_zone_that_somebody_built_is_adopted_and_rolled(old: ForeignZone):
+def in_one_line(outcome: Outcome) -> str:
+    return " ".join((outcome.out + outcome.err).split())
+
+
+def dropping(lab: Lab, line: str, item: str) -> Path:
+    """A configuration that drops an item in place of declaring it in this line."""
+    changes = (f"      - {line}\n", ""), ("  dropped:\n", f"  dropped:\n    - {item}\n")
+    return lab.variant("dropping", *changes)
+
+
+def require_stopped(old: ForeignZone, item: str, config: Path | None = None) -> str:
+    """A rollout is refused for this item alone, and leaves the zone as it was; what it said."""
     lab = old.lab
-    before = {name: old.sh(name, "cat /etc/one/oned.conf | sha256sum") for name in MACHINES}
+    before = lab.servers(), lab.raft(old.address("north"))["TERM"]
+    outcome = run(lab.command("rollout", *ACCEPTED, config=config))
+    outcome.show("rollout")
+    assert outcome.status == REFUSED, outcome.err
+    assert "the old generation still serves" in in_one_line(outcome)
+    assert re.findall(r"^ +([a-z-]+:\S+): ", outcome.err, re.MULTILINE) == [item]
+    assert (lab.servers(), lab.raft(old.address("north"))["TERM"]) == before
+    assert lab.raft(f"{lab.net}.100")["SERVER_ID"] == 0
+    assert [lab.raft(address) for address in lab.addresses("a")] == [None] * 3
+    return in_one_line(outcome)
+
+
+def test_a_zone_that_somebody_built_is_adopted(old: ForeignZone):
+    lab = old.lab
     said = adopt(old)
     assert "zone Harbour of north (10.201.45.8), south (10.201.45.9), west (10.201.45.10)" in said
     assert "not taken over" not in said
@@ -76,19 +111,74 @@ def test_a_zone_that_somebody_built_is_adopted_and_rolled(old: ForeignZone):
     assert check.status == 0, check.err
     logs = run(lab.command("logs"))
     assert {line.split()[2] for line in logs.out.splitlines()} == set(MACHINES), logs.err
+    assert "need your decision" not in said
+    assert [file.name for file in (lab.folder / "files").rglob("*.*")] == ["harbour.service"]
+    lab.onebaton("bake")
     for word in ("doctor", "plan"):
         outcome = run(lab.command(word))
         outcome.show(word)
         assert outcome.status == REFUSED
         told = " ".join((outcome.out + outcome.err).split())
         assert f"a change of {MISFIT} does not fit the new image" in told
-    accepted = ("--accept-loss", MISFIT)
-    plan = run(lab.command("plan", *accepted))
+    plan = run(lab.command("plan", *ACCEPTED))
     plan.show("plan")
     assert plan.status == CHANGES, plan.err
     for change in ("oned.conf: AUTH_MAD, VM_RESTRICTED_ATTR", "auth/ldap_auth.conf: added"):
         assert f"comes along: /etc/one/{change}" in " ".join(plan.out.split())
 
+
+def test_an_item_without_a_fate_blocks_the_plan_by_name(old: ForeignZone):
+    lab, job = old.lab, "/etc/cron.d/tides"
+    old.sh("west", f"echo '@daily root true' > {job}")
+    plan = run(lab.command("plan", *ACCEPTED))
+    assert plan.status == REFUSED
+    assert f"{job} has no fate, and new nodes would lack it: added file on west" in in_one_line(
+        plan
+    )
+    section = run(lab.command("inventory"))
+    assert section.status == CHANGES
+    assert f"# - {job}" in section.out
+    assert run(lab.command("plan", *ACCEPTED, "--accept-loss", job)).status == CHANGES
+    old.sh("west", f"rm {job}")
+
+
+def test_an_empty_datastore_stops_the_rollout(old: ForeignZone):
+    link = "/var/lib/one/datastores/1"
+    config = dropping(old.lab, f"{{path: {link}, target: /mnt/storage/1}}", link)
+    said = require_stopped(old, "datastore:1", config)
+    assert "it lacks the file an-image" in said
+
+
+def test_an_unresolvable_hypervisor_stops_the_rollout(old: ForeignZone):
+    names = f"{old.address(HYPERVISOR)} {HYPERVISOR}"
+    # No name server is asked: the lab has none that would answer.
+    for address in old.lab.addresses("a"):
+        old.lab.sh(address, "sed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf")
+    config = dropping(old.lab, names, f"host:{HYPERVISOR}")
+    said = require_stopped(old, f"hypervisor:{HYPERVISOR}", config)
+    assert "Could not resolve hostname quay" in said
+    assert "inventory.declared.hosts" in said
+
+
+def test_a_missing_way_back_stops_the_rollout(old: ForeignZone):
+    nodes = ", ".join(old.lab.addresses("a"))
+    rules = f"""table inet old_only {{
+      chain out {{ type filter hook output priority 0;
+        ip daddr {{ {nodes} }} tcp dport 22 reject; }}
+    }}"""
+    old.sh(HYPERVISOR, "nft -f -", stdin=f"{rules}\n")
+    try:
+        assert "Connection refused" in require_stopped(old, f"way-back:{HYPERVISOR}")
+    finally:
+        old.sh(HYPERVISOR, "nft delete table inet old_only")
+
+
+def test_the_adopted_zone_is_rolled(old: ForeignZone):
+    lab = old.lab
+    before = {name: old.sh(name, "cat /etc/one/oned.conf | sha256sum") for name in MACHINES}
+    # An earlier machine had the address of a new node, with another host key.
+    stale = f"{lab.addresses('a')[0]} $(cut -d ' ' -f 1,2 /etc/ssh/ssh_host_ed25519_key.pub)"
+    old.sh(HYPERVISOR, f'echo "{stale}" > /var/lib/one/.ssh/known_hosts')
     # No more than followers can keep up with: these servers have the real one's pace.
     traffic = lab.traffic(vip_writes_hz=6.0, member_writes_hz=2.0)
     other = lab.endpoint(f"{lab.net}.101")
@@ -97,7 +187,7 @@ def test_a_zone_that_somebody_built_is_adopted_and_rolled(old: ForeignZone):
     second.start()
     try:
         for _ in range(MOST_RUNS):
-            rolled = run(lab.command("rollout", *accepted))
+            rolled = run(lab.command("rollout", *ACCEPTED))
             rolled.show("rollout")
             # On a machine that has too much to do a server may lag: the message asks to repeat it.
             if rolled.status != REFUSED:
@@ -108,7 +198,7 @@ def test_a_zone_that_somebody_built_is_adopted_and_rolled(old: ForeignZone):
     assert rolled.status == 0, rolled.err
     first_line = run(lab.command("report", "last", "--format", "md")).out.partition("\n")[0]
     assert first_line.startswith(f"# {OLD} → {NEW}, one election, writes out for ")
-    assert first_line.endswith(" s, nothing lost")
+    assert first_line.endswith(" s, no acknowledged write lost, 2 ports answer")
     wait_whole(lab)
     assert lab.problems(traffic, generation="a", version=NEW) == []
     traffic.show()
@@ -136,3 +226,29 @@ def test_a_zone_that_somebody_built_is_adopted_and_rolled(old: ForeignZone):
         # Nothing else was touched: the owner may look at everything.
         assert old.sh(name, "cat /etc/one/oned.conf | sha256sum") == before[name]
         assert old.sh(name, "mariadb -N opennebula -e 'SELECT name FROM zone_pool'") == "Harbour"
+
+
+def test_what_is_added_to_its_own_nodes_is_a_warning_and_drift(old: ForeignZone):
+    lab, job = old.lab, "/etc/cron.d/tides"
+    for address in lab.addresses("a"):
+        lab.sh(address, "sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf")
+    lab.sh(lab.addresses("a")[1], f"echo '@daily root true' > {job}")
+    found = json.loads(lab.onebaton("doctor", "--json", "--window", "0", capture=True))["rows"]
+    added = [row for row in found if row["check"] == "inventory" and job in row["what"]]
+    assert [row["verdict"] for row in added] == ["warning"]
+    drift = json.loads(lab.onebaton("drift", "--json", status=CHANGES, capture=True))["rows"]
+    places = {row["place"] for row in drift if "nsswitch" not in row["place"]}
+    assert places == {f"harbour-a2: {job}"}
+
+
+def test_verify_names_what_does_not_work(old: ForeignZone):
+    lab = old.lab
+    # The stand-in monitors no host.
+    words = ("verify", "--accept-loss", "monitoring:*")
+    assert lab.onebaton(*words, capture=True).startswith("zone harbour: 2 ports answer")
+    lab.sh(lab.leader(), "systemctl stop harbour.service")
+    failed = run(
+        lab.command(*words, config=lab.variant("quick", ("timeout_s: 30", "timeout_s: 1")))
+    )
+    assert failed.status == FAILED
+    assert failed.out.startswith(f"zone harbour: the cloud does not work: port {PORT} does not")

@@ -63,7 +63,7 @@ def user(name: str, password: str, driver: str = "core") -> str:
 def machine(number: int) -> str:
     return (
         f"<VM><ID>{number}</ID><UNAME>alice</UNAME><HISTORY_RECORDS><HISTORY><VM_MAD>"
-        "<![CDATA[kvm]]></VM_MAD><TM_MAD><![CDATA[ssh]]></TM_MAD></HISTORY></HISTORY_RECORDS>"
+        "<![CDATA[kvm]]></VM_MAD><TM_MAD>ssh</TM_MAD></HISTORY></HISTORY_RECORDS>"
         "<TEMPLATE><CONTEXT><PASSWORD>x</PASSWORD></CONTEXT></TEMPLATE></VM>"
     )
 

@@ -85,8 +85,8 @@ is_shared_directory: Callable[[str], object] = re.compile(
             *SEARCHED,
             r"/usr/local/(s?bin|etc|lib(64|exec)?|share|src|include|share/ca-certificates)",
             r"/usr/local/lib(64)?/python[\d.]+",
-            r"/var/spool/cron/crontabs",
-            r"/etc/(ssl|pki|systemd|sudoers\.d|cron\.\w+)(/\w+)*",
+            r"/var/spool/cron/crontabs|/var/lib/one/datastores",
+            r"/etc/(ssl|pki|systemd|sudoers\.d|cron\.\w+)(/[\w.-]+)*",
         )
     )
 ).fullmatch

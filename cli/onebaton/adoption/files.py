@@ -11,6 +11,7 @@ from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import Software
+from onebaton.config.inventory import can_move
 from onebaton.node.carried import debian_path, is_link_directory
 
 #: More than this is not proposed for a git repository, and not for a copy through memory.
@@ -94,7 +95,7 @@ class Files:
             is_time = debian.is_time_file(group)
             area = group if is_time else self._platform_area(group)
             return replace(item, fate="dropped", group=area)
-        if is_changed and owner is not None:
+        if is_changed and owner is not None and not owner.group:
             item = replace(item, package=owner.id)
             if owner.fate == "dropped":
                 return replace(item, fate="dropped")
@@ -107,6 +108,9 @@ class Files:
 
     def _with_doubts(self, item: Item, entries: list[Entry], *, is_changed: bool) -> Item:
         size = sum(entry.size for entry in entries)
+        if "\n" in item.id or not (item.fate == "declared" or can_move(item.id)):
+            doubt = "cluster.yaml cannot name it: rename it, or install it by image.scripts"
+            return replace(item, fate="dropped", doubt=doubt, group=item.id.replace("\n", "*"))
         if size > CARRIED_BYTES:
             doubt = f"{size >> 20} MiB is too much to carry: install it by image.scripts"
             return replace(item, fate="dropped", doubt=doubt)

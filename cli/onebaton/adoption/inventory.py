@@ -1,5 +1,6 @@
 """The inventory of a zone: what its front-ends have and an image lacks, and each item's fate."""
 
+import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,9 +12,10 @@ from onebaton.adoption.scan import Scan, scan
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate
 from onebaton.config.schema import ClusterConfig, PodmanConfig
-from onebaton.image.baked import local_copy
+from onebaton.errors import ConfigError
+from onebaton.image import baked
 from onebaton.model import Host, Undecided
-from onebaton.node.configuration import File, has_digest
+from onebaton.node.configuration import File, has_digest, read_files
 from onebaton.node.facts import ask_each
 from onebaton.node.ssh import Ssh
 
@@ -127,11 +129,31 @@ def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]
     return (*found, *_outdated_copies(inventory, config))
 
 
+def review_image(
+    config: ClusterConfig, image: bytes | None, servers: tuple[str, ...]
+) -> tuple[Undecided, ...]:
+    """Report an image that was baked with another ``inventory.baked`` than there is now.
+
+    :param image: the archive of its configuration files; ``None`` if there is none.
+    """
+    if image is None or not (config.fates.baked or config.fates.packages):
+        return ()
+    try:
+        digest = hashlib.sha256(baked.pack(config.fates)).hexdigest()
+    except ConfigError as error:
+        problem = "; ".join(error.details)
+    else:
+        if read_files(image).get(baked.DIGEST_FILE, File(b"")).text.strip() == digest:
+            return ()
+        problem = "the image was baked with other items or files; `onebaton bake` bakes it again"
+    return (Undecided("inventory.baked", "packages, units and files", servers, problem=problem),)
+
+
 def _outdated_copies(inventory: Inventory, config: ClusterConfig) -> Iterator[Undecided]:
     """Baked files whose copy on this machine is missing, or differs from the servers' file."""
     for item in inventory.items:
         if item.id.startswith("/") and fate_of(item, config) == "baked":
-            copy = local_copy(config.fates, item.id)
+            copy = baked.local_copy(config.fates, item.id)
             if not copy.is_file():
                 yield Undecided(item.id, item.what, item.servers, problem=f"there is no {copy}")
             elif not has_digest(File(copy.read_bytes()), item.value):

@@ -79,7 +79,7 @@ def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
 
 def _mounts(scan: Scan) -> Iterator[Item]:
     """The entries of fstab(5) come first, and count before what is mounted at the same place."""
-    seen: set[str] = set()
+    seen = {*map(_unescape, scan.names("image-mount"))}
     for escaped, kind, source, options in scan.rows("mount"):
         place = _unescape(escaped)
         is_remote = bool(re.match(r"[^/]*:|//", source))

@@ -107,6 +107,7 @@ def render(proposals: Sequence[Proposal], *, directory: str = "") -> str:
 
 
 def _comment(text: str, indent: str) -> list[str]:
+    text = "".join(letter if letter.isprintable() else "?" for letter in text)
     lines = textwrap.wrap(text, LINE - len(indent) - 2, break_on_hyphens=False)
     return [f"{indent}# {line}" for line in lines]
 

@@ -91,6 +91,7 @@ fi
 # Mounts, without the values of options that are secrets.
 { findmnt -r -n -s -o TARGET,FSTYPE,SOURCE,OPTIONS || true; findmnt -r -n -o TARGET,FSTYPE,SOURCE,OPTIONS; } |
   sed -E 's/([ ,](pass|password2?|secret)=)[^,]*/\1/g' | tr ' ' '\t' | records mount
+is_recent /etc/fstab || { findmnt -r -n -s -o TARGET || true; } | records image-mount
 
 if is_recent /etc/hosts; then sed -n -E 's/#.*//; s/[ \t\r]+/ /g; /[^ ]/ p' /etc/hosts | records hosts; fi
 if [ ! -e $born ] || { [ ! -L /etc/resolv.conf ] && is_recent /etc/resolv.conf; }; then

@@ -80,17 +80,24 @@ class Software:
 
     @cached_property
     def _ports(self) -> list[tuple[str, ...]]:
-        return [tuple(row) for row in self.scan.rows("port") if is_operators(int(row[0]), row[2])]
+        """On a node of ours, the ports of the image's own units are left out."""
+        return [
+            (port, address, unit)
+            for port, address, unit in self.scan.rows("port")
+            if is_operators(int(port), unit)
+            if not self.scan.is_own or unit == "-" or unit in self._units
+        ]
 
     @cached_property
     def _chosen(self) -> Mapping[str, Item]:
         """The item of each package that somebody wanted, and not only another package."""
         own = {name for name in self._packages if name.startswith("opennebula")}
         if self.scan.is_like_image:
-            names = set(self.scan.names("manual")) & set(self.scan.names("installed"))
+            names = set(self.scan.names("manual"))
             names = {name for name in names if not name.startswith("lib") or name in self._leaves}
             services = {*self._units.values(), *self._active} - {""}
             names |= services - self._closure(names) - self._closure(own, recommended=True)
+            names &= set(self.scan.names("installed"))
         else:
             names = {*self._leaves, *self._active, *debian.DEBIAN_NAMES, *own}
         names = names & self._packages.keys() - self._in_image

@@ -97,6 +97,15 @@ def _movable_path(value: str) -> str:
     return value
 
 
+def can_move(path: str) -> bool:
+    """Whether a path may be baked or carried."""
+    try:
+        _movable_path(path)
+    except ValueError:
+        return False
+    return True
+
+
 def _baked_item(value: str) -> str:
     if value.startswith("/"):
         return _movable_path(value)

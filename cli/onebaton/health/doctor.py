@@ -941,7 +941,7 @@ def inventory(case: Case) -> Iterator[Result]:
         blocks = one.is_lost and not foreign.isdisjoint(one.servers)
         found = blocker if blocks and not is_accepted(one.item, accepted) else warning
         if one.problem:
-            way_out = "Repair that. `onebaton inventory --fetch` copies baked files again."
+            way_out = "Correct that. `onebaton inventory --fetch` copies the baked files again."
             yield found(f"{one.item}: {one.problem}", str(one), way_out)
         else:
             yield found(

@@ -12,6 +12,8 @@ from onebaton.errors import ConfigError
 
 #: Its name in the build folder.
 ARCHIVE = "inventory.tar"
+#: Holds its SHA-256, in the archive of an image's configuration files.
+DIGEST_FILE = "usr/share/onebaton/inventory.sha256"
 LIMIT_BYTES = 256 << 20
 _PRIVATE_KEY = re.compile(rb"^-----BEGIN [A-Z ]*PRIVATE KEY", re.MULTILINE)
 

@@ -19,8 +19,8 @@ trap 'rm -rf "$scratch"' EXIT
 mkdir "$scratch/original"
 
 files() {
-  find -H "${folders[@]}" -type f ! -name '*.pyc' ! -name '*.onebaton-dist*' -print0 2>/dev/null ||
-    true
+  find -H "${folders[@]}" -type f ! -name '*.pyc' ! -name '*.onebaton-dist*' ! -name .update -print0 \
+    2>/dev/null || true
 }
 links() { find -H "${folders[@]}" -type l -printf '%p\t%l\n' 2>/dev/null || true; }
 # Lines of the first file that are not in the second.

@@ -39,11 +39,11 @@ fi
 if [ -n "$time_servers" ] && [ -d /etc/chrony ]; then
   # shellcheck disable=SC2086 # a list of words
   if printf 'server %s iburst\n' $time_servers | put /etc/chrony/sources.d/onebaton.sources; then
-    systemctl --no-block try-restart chrony.service
+    systemctl --no-block try-restart chrony.service || true
   fi
 elif [ -n "$time_servers" ]; then
   if printf '[Time]\nNTP=%s\n' "$time_servers" | put /etc/systemd/timesyncd.conf.d/onebaton.conf; then
-    systemctl --no-block try-restart systemd-timesyncd.service
+    systemctl --no-block try-restart systemd-timesyncd.service || true
   fi
 fi
 

@@ -124,8 +124,8 @@ def create_objects(database: Database, places: Places, port: int, release: Relea
         ("secgroup_pool", 0, "default", _plain("SECURITY_GROUP", 0, "default")),
         ("vdc_pool", 0, "default", _plain("VDC", 0, "default")),
         *(
-            ("datastore_pool", oid, label, _plain("DATASTORE", oid, label))
-            for oid, label in enumerate(("system", "default", "files"))
+            ("datastore_pool", oid, label, _datastore(oid, label, kind))
+            for oid, (label, kind) in enumerate((("system", 1), ("default", 0), ("files", 2)))
         ),
     ]
     for table, oid, label, body in rows:
@@ -185,6 +185,11 @@ def _cluster() -> str:
         "<ID>2</ID></DATASTORES><VNETS></VNETS>"
         "<TEMPLATE><RESERVED_CPU></RESERVED_CPU><RESERVED_MEM></RESERVED_MEM></TEMPLATE></CLUSTER>"
     )
+
+
+def _datastore(oid: int, name: str, kind: int) -> str:
+    place = f"<BASE_PATH><![CDATA[/var/lib/one//datastores/{oid}]]></BASE_PATH><TYPE>{kind}</TYPE>"
+    return _plain("DATASTORE", oid, name).replace("<TEMPLATE>", f"{place}<TEMPLATE>")
 
 
 def _plain(tag: str, oid: int, name: str) -> str:

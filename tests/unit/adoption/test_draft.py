@@ -229,3 +229,35 @@ def test_sources_of_apt_in_both_formats():
 )
 def test_an_address_may_be_a_host_alone(given, endpoint):
     assert endpoint_of(given) == endpoint
+
+
+@pytest.mark.parametrize(
+    ("conf", "changes", "loss"),
+    [
+        (CONF, {"database_server": "8.0.36 for Linux (MySQL Community)"}, "the database in MySQL"),
+        (CONF, {"charset": ""}, "the database, to which root cannot log in"),
+        (CONF.replace("USER", 'ENCODING = "latin1", USER'), {}, "DB/ENCODING latin1"),
+    ],
+)
+def test_a_database_that_cannot_be_copied_is_named(tmp_path, conf, changes, loss):
+    (told,) = describe(found(tmp_path, printed(conf, **changes)), "podman", tmp_path).losses
+    assert told.startswith(loss)
+
+
+@pytest.mark.parametrize(
+    ("source", "changes"),
+    [
+        ("deb https://LOGIN@{}/Debian/12 stable opennebula", {}),
+        ("deb https://{}/Debian/12 stable opennebula", {"logins": "enterprise.opennebula.example"}),
+        ("[one]\nbaseurl=https://LOGIN@{}/AlmaLinux/9/x86_64", {"system": "almalinux 9.4 "}),
+    ],
+)
+def test_the_login_of_the_enterprise_repository_is_asked_for(tmp_path, source, changes):
+    place = "enterprise.opennebula.example/repo/6.10"
+    seen = found(tmp_path, printed(sources=coded(source.format(place)), **changes))
+    draft = describe(seen, "podman", tmp_path)
+    (tmp_path / "repository_login").touch()
+    repository = written(tmp_path, draft)[1].image.repository
+    assert repository.url == f"https://{place}/Debian/12"
+    assert repository.login.file.name == "repository_login"
+    assert ["image.repository.login" in loss for loss in draft.losses] == [True]

@@ -480,3 +480,10 @@ def test_what_an_interrupted_join_leaves_behind_blocks_nothing():
     patient.readings = {n: Reading(lab.term, (0, 1, 2, 3), "6.10.0") for n in (0, 1, 2)}
     assert plan_roll(lab.wanted, lab.observe()).steps[0].id == step.id
     assert [d for d in patient.diagnose() if d.blocks] == []
+
+
+def test_a_foreign_hook_may_name_the_virtual_ip_without_a_prefix():
+    patient = healthy()
+    patient.member(1, node=None)
+    patient.hook("z-a2", arguments=("leader", "eth0", "10.0.0.100"))
+    assert [d.verdict for d in patient.diagnose() if d.check == "hooks"] == [Verdict.OK]

@@ -3,7 +3,9 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.fakes.cluster_config import cluster_config
 
+from onebaton.node import oned_conf
 from onebaton.node.oned_conf import ConfigSyntaxError, find, merge, parse, quote, set_attribute
 
 PACKAGED = """\
@@ -179,3 +181,19 @@ def test_an_attribute_is_set_wherever_it_stood(text):
     others = [(k, v.text) for k, v in old.attributes if k != "MONITOR_ADDRESS"] if old else []
     assert [(k, v.text) for k, v in network.attributes if k != "MONITOR_ADDRESS"] == others
     assert set_attribute(changed, "NETWORK", "MONITOR_ADDRESS", "10.0.0.100", file="m") == changed
+
+
+@pytest.mark.parametrize(
+    ("present", "chosen"),
+    [
+        ("", "10.0.0.21"),
+        ("10.0.0.11", "10.0.0.21"),
+        ("10.0.0.100", "10.0.0.100"),
+        ("cloud.example.org", "cloud.example.org"),
+    ],
+)
+def test_a_node_is_known_by_its_address_or_by_a_name_of_the_zone(present, chosen):
+    text = f'HOSTNAME = "{present}"\nPORT = 1\n' if present else "PORT = 1\n"
+    config = cluster_config(vip="10.0.0.100/24")
+    written = oned_conf.with_hostname(text, "10.0.0.21", config)
+    assert oned_conf.settings(written, file="oned.conf") == {"PORT": "1", "HOSTNAME": chosen}

@@ -1,0 +1,136 @@
+"""When a rollout checks the cloud, and what a failure stops. The checks themselves are faked."""
+
+import json
+from pathlib import Path
+
+import pytest
+from tests.fakes.cloud import FakeCloud
+from tests.fakes.simulated.commands import Commands, commands, simulate
+from tests.fakes.simulated.tool import assert_rolled, running_zone
+from tests.fakes.wanted import wanted
+
+from onebaton.cloud.baseline import Baseline
+from onebaton.cloud.checks import Failure
+from onebaton.cloud.guard import Findings
+from onebaton.model import Undecided, World
+
+NO_LOGIN = Findings((Failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
+NO_PORT = Findings((Failure("port:443", "z-b1", "nothing listens"),))
+WORKS = Findings(checked=("2 ports answer",))
+OLD, NEW = ["z-a1", "z-a2", "z-a3"], ["z-b1", "z-b2", "z-b3"]
+
+
+@pytest.fixture
+def cloud() -> FakeCloud:
+    return FakeCloud(baseline=Baseline(ports=(443,)), after=WORKS)
+
+
+@pytest.fixture
+def make_zone(tmp_path: Path, monkeypatch, capsys, cloud):
+    def make(strategy: str = "surge", *, own: bool = True, **there: object) -> Commands:
+        cluster = running_zone(wanted(3, strategy), own=own)
+        made = commands(tmp_path, cluster, monkeypatch, capsys, strategy=strategy)
+        monkeypatch.undo()
+        simulate(monkeypatch, cluster, {"store": made.store, "cloud": cloud, **there})
+        return made
+
+    return make
+
+
+def nodes(zone: Commands) -> list[str]:
+    return [node.spec.name for node in zone.cluster.platform.nodes()]
+
+
+def servers(zone: Commands) -> list[str]:
+    return sorted(server.name for server in zone.cluster.servers.values())
+
+
+def first_line(zone: Commands) -> str:
+    zone.cluster.clock.sleep(2.0)
+    assert zone.run("report", "last", "--format", "md") == 0
+    return zone.out.partition("\n")[0]
+
+
+@pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
+def test_a_failure_before_stops_each_run_until_it_is_repaired(make_zone, cloud, strategy):
+    zone, cloud.before = make_zone(strategy), NO_LOGIN
+    for _ in range(2):
+        zone.refused("rollout", naming="hypervisor:kvm1")
+        assert "inventory.declared.hosts" in zone.err
+        assert (servers(zone), zone.cluster.elections) == (OLD, [])
+        zone.cluster.clock.sleep(2.0)
+    cloud.before, cloud.compared = Findings(), []
+    assert zone.run("rollout") == 0, zone.err
+    assert sorted(name for names in cloud.compared for name in names) == NEW
+    assert_rolled(zone.cluster, wanted(3, strategy))
+
+
+def test_a_swap_stops_after_its_first_machine(make_zone, cloud):
+    zone, cloud.before = make_zone("swap"), NO_LOGIN
+    zone.refused("rollout", naming="hypervisor:kvm1")
+    assert [len(names) for names in cloud.compared] == [1]
+    assert len(zone.cluster.raft.oneds) == 3, "no server was left down"
+    assert zone.cluster.elections == []
+
+
+def test_the_stage_provisioned_ends_with_the_comparison(make_zone, cloud):
+    zone, cloud.before = make_zone(), NO_LOGIN
+    zone.refused("rollout", "--until", "provisioned", naming="hypervisor:kvm1")
+
+
+def test_a_failure_afterwards_keeps_the_old_machines_and_leads_the_report(make_zone, cloud):
+    zone, cloud.after = make_zone(), NO_PORT
+    for _ in range(2):
+        assert zone.run("rollout") == 1, zone.err
+        assert (servers(zone), nodes(zone)) == (NEW, OLD + NEW)
+        assert first_line(zone).startswith("# zone z: the cloud does not work: port 443 does not")
+    cloud.after = WORKS
+    assert zone.run("rollout") == 0, zone.err
+    assert nodes(zone) == NEW
+    assert "2 ports answer" in first_line(zone)
+    assert {(baseline.ports, strict) for baseline, strict in cloud.verified} == {((443,), False)}
+
+
+def test_a_failed_verification_is_repeated_although_no_step_is_left(make_zone, cloud):
+    zone = make_zone(own=False)
+
+    def fail_at_the_end(world: World) -> None:
+        is_last = len(world.members) == 3 and all(m.node for m in world.members)
+        cloud.after = NO_PORT if is_last else WORKS
+
+    cloud.meanwhile = fail_at_the_end
+    for _ in range(2):
+        assert zone.run("rollout") == 1, zone.err
+        zone.cluster.clock.sleep(2.0)
+    cloud.meanwhile, cloud.after = lambda _world: None, WORKS
+    assert zone.run("rollout") == 0, zone.err
+    count = len(cloud.verified)
+    zone.cluster.clock.sleep(2.0)
+    assert zone.run("rollout") == 0, zone.err
+    assert len(cloud.verified) == count
+
+
+def test_verify_asks_for_everything_and_says_what_it_checked(make_zone, cloud):
+    zone = make_zone()
+    assert zone.run("verify") == 0, zone.err
+    assert zone.out.startswith("zone z: 2 ports answer")
+    cloud.after = NO_PORT
+    assert zone.run("verify", "--json") == 1
+    assert json.loads(zone.out)["ending"] == "failed"
+    assert [strict for _, strict in cloud.verified] == [True, True]
+
+
+def test_a_replaced_node_is_introduced_to_the_hypervisors(make_zone, cloud):
+    zone, cloud.before = make_zone(), NO_LOGIN
+    assert zone.run("replace", "z-a2", "--yes") == 0, zone.err
+    assert "z-a2" in cloud.compared[0]
+    assert "hypervisor:kvm1" in zone.out
+
+
+@pytest.mark.parametrize(("own", "status"), [(True, 3), (False, 4)])
+def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, status):
+    job = Undecided("/etc/cron.d/purge", "added file", ("z-a1", "one-1"), "baked")
+    zone = make_zone(own=own, find_undecided=lambda _world: (job,))
+    assert zone.run("plan") == status
+    assert job.item in zone.out + zone.err
+    assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
