@@ -33,7 +33,9 @@ nav:
       - Platforms: platforms.md
       - AWS: aws.md
   - Use:
+      - The inventory: inventory.md
       - Doctor and drift: health.md
+      - Checks of the cloud: verify.md
       - A roll: roll.md
       - A cut-over: cut-over.md
       - Day two: day-two.md

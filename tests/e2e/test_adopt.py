@@ -95,7 +95,7 @@ def require_stopped(old: ForeignZone, item: str, config: Path | None = None) -> 
     outcome.show("rollout")
     assert outcome.status == REFUSED, outcome.err
     assert "the old generation still serves" in in_one_line(outcome)
-    assert re.findall(r"^ +([a-z-]+:\S+): ", outcome.err, re.MULTILINE) == [item]
+    assert re.findall(r"^  - ([a-z-]+:\S+): ", outcome.err, re.MULTILINE) == [item]
     assert (lab.servers(), lab.raft(old.address("north"))["TERM"]) == before
     assert lab.raft(f"{lab.net}.100")["SERVER_ID"] == 0
     assert [lab.raft(address) for address in lab.addresses("a")] == [None] * 3

@@ -5,13 +5,16 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.cloud import FakeCloud
-from tests.fakes.simulated.commands import Commands, commands, simulate
-from tests.fakes.simulated.tool import assert_rolled, running_zone
+from tests.fakes.simulated.commands import Commands, commands, make_folder, simulate, wired
+from tests.fakes.simulated.cutover import goal_of, zone_to_cut
+from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
+from tests.fakes.store import MemoryStore
 from tests.fakes.wanted import wanted
 
-from onebaton.cloud.baseline import Baseline
+from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import Failure
 from onebaton.cloud.guard import Findings
+from onebaton.main import main
 from onebaton.model import Undecided, World
 
 NO_LOGIN = Findings((Failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
@@ -134,3 +137,19 @@ def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, st
     assert zone.run("plan") == status
     assert job.item in zone.out + zone.err
     assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
+
+
+def test_a_cut_over_is_not_final_before_its_cloud_has_worked(tmp_path, cloud, capsys):
+    goal, store = goal_of(), MemoryStore()
+    cluster = zone_to_cut(goal)
+    Tool(cluster, goal).roll()
+    baselines(store).save(Baseline(digest=goal.image.digest))
+    words = ["finalize", "--yes", "-c", str(make_folder(tmp_path / "z"))]
+    with wired(cluster, store, cloud=cloud):
+        cloud.after = NO_PORT
+        assert main(words) == 1
+        assert "`onebaton rollback` brings them back" in " ".join(capsys.readouterr().err.split())
+        assert len(cluster.platform.nodes()) == 6
+        cloud.after = WORKS
+        assert main(words) == 0
+        assert len(cluster.platform.nodes()) == 3

@@ -10,7 +10,7 @@ from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
 from onebaton.cloud.checks import Failure, Key, Result, Results, confirmed, find_failures, passed
 from onebaton.cloud.guard import Cloud, Findings
-from onebaton.cloud.probe import Probe, Services, Targets, choose_way_back
+from onebaton.cloud.probe import ITSELF, Probe, Services, Targets, choose_way_back
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.model import Host, World
@@ -138,7 +138,9 @@ class SshCloud(Cloud):
         """
         probe, hosts = self.probe, [leader, *others]
         names = ", ".join(host.name for host in hosts)
-        site.reporter.progress(f"checking {len(targets.hypervisors)} hypervisors from {names}")
+        site.reporter.progress(
+            f"logging in to the hypervisors ({len(targets.hypervisors)}) from {names}"
+        )
         services = on_all(hosts, probe.read_services)
         logins = on_all(hosts, lambda host: probe.check_logins(host, targets, services[host]))
         reached = passed(logins[leader])
@@ -304,7 +306,7 @@ def _narrow(targets: Targets, names: Collection[str], back: Sequence[str]) -> Ta
 
 def _count(results: Results) -> list[str]:
     """What a new node was seen to have, in words."""
-    items = {item.partition(":") for item, _ in passed(results)}
+    items = {item.partition(":") for item, _ in passed(results) if item != f"way-back:{ITSELF}"}
     words = {
         "hypervisor": ("hypervisor", "hypervisors"),
         "bridge": ("storage bridge", "storage bridges"),

@@ -31,7 +31,7 @@ _MONITORED, _DISABLED = ("1", "2"), ("4", "7")
 #: TYPE of a datastore that holds images, or kernels and files.
 _IMAGE_TYPES = ("0", "2")
 #: The drivers also log in from the front-end to itself.
-ITSELF = "the front-end"
+ITSELF = "localhost"
 
 
 @dataclass(frozen=True, slots=True)

@@ -115,7 +115,7 @@ class Runner:
         self.journal.write("begun", text=self.hand_back)
         previous: Plan | None = None
         compared, compared_at = "", 0.0
-        has_failed = False
+        taken, has_failed = 0, False
         failure: OnebatonError | None = None
         while True:
             world, plan = self._plan_rest(previous if failure is None else None, seen)
@@ -147,9 +147,9 @@ class Runner:
                 return
             step = plan.steps[0]
             before(step)
-            taken = len(self.chronicle.steps)
+            taken += 1
             try:
-                self._take(step, world, f"[{taken + 1}/{taken + len(plan)}]")
+                self._take(step, world, f"[{taken}/{taken - 1 + len(plan)}]")
             except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
                 if step.is_urgent or not self._is_zone_down(plan):
                     raise

@@ -360,3 +360,13 @@ def test_all_mistakes_of_rules_are_told(tmp_path, rule, message):
         rules(tmp_path, f"rules:\n- {rule}\n- {{table: x_pool, element: Y, action: blank}}\n")
     assert len(caught.value.details) == 2
     assert message in caught.value.details[0]
+
+
+def test_a_clone_gets_neither_the_keys_nor_the_storage_of_production(tmp_path):
+    text = CLUSTER.replace("{kind: podman}", "{kind: podman, volumes: ['/srv/images:/mnt']}")
+    text += "inventory: {carried: [/etc/ceph], declared: {mounts: [{source: 'nas:/', path: /m}]}}\n"
+    derived = derive_config(
+        load(file(tmp_path, f"{text}verify: {{template: tiny}}\n")), CLONE, tmp_path
+    )
+    assert not {"inventory", "verify"} & derived.keys()
+    assert "volumes" not in derived["platform"]

@@ -6,7 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from onebaton.config.schema import RepositoryConfig
+from onebaton.errors import ConfigError
+from onebaton.image import recipe
 from onebaton.image.recipe import Recipe
+from onebaton.model import Secret
 
 RECIPE = Recipe(
     version="6.10.0",
@@ -54,3 +58,13 @@ def test_different_recipes_have_different_digests(one: Recipe, other: Recipe):
         )
 
     assert (one.digest == other.digest) == (parts(one) == parts(other))
+
+
+def test_the_login_of_a_repository_reaches_apt_and_no_message():
+    plain = RepositoryConfig(url="https://enterprise.example.org/repo/6.10/Debian/12")
+    repository = recipe.with_login(plain, Secret("customer:made/up@x:y"))
+    assert recipe.public_url(repository) == plain.url
+    assert recipe.login_of(repository).endswith("login customer\npassword made/up@x:y\n")
+    with pytest.raises(ConfigError, match="USER:PASSWORD") as caught:
+        recipe.with_login(plain, Secret("made-up"))
+    assert "made-up" not in caught.value.message
