@@ -67,7 +67,8 @@ RAFT_FOLLOWER_HOOK = [
 ]
 CONF
 mkdir -p auth
-printf 'server 1:\n  :host: ldap.harbour.example\n' > auth/ldap_auth.conf
+# Only the connection is checked, so the hypervisor's sshd will do as LDAP server.
+printf 'server 1:\n  :host: @NET@.50\n  :port: 22\n' > auth/ldap_auth.conf
 chown -R root:oneadmin auth
 echo '# The port office is told of each new leader.' >> /var/lib/one/remotes/hooks/raft/vip.sh
 install -d -o oneadmin -g oneadmin /var/lib/one/datastores /mnt/storage/1

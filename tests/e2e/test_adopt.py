@@ -150,7 +150,7 @@ def test_an_empty_datastore_stops_the_rollout(old: ForeignZone):
 
 
 def test_an_unresolvable_hypervisor_stops_the_rollout(old: ForeignZone):
-    names = f"{old.address(HYPERVISOR)} {HYPERVISOR}"
+    names = f'"{old.address(HYPERVISOR)} {HYPERVISOR}"'
     # No name server is asked: the lab has none that would answer.
     for address in old.lab.addresses("a"):
         old.lab.sh(address, "sed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf")
