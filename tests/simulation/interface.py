@@ -77,7 +77,7 @@ def read_interface() -> set[str]:
     """The lines of the code that is imported."""
     lines = {*_commands(), *_make(), *_module_contract(), *_backup_names()}
     lines |= {f"status {status.value}" for status in Status}
-    lines |= {f"json:drift rows.area={area.__name__}" for area in AREAS}
+    lines |= {f"json:drift rows.area={area}" for area in AREAS}
     schemas = {label: TypeAdapter(kind).json_schema() for label, kind in (OUTPUTS | INPUTS).items()}
     for label, schema in {**schemas, "setting": settings_schema()}.items():
         keys = _keys(schema, schema.get("$defs", {}), f"{label} ")

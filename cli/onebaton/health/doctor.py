@@ -278,26 +278,20 @@ class Check:
         return found.what or self.is_so
 
 
-#: In the order in which an operator would ask.
-CHECKS: list[Check] = []
+def check(id: str, *, because: str, blocks: bool = True) -> Callable[[Look], Check]:  # noqa: A002 - as Check.id
+    """Make a function a :class:`Check`; its docstring becomes ``is_so``."""
 
-
-def check(*, because: str, blocks: bool = True) -> Callable[[Look], Look]:
-    """Make a function a :class:`Check`, with its name as the id and its docstring as ``is_so``."""
-
-    def add(look: Look) -> Look:
+    def make(look: Look) -> Check:
         sentence = (look.__doc__ or "").removesuffix(".")
-        is_so = sentence[:1].lower() + sentence[1:]
-        CHECKS.append(Check(look.__name__.replace("_", "-"), is_so, because, blocks, look))
-        return look
+        return Check(id, sentence[:1].lower() + sentence[1:], because, blocks, look)
 
-    return add
+    return make
 
 
 # The zone and its servers
 
 
-@check(because="two leaders mean a split zone, and without a leader all writes fail")
+@check("leader", because="two leaders mean a split zone, and without a leader all writes fail")
 def leader(case: Case) -> Iterator[Result]:
     """Exactly one server leads."""
     yield from from_gate(gates.one_leader(case.situation))
@@ -308,7 +302,10 @@ def leader(case: Case) -> Iterator[Result]:
         yield seen(f"{found.server.name} leads in term {found.raft.term}")
 
 
-@check(because="every listed server counts for the majority, and a new one counts as dead at first")
+@check(
+    "quorum",
+    because="every listed server counts for the majority, and a new one counts as dead at first",
+)
 def quorum(case: Case) -> Iterator[Result]:
     """A majority of the listed servers is healthy."""
     yield from from_gate(gates.quorum_holds(case.situation))
@@ -317,7 +314,10 @@ def quorum(case: Case) -> Iterator[Result]:
     yield seen(str(case.situation.quorum))
 
 
-@check(because="a roll that began with one server in error has cost a zone its quorum for good")
+@check(
+    "members",
+    because="a roll that began with one server in error has cost a zone its quorum for good",
+)
 def members(case: Case) -> Iterator[Result]:
     """Every server is healthy."""
     found = gates.unhealthy(case.situation)
@@ -325,7 +325,10 @@ def members(case: Case) -> Iterator[Result]:
     yield seen(", ".join(f"{m.server.name} {m.health.value}" for m in case.members))
 
 
-@check(because="a follower that lacks purged records of the log looks healthy and never catches up")
+@check(
+    "lag",
+    because="a follower that lacks purged records of the log looks healthy and never catches up",
+)
 def lag(case: Case) -> Iterator[Result]:
     """Every follower is level with the leader."""
     found = gates.unhealthy(case.situation)
@@ -337,7 +340,10 @@ def lag(case: Case) -> Iterator[Result]:
     yield seen(f"records behind: {lags or 'there is no follower'}")
 
 
-@check(because="a removed server or a copy that still runs can ask for votes and depose the leader")
+@check(
+    "term",
+    because="a removed server or a copy that still runs can ask for votes and depose the leader",
+)
 def term(case: Case) -> Iterator[Result]:
     """The term does not change and is the same on all servers."""
     yield from from_gate(gates.same_term(case.situation))
@@ -362,7 +368,7 @@ def term(case: Case) -> Iterator[Result]:
     yield seen(f"term {_joined(sorted(terms))} of all, twice {window}")
 
 
-@check(because="a server does not learn of members that were added after its start")
+@check("views", because="a server does not learn of members that were added after its start")
 def views(case: Case) -> Iterator[Result]:
     """All servers list the same zone."""
     leads, readings = case.situation.leader, case.checkup.readings
@@ -384,7 +390,7 @@ def views(case: Case) -> Iterator[Result]:
     yield seen(f"all list the servers {_joined(right)}")
 
 
-@check(because="a removed server that still runs deposes the leader again and again")
+@check("strays", because="a removed server that still runs deposes the leader again and again")
 def strays(case: Case) -> Iterator[Result]:
     """No oned runs outside of the zone."""
     yield from from_gate(gates.no_strays(case.situation))
@@ -400,7 +406,7 @@ def strays(case: Case) -> Iterator[Result]:
     yield seen(f"{len(case.situation.world.node_facts)} further nodes looked at")
 
 
-@check(because="a deposed leader may silently apply a write that no other server confirmed")
+@check("log", because="a deposed leader may silently apply a write that no other server confirmed")
 def log(case: Case) -> Iterator[Result]:
     """No server skipped a record of the log."""
     yield from from_gate(gates.log_whole(case.situation))
@@ -409,7 +415,7 @@ def log(case: Case) -> Iterator[Result]:
     yield seen(f"applied up to record: {_by_name(applied)}")
 
 
-@check(because="a leader that is cut off keeps the address while the next one takes it too")
+@check("vip", because="a leader that is cut off keeps the address while the next one takes it too")
 def vip(case: Case) -> Iterator[Result]:
     """The leader's machine alone holds the virtual IP."""
     yield from from_gate(gates.one_vip(case.situation))
@@ -422,7 +428,10 @@ def vip(case: Case) -> Iterator[Result]:
     yield seen(f"{', '.join(a for _, a in case.hook.vips)} on {', '.join(world.vip_holders)}")
 
 
-@check(because="a server with another one_auth answers with term 4294967295 and deposes the leader")
+@check(
+    "secrets",
+    because="a server with another one_auth answers with term 4294967295 and deposes the leader",
+)
 def secrets(case: Case) -> Iterator[Result]:
     """All servers have the same secrets."""
     yield from from_gate(gates.secrets_seen(case.situation))
@@ -440,7 +449,7 @@ def secrets(case: Case) -> Iterator[Result]:
     yield seen(f"one digest of /var/lib/one/.one on {len(digests)} machines")
 
 
-@check(because="oned starts only on exactly the schema that it was built for")
+@check("schema", because="oned starts only on exactly the schema that it was built for")
 def schema(case: Case) -> Iterator[Result]:
     """All databases have one schema."""
     schemas = case.facts(lambda facts: facts.schema)
@@ -454,7 +463,10 @@ def schema(case: Case) -> Iterator[Result]:
     yield seen(f"schema {_joined(set(schemas.values()))} on {len(schemas)} machines")
 
 
-@check(because="onebaton replays log records and migrates rows in the database's character set")
+@check(
+    "encoding",
+    because="onebaton replays log records and migrates rows in the database's character set",
+)
 def encoding(case: Case) -> Iterator[Result]:
     """The connections of oned have the character set of its database."""
     for name, machine in case.machines.items():
@@ -470,7 +482,11 @@ def encoding(case: Case) -> Iterator[Result]:
     yield seen("DB/ENCODING is not set, or is the database's")
 
 
-@check(because="different versions should run together only for the time of a roll", blocks=False)
+@check(
+    "versions",
+    because="different versions should run together only for the time of a roll",
+    blocks=False,
+)
 def versions(case: Case) -> Iterator[Result]:
     """All servers run the version that is installed."""
     installed = {m.server.name: m.version for m in case.members if m.version is not None}
@@ -494,7 +510,9 @@ def versions(case: Case) -> Iterator[Result]:
     yield seen(f"all run {_joined(sorted(set(installed.values())))}")
 
 
-@check(because="followers refuse gRPC calls for a leader without ENDPOINT_GRPC", blocks=False)
+@check(
+    "grpc", because="followers refuse gRPC calls for a leader without ENDPOINT_GRPC", blocks=False
+)
 def grpc(case: Case) -> Iterator[Result]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
     speaking = [member for member in case.members if speaks_grpc(member.version or "")]
@@ -508,7 +526,9 @@ def grpc(case: Case) -> Iterator[Result]:
     yield seen(f"{len(speaking)} servers speak gRPC")
 
 
-@check(because="a roll cannot change the database schema, and OpenNebula has no downgrade")
+@check(
+    "target", because="a roll cannot change the database schema, and OpenNebula has no downgrade"
+)
 def target(case: Case) -> Iterator[Result]:
     """The zone can be rolled to the wanted image."""
     image = case.situation.wanted.image
@@ -525,7 +545,7 @@ def target(case: Case) -> Iterator[Result]:
     yield seen(f"{image.name} requires schema {image.schema}")
 
 
-@check(because="OpenNebula adds a second server of the same name without a warning")
+@check("places", because="OpenNebula adds a second server of the same name without a warning")
 def places(case: Case) -> Iterator[Result]:
     """No server or node has the new nodes' names and addresses."""
     yield from from_gate(gates.places_free(case.situation))
@@ -533,7 +553,7 @@ def places(case: Case) -> Iterator[Result]:
     yield seen(f"generation {case.situation.slot}: {addresses}")
 
 
-@check(because="a zone of two servers needs both of them")
+@check("size", because="a zone of two servers needs both of them")
 def size(case: Case) -> Iterator[Result]:
     """One server can stop without stopping the zone."""
     yield from from_gate(gates.large_enough(case.situation))
@@ -547,7 +567,9 @@ def size(case: Case) -> Iterator[Result]:
     yield seen(f"{listed} servers")
 
 
-@check(because="a rollout would mistake a machine that is being replaced for a new one")
+@check(
+    "under-way", because="a rollout would mistake a machine that is being replaced for a new one"
+)
 def under_way(case: Case) -> Iterator[Result]:
     """No other change has to be finished first."""
     world, change = case.situation.world, case.under_way
@@ -559,14 +581,20 @@ def under_way(case: Case) -> Iterator[Result]:
     yield seen(change.describe(world) or "nothing is half-done")
 
 
-@check(because="the leader keeps only LOG_RETENTION records, and never sends a whole database")
+@check(
+    "seeds", because="the leader keeps only LOG_RETENTION records, and never sends a whole database"
+)
 def seeds(case: Case) -> Iterator[Result]:
     """No server runs on a database that cannot catch up."""
     yield from from_gate(gates.seeds_replaceable(case.situation))
     yield seen("no database has to be copied again")
 
 
-@check(because="operations in flight at a change of leader are lost by design", blocks=False)
+@check(
+    "transients",
+    because="operations in flight at a change of leader are lost by design",
+    blocks=False,
+)
 def transients(case: Case) -> Iterator[Result]:
     """No operation on a VM or an image is in flight."""
     listed = case.checkup.transients
@@ -600,14 +628,14 @@ def _settings_unseen(case: Case) -> Iterator[Result]:
         yield from unknown(["the zone"], "one.system.config of the leader gave no answer")
 
 
-@check(because="a disabled zone refuses writes, addserver and delserver")
+@check("zone-state", because="a disabled zone refuses writes, addserver and delserver")
 def zone_state(case: Case) -> Iterator[Result]:
     """The zone is enabled."""
     yield from from_gate(gates.enabled(case.situation))
     yield seen(f"STATE of zone {case.situation.world.zone.id}")
 
 
-@check(because="a federated zone has rules of its own")
+@check("federation", because="a federated zone has rules of its own")
 def federation(case: Case) -> Iterator[Result]:
     """The zone is not federated."""
     yield from from_gate(gates.standalone(case.situation))
@@ -616,7 +644,10 @@ def federation(case: Case) -> Iterator[Result]:
         yield seen(f"FEDERATION/MODE is {settings.federation_mode}")
 
 
-@check(because="with XMLRPC_TIMEOUT_MS 0 one dead server keeps all others from an election")
+@check(
+    "xmlrpc-timeout",
+    because="with XMLRPC_TIMEOUT_MS 0 one dead server keeps all others from an election",
+)
 def xmlrpc_timeout(case: Case) -> Iterator[Result]:
     """Calls between servers have a deadline."""
     yield from from_gate(gates.settings_seen(case.situation))
@@ -632,7 +663,10 @@ def xmlrpc_timeout(case: Case) -> Iterator[Result]:
     yield seen(f"XMLRPC_TIMEOUT_MS: {_timeouts(timeouts)}")
 
 
-@check(because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts elections without need")
+@check(
+    "election-timeout",
+    because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts elections without need",
+)
 def election_timeout(case: Case) -> Iterator[Result]:
     """No server starts an election while the leader is healthy."""
     yield from from_gate(gates.steering(case.situation))
@@ -660,7 +694,10 @@ def election_timeout(case: Case) -> Iterator[Result]:
     yield seen(f"ELECTION_TIMEOUT_MS: {_timeouts(timeouts)}; heartbeats every {zone_wide_ms} ms")
 
 
-@check(because="a database copy that lags by more than LOG_RETENTION records never catches up")
+@check(
+    "log-window",
+    because="a database copy that lags by more than LOG_RETENTION records never catches up",
+)
 def log_window(case: Case) -> Iterator[Result]:
     """A new server can catch up after the database was copied to it."""
     yield from from_gate(gates.log_window(case.situation))
@@ -672,7 +709,7 @@ def log_window(case: Case) -> Iterator[Result]:
         )
 
 
-@check(because="the whole logdb is copied to each new server", blocks=False)
+@check("logdb", because="the whole logdb is copied to each new server", blocks=False)
 def logdb(case: Case) -> Iterator[Result]:
     """The log is purged."""
     settings = case.situation.world.settings
@@ -699,7 +736,7 @@ def logdb(case: Case) -> Iterator[Result]:
 # Machines
 
 
-@check(because="a machine without ssh may hold the virtual IP and cannot be stopped")
+@check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
 def machines(case: Case) -> Iterator[Result]:
     """Every machine can be examined over ssh."""
     yield from from_gate(gates.machines_seen(case.situation))
@@ -707,7 +744,9 @@ def machines(case: Case) -> Iterator[Result]:
     yield seen(f"examined: {', '.join(case.machines)}")
 
 
-@check(because="a hook that fails for a wrong interface leaves the zone without its address")
+@check(
+    "hooks", because="a hook that fails for a wrong interface leaves the zone without its address"
+)
 def hooks(case: Case) -> Iterator[Result]:
     """The Raft hooks are there and move the virtual IP."""
     foreign = {member.host.name for member in case.members if member.node is None}
@@ -791,7 +830,10 @@ def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> It
         )
 
 
-@check(because="without `sudo -n ip address` the leader's hook cannot take the virtual IP")
+@check(
+    "hook-rights",
+    because="without `sudo -n ip address` the leader's hook cannot take the virtual IP",
+)
 def hook_rights(case: Case) -> Iterator[Result]:
     """The user oneadmin may change addresses."""
     addresses = ", ".join(address for _, address in case.hook.vips)
@@ -807,7 +849,7 @@ def hook_rights(case: Case) -> Iterator[Result]:
     yield seen(f"`sudo -n ip address add` is allowed to oneadmin for {addresses}")
 
 
-@check(because="the leader's hook starts OneFlow, OneGate and HEM by sudo", blocks=False)
+@check("sudo", because="the leader's hook starts OneFlow, OneGate and HEM by sudo", blocks=False)
 def sudo(case: Case) -> Iterator[Result]:
     """The user oneadmin may use sudo."""
     for name, machine in case.machines.items():
@@ -821,7 +863,7 @@ def sudo(case: Case) -> Iterator[Result]:
     yield seen("`sudo -n -l` answers oneadmin")
 
 
-@check(because="a leader whose database is gone may go on leading")
+@check("disk", because="a leader whose database is gone may go on leading")
 def disk(case: Case) -> Iterator[Result]:
     """The disks have room for the databases."""
     sizes = {}
@@ -843,7 +885,7 @@ def disk(case: Case) -> Iterator[Result]:
     yield seen("; ".join(sizes.values()))
 
 
-@check(because="new servers lack what is on an old machine's own disk")
+@check("datastores", because="new servers lack what is on an old machine's own disk")
 def datastores(case: Case) -> Iterator[Result]:
     """No machine holds images that exist only there."""
     yield from from_gate(gates.nothing_only_there(case.situation))
@@ -851,7 +893,7 @@ def datastores(case: Case) -> Iterator[Result]:
     yield seen("no files on the own disks of machines that go")
 
 
-@check(because="a clock that jumps by more than the election timeout starts an election")
+@check("clock", because="a clock that jumps by more than the election timeout starts an election")
 def clock(case: Case) -> Iterator[Result]:
     """The clocks agree, and are synchronised."""
     # A jump cannot be seen before it happens: NTP sets a clock once it has measured the error. But
@@ -880,7 +922,11 @@ def clock(case: Case) -> Iterator[Result]:
     yield seen(evidence)
 
 
-@check(because="hosts that report to one server lose contact when it is replaced", blocks=False)
+@check(
+    "monitor-address",
+    because="hosts that report to one server lose contact when it is replaced",
+    blocks=False,
+)
 def monitor_address(case: Case) -> Iterator[Result]:
     """The hosts send their monitoring to an address that stays."""
     for name, machine in case.machines.items():
@@ -894,7 +940,11 @@ def monitor_address(case: Case) -> Iterator[Result]:
     yield seen(f"MONITOR_ADDRESS is {case.monitored_at}")
 
 
-@check(because="a change that was made on one machine only is lost with it", blocks=False)
+@check(
+    "config-drift",
+    because="a change that was made on one machine only is lost with it",
+    blocks=False,
+)
 def config_drift(case: Case) -> Iterator[Result]:
     """The file oned.conf is the same on all machines."""
     digests = {name: dict(machine.config_digests) for name, machine in case.machines.items()}
@@ -911,7 +961,7 @@ def config_drift(case: Case) -> Iterator[Result]:
     yield seen(f"{count} statements compared on {len(known)} machines")
 
 
-@check(because="a new node begins with the files of its image")
+@check("own-configuration", because="a new node begins with the files of its image")
 def own_configuration(case: Case) -> Iterator[Result]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
@@ -931,7 +981,7 @@ def own_configuration(case: Case) -> Iterator[Result]:
     yield seen("; ".join(map(str, changes)) or "nothing was changed")
 
 
-@check(because="a new node has only what its image and the section inventory give it")
+@check("inventory", because="a new node has only what its image and the section inventory give it")
 def inventory(case: Case) -> Iterator[Result]:
     """Everything that was added to the machines has a fate."""
     foreign = {member.host.name for member in case.members if member.node is None}
@@ -953,7 +1003,11 @@ def inventory(case: Case) -> Iterator[Result]:
     yield seen("nothing without a fate")
 
 
-@check(because="a follower forwards nothing to a leader that joined after its start", blocks=False)
+@check(
+    "known-servers",
+    because="a follower forwards nothing to a leader that joined after its start",
+    blocks=False,
+)
 def known_servers(case: Case) -> Iterator[Result]:
     """Every follower knows all servers."""
     restart = "Restart opennebula.service there while all servers are healthy, one at a time."
@@ -989,7 +1043,7 @@ def known_servers(case: Case) -> Iterator[Result]:
     yield seen(f"every follower knows {', '.join(m.server.name for m in case.members)}")
 
 
-@check(because="a masked or disabled unit does not start after a reboot", blocks=False)
+@check("leftovers", because="a masked or disabled unit does not start after a reboot", blocks=False)
 def leftovers(case: Case) -> Iterator[Result]:
     """No interrupted step left anything behind."""
     for name, machine in case.machines.items():
@@ -1134,6 +1188,10 @@ def _reading(api: ZoneApi, endpoint: str) -> Reading:
     except OnebatonError:
         version = None
     return Reading(term, tuple(sorted(server.id for server in zone.servers)), version)
+
+
+#: In the order in which an operator would ask.
+CHECKS = [one for one in globals().values() if isinstance(one, Check)]
 
 
 def diagnose(case: Case) -> tuple[Diagnosis, ...]:

@@ -424,7 +424,17 @@ def inventory(sight: Sight) -> Iterator[Deviation]:
 
 
 #: All comparisons, in the order in which their results are shown.
-AREAS = (members, nodes, images, terraform, configuration, inventory, versions, vip)
+#: By the names that ``--json`` prints.
+AREAS = {
+    "members": members,
+    "nodes": nodes,
+    "images": images,
+    "terraform": terraform,
+    "configuration": configuration,
+    "inventory": inventory,
+    "versions": versions,
+    "vip": vip,
+}
 
 
 def drift_view(sight: Sight, observed_at: float, under_way: UnderWay) -> DriftView:
@@ -437,7 +447,7 @@ def drift_view(sight: Sight, observed_at: float, under_way: UnderWay) -> DriftVi
         zone_name=sight.world.zone.name,
         to_version=sight.wanted.image.version,
         observed_at=observed_at,
-        rows=tuple(Drift(area.__name__, *found) for area in AREAS for found in area(sight)),
+        rows=tuple(Drift(area, *one) for area, find in AREAS.items() for one in find(sight)),
         notes=tuple(notes),
     )
 
