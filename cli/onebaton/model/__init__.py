@@ -1,0 +1,56 @@
+"""The records that every part of the tool knows: plain values, no I/O.
+
+Everything here is immutable. Times are seconds since the epoch, in UTC, unless a name says
+otherwise; log indexes and terms are Raft's.
+"""
+
+from onebaton.model.cutover import Batch, OnedbRun, Prior, PriorPhase, Written, is_table
+from onebaton.model.facts import (
+    HOOKS,
+    VENDORS_HOOK,
+    Ahead,
+    AheadStage,
+    ConfigChange,
+    Examination,
+    FrontEndFacts,
+    LogPosition,
+    RaftHook,
+    Undecided,
+    WaitingState,
+    is_same_charset,
+)
+from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema, short_name
+from onebaton.model.node import (
+    MACHINES,
+    ClonePhase,
+    Host,
+    Node,
+    NodeSpec,
+    NodeState,
+    Preview,
+    RecordedChange,
+    StateIdentity,
+    machine_of,
+    node_at,
+)
+from onebaton.model.secret import Secret
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import (
+    EMPTY_LOG_INDEX,
+    GRPC_PORT,
+    Hypervisor,
+    OnedSettings,
+    Quorum,
+    RaftState,
+    RaftStatus,
+    Server,
+    Transient,
+    Transients,
+    Vip,
+    VirtualMachine,
+    Zone,
+    grpc_endpoint,
+    majority,
+    speaks_grpc,
+    version_key,
+)

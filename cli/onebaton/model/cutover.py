@@ -1,0 +1,101 @@
+"""The record of a cut-over, and the results of its migrations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum
+
+from onebaton.model.facts import LogPosition
+from onebaton.model.image import Schema
+from onebaton.model.zone import Zone
+
+
+class PriorPhase(Enum):
+    """How far a cut-over is."""
+
+    #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
+    CUTTING = "cutting"
+    #: The new generation serves; the old one is kept, stopped and masked.
+    SERVED = "served"
+    #: The old generation is given up.
+    FINAL = "final"
+
+
+@dataclass(frozen=True, slots=True)
+class Prior:
+    """The old generation of a cut-over, as it was when it served.
+
+    :param node: name of the new node that leads, or will lead.
+    :param version: OpenNebula's, of the old leader; ``None`` if it is not known.
+    :param image_digest: of the new nodes.
+    :param way: ``stand-by`` or ``plain``.
+    :param began_at: when the old servers were told to stop.
+    :param cut_index: last record of the old zone's log; ``None`` until it is known.
+    :param served_at: when the new generation took its first write.
+    :param accepted: tables that may lose rows in it.
+    """
+
+    zone: Zone
+    leader_id: int
+    node: str
+    schema: Schema
+    version: str | None
+    image_digest: str
+    way: str
+    phase: PriorPhase
+    began_at: float
+    cut_index: int | None = None
+    served_at: float | None = None
+    accepted: tuple[str, ...] = ()
+
+    @property
+    def addresses(self) -> frozenset[str]:
+        return frozenset(server.address for server in self.zone.servers)
+
+
+@dataclass(frozen=True, slots=True)
+class OnedbRun:
+    """A finished run of ``onedb``; ``peak_rss_bytes`` is that of its largest process."""
+
+    status: int
+    seconds: float
+    peak_rss_bytes: int
+    lines: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """What was brought into a copy that is migrated ahead.
+
+    :param records: log records shipped into the warm database.
+    :param rows: changed rows put in place, by table; deleted ones count too.
+    :param reached: the log position of both databases now.
+    :param migrator_s: seconds of ``onedb upgrade``; 0 if nothing changed.
+    """
+
+    records: int
+    rows: Mapping[str, int]
+    reached: LogPosition
+    migrator_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """What was written since a log index, read from the log.
+
+    :param first_at: when the first record was applied; ``None`` if there is none.
+    :param objects: changes by table, e.g. ``{"document_pool": 5}``.
+    :param purged: older records were deleted from the log already, so there were more.
+    """
+
+    records: int
+    first_at: float | None
+    last_at: float | None
+    objects: Mapping[str, int]
+    purged: bool = False
+
+
+def is_table(accepted: str) -> bool:
+    """Whether a word of ``--accept-loss`` names a table, and not a file or another item."""
+    return not accepted.startswith("/") and ":" not in accepted

@@ -1,0 +1,126 @@
+"""Machines as the platform describes them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum, StrEnum
+
+from onebaton.model.zone import Server
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Host:
+    """Where a node is reached: its name (for people) and its address (for ssh).
+
+    :param identity: of the machine: a later one at the same address has another. Its ssh host key
+        is stored under it.
+    """
+
+    name: str
+    address: str
+    identity: str = ""
+
+
+#: File in the local folder that holds the zone's machines as they were seen last.
+MACHINES = "machines.json"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSpec:
+    """A node that the platform is asked to hold."""
+
+    name: str
+    address: str
+    image: str
+    image_digest: str
+    generation: str
+
+
+class NodeState(Enum):
+    """What the platform sees of a node."""
+
+    RUNNING = "running"
+    STOPPED = "stopped"
+    #: The platform's records list it, but there is no such machine.
+    VANISHED = "vanished"
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A node as the platform sees it."""
+
+    spec: NodeSpec
+    state: NodeState
+    #: The machine's own identity: another one after each replacement.
+    instance: str = ""
+
+    @property
+    def host(self) -> Host:
+        return Host(self.spec.name, self.spec.address, self.instance)
+
+
+def node_at(address: str, nodes: Iterable[Node]) -> Node | None:
+    """The node at an address; if there are several, one that runs."""
+    there = (node for node in nodes if node.spec.address == address)
+    return max(there, key=lambda node: node.state is NodeState.RUNNING, default=None)
+
+
+def machine_of(server: Server, nodes: Sequence[Node]) -> Host:
+    """The machine of a server, under a name that no other machine has."""
+    node = node_at(server.address, nodes)
+    if node is not None:
+        return node.host
+    if any(other.spec.name == server.name for other in nodes):
+        return Host(server.address, server.address)
+    return Host(server.name, server.address)
+
+
+@dataclass(frozen=True, slots=True)
+class StateIdentity:
+    """One version of Terraform's state: its unique ``lineage``, and how often it was written."""
+
+    lineage: str
+    serial: int
+
+    def __str__(self) -> str:
+        return f"serial {self.serial} of {self.lineage}"
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedChange:
+    """What Terraform would do to one resource.
+
+    :param actions: ``create``, ``update``, ``delete``; ``import`` if it is only recorded.
+    :param content: SHA-256 over the resource after the change, without sensitive values.
+    """
+
+    address: str
+    actions: tuple[str, ...]
+    content: str
+
+
+@dataclass(frozen=True, slots=True)
+class Preview:
+    """What a platform would do.
+
+    :param pending: for people, a line for each change; empty if there is none.
+    :param changes: Terraform's saved plan, ordered by address; empty if Terraform would do
+        nothing, or has to record existing machines before it can plan.
+    """
+
+    pending: tuple[str, ...]
+    changes: tuple[RecordedChange, ...] = ()
+
+
+class ClonePhase(StrEnum):
+    """How far a clone is."""
+
+    #: It is being made; what is on its nodes may be incomplete.
+    MAKING = "making"
+    #: Its copy was changed, and has to be proved before the first start.
+    CHANGED = "changed"
+    #: It was proved, and is being started.
+    PROVED = "proved"
+    #: It serves.
+    READY = "ready"

@@ -1,0 +1,146 @@
+"""One observation of the zone, its servers and their machines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+from onebaton.model.cutover import Prior, PriorPhase
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.node import Host, Node
+from onebaton.model.zone import OnedSettings, Quorum, RaftState, RaftStatus, Server, Zone, majority
+
+
+class Health(Enum):
+    """Unknown is unhealthy: only what was seen healthy counts."""
+
+    HEALTHY = "healthy"
+    LAGGING = "lagging"
+    UNHEALTHY = "unhealthy"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A server of the zone, and all that one observation found out about it.
+
+    :param raft: ``None`` if its API did not answer.
+    :param lag: records behind the leader; ``None`` if unknown.
+    :param node: the node at its address; ``None`` for a machine that onebaton did not make.
+    :param facts: ``None`` if ssh did not answer.
+    :param problem: why it is not healthy, in words.
+    """
+
+    server: Server
+    health: Health
+    raft: RaftStatus | None = None
+    lag: int | None = None
+    node: Node | None = None
+    facts: FrontEndFacts | None = None
+    problem: str | None = None
+
+    @property
+    def is_leader(self) -> bool:
+        return self.raft is not None and self.raft.state is RaftState.LEADER
+
+    @property
+    def version(self) -> str | None:
+        """The installed release. It is not asked by API, which would answer with the leader's."""
+        return self.facts.package_version if self.facts is not None else None
+
+    @property
+    def host(self) -> Host:
+        if self.node is not None:
+            return self.node.host
+        return Host(self.server.name, self.server.address, "")
+
+
+@dataclass(frozen=True, slots=True)
+class World:
+    """One observation: the zone, its members by id, the platform's nodes by name.
+
+    :param settings: of the leader.
+    :param node_facts: of nodes without a server in the zone, by node name.
+    :param records_per_second: growth of the leader's log while it was observed.
+    :param prior: the old generation of the last cut-over. While it is ``CUTTING`` and no server
+        answers at the virtual IP, ``zone`` and ``members`` are taken from it.
+    :param read_at: when the last member had answered, on the monotonic clock.
+    :param unseen: why machines could not be examined, by name.
+    :param vip_problem: why nobody answers at the virtual IP although the leader's machine holds it.
+    """
+
+    zone: Zone
+    members: tuple[Member, ...]
+    nodes: tuple[Node, ...]
+    settings: OnedSettings | None
+    node_facts: dict[str, FrontEndFacts] = field(default_factory=dict)
+    records_per_second: float = 0.0
+    prior: Prior | None = None
+    read_at: float | None = field(default=None, compare=False)
+    unseen: dict[str, str] = field(default_factory=dict)
+    vip_problem: str = field(default="", compare=False)
+
+    @classmethod
+    def without_zone(
+        cls, nodes: Iterable[Node] = (), node_facts: Mapping[str, FrontEndFacts] | None = None
+    ) -> World:
+        """Nodes, and a zone that has no server yet."""
+        empty = Zone(id=0, name="", enabled=True, servers=())
+        return cls(empty, (), tuple(nodes), None, dict(node_facts or {}))
+
+    @property
+    def leader(self) -> Member | None:
+        """The one member that leads, ``None`` if there is none or more than one."""
+        leaders = [m for m in self.members if m.is_leader]
+        return leaders[0] if len(leaders) == 1 else None
+
+    @property
+    def quorum(self) -> Quorum:
+        healthy = sum(member.health is Health.HEALTHY for member in self.members)
+        return Quorum(len(self.members), healthy)
+
+    @property
+    def stalled_leader(self) -> Member | None:
+        """The server that leads and holds the virtual IP, if too few others follow for a quorum.
+
+        Its API hangs after a few writes, so that it may be known only by its machine
+        (docs/opennebula.md, "A leader without a quorum").
+        """
+        holders = [m for m in self.members if m.facts is not None and m.facts.holds_vip]
+        if len(holders) != 1 or any(m.is_leader for m in self.members if m is not holders[0]):
+            return None
+        holder = holders[0]
+        is_running = holder.facts is not None and holder.facts.oned_active
+        if not is_running or not (holder.raft is None or holder.is_leader):
+            return None
+        states = [m.raft.state for m in self.members if m.raft is not None]
+        has_quorum = 1 + states.count(RaftState.FOLLOWER) >= majority(len(self.members))
+        return None if has_quorum else holder
+
+    @property
+    def cutting(self) -> bool:
+        """A cut-over has begun: the old servers are stopped, or being stopped."""
+        return self.prior is not None and self.prior.phase is PriorPhase.CUTTING
+
+    @property
+    def kept_servers(self) -> tuple[Server, ...]:
+        """Servers of the old generation, as long as a cut-over can be taken back."""
+        if self.prior is None or self.prior.phase is PriorPhase.FINAL:
+            return ()
+        return self.prior.zone.servers
+
+    def why_unseen(self, host: Host) -> str:
+        return self.unseen.get(host.name, f"no answer over ssh at {host.address}")
+
+    @property
+    def vip_holders(self) -> tuple[str, ...]:
+        holders = [m.host.name for m in self.members if m.facts is not None and m.facts.holds_vip]
+        holders += [name for name, facts in self.node_facts.items() if facts.holds_vip]
+        return tuple(dict.fromkeys(holders))
+
+    @property
+    def missing_vips(self) -> tuple[str, ...]:
+        """Virtual IPs that the leader's machine lacks although it holds another one."""
+        leader = self.leader
+        return leader.facts.lacks_vips if leader is not None and leader.facts is not None else ()

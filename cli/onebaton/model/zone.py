@@ -1,0 +1,221 @@
+"""The zone as OpenNebula's API describes it: servers, Raft and the quorum."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field, replace
+from enum import IntEnum
+from functools import lru_cache
+from urllib.parse import urlsplit
+
+#: Port of ``oned``'s gRPC.
+GRPC_PORT = 2634
+#: What Raft's log holds before anything was written.
+EMPTY_LOG_INDEX = -1
+
+
+class RaftState(IntEnum):
+    """STATE of ``one.zone.raftstatus``."""
+
+    SOLO = 0
+    CANDIDATE = 1
+    FOLLOWER = 2
+    LEADER = 3
+
+
+@dataclass(frozen=True, slots=True)
+class RaftStatus:
+    """What one server says of itself (``one.zone.raftstatus``)."""
+
+    server_id: int
+    state: RaftState
+    term: int
+    voted_for: int
+    commit: int
+    log_index: int
+    log_term: int
+    fedlog_index: int
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Server:
+    """A member of the zone.
+
+    :param grpc: address of its gRPC, ``10.0.0.11:2634``; empty if the zone does not list it.
+    :param foreseen_in: of a server that has yet to join: Raft's term when its id was foreseen.
+    """
+
+    id: int
+    name: str
+    endpoint: str
+    grpc: str = field(default="", compare=False)
+    foreseen_in: int | None = field(default=None, compare=False)
+
+    @property
+    def address(self) -> str:
+        """Host part of the endpoint (an IP address or a name)."""
+        return _host_of(self.endpoint)
+
+    @property
+    def known_as(self) -> str:
+        """Id and address, ``3@10.0.0.21``, by which other servers know it.
+
+        If it was only foreseen, the term is added, ``3@10.0.0.21#7``, because a server that stands
+        for election forgets all servers that the zone does not list yet.
+        """
+        term = "" if self.foreseen_in is None else f"#{self.foreseen_in}"
+        return f"{self.id}@{self.address}{term}"
+
+
+@lru_cache  # planning asks for the same few again and again
+def _host_of(endpoint: str) -> str:
+    return urlsplit(endpoint).hostname or endpoint
+
+
+@dataclass(frozen=True, slots=True)
+class Zone:
+    """``one.zone.info``: servers ordered by id."""
+
+    id: int
+    name: str
+    enabled: bool
+    servers: tuple[Server, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class OnedSettings:
+    """The part of ``one.system.config`` that decides about a rollout."""
+
+    federation_mode: str
+    zone_id: int
+    server_id: int
+    election_timeout_ms: int
+    broadcast_timeout_ms: int
+    xmlrpc_timeout_ms: int
+    log_retention: int
+
+
+@dataclass(frozen=True, slots=True)
+class Transient:
+    """An object in the middle of an operation: a ``VM`` in the state ``PROLOG``, an ``image``."""
+
+    kind: str
+    id: int
+    name: str
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
+class Transients:
+    """Operations in progress.
+
+    :param looked_at: number of active VMs and images that were read.
+    :param complete: there were no others.
+    """
+
+    found: tuple[Transient, ...]
+    looked_at: int
+    complete: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Vip:
+    """The zone's virtual address, e.g. ``10.0.0.100/24`` on ``eth0``."""
+
+    address: str
+    prefix: int
+    interface: str
+
+    @property
+    def cidr(self) -> str:
+        return f"{self.address}/{self.prefix}"
+
+
+@dataclass(frozen=True, slots=True)
+class Hypervisor:
+    """A host of the zone, on which virtual machines run.
+
+    :param drivers: the release of OpenNebula's drivers there; empty if it never told.
+    """
+
+    id: int
+    name: str
+    drivers: str
+
+
+@dataclass(frozen=True, slots=True)
+class VirtualMachine:
+    """A virtual machine in one of the zone's databases; ``host`` is where it was last, or empty."""
+
+    name: str
+    state: str
+    host: str
+
+
+def majority(voters: int) -> int:
+    """How many of ``voters`` must agree: more than half of them."""
+    return voters // 2 + 1
+
+
+@dataclass(frozen=True, slots=True)
+class Quorum:
+    """How many servers vote in a zone, and how many of them were *seen* healthy.
+
+    Raft commits a write, and elects a leader, only with a majority of all *voters*: every server
+    that the zone lists, running or not. So a change is judged by its worst moment: a server that
+    is **added** is assumed dead from the moment it is listed; one that is **removed** is stopped
+    first and still listed; one that **restarts**, or hands over, is gone for a while. At each of
+    these moments :attr:`holds` must be true.
+    """
+
+    voters: int
+    healthy: int
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.healthy <= self.voters:
+            raise ValueError(f"{self.healthy} healthy of {self.voters} voters cannot be")
+
+    @property
+    def needed(self) -> int:
+        return majority(self.voters)
+
+    @property
+    def holds(self) -> bool:
+        return self.healthy >= self.needed
+
+    @property
+    def tolerance(self) -> int:
+        """How many more may fail before writes stop; negative if they have stopped already."""
+        return self.healthy - self.needed
+
+    def adding(self) -> Quorum:
+        """With one more voter, assumed dead until it is seen healthy."""
+        return replace(self, voters=self.voters + 1)
+
+    def stopping(self) -> Quorum:
+        """With one healthy voter stopped, and still listed."""
+        return replace(self, healthy=self.healthy - 1)
+
+    def __str__(self) -> str:
+        text = f"{self.needed} of {self.voters} needed, {self.healthy} healthy seen"
+        if self.tolerance < 0:
+            return f"{text}, no quorum"
+        if self.tolerance == 0:
+            return f"{text}, survives no further failure"
+        return f"{text}, survives {self.tolerance} more failure{'s' * (self.tolerance > 1)}"
+
+
+def version_key(version: str) -> tuple[int, ...]:
+    """A key that sorts releases, and versions of Debian packages: 6.10.0 comes after 6.9.1."""
+    match = re.match(r"(?:\d+:)?(\d+(?:\.\d+)*)", version)
+    return tuple(int(part) for part in match.group(1).split(".")) if match else ()
+
+
+def speaks_grpc(version: str) -> bool:
+    """Whether its ``oned`` speaks gRPC beside XML-RPC, and reads ENDPOINT_GRPC of servers."""
+    return version_key(version) >= (7, 2)
+
+
+def grpc_endpoint(endpoint: str, version: str) -> str:
+    """Where the ``oned`` of an XML-RPC endpoint speaks gRPC; empty if its version does not."""
+    return f"{urlsplit(endpoint).hostname}:{GRPC_PORT}" if speaks_grpc(version) else ""
