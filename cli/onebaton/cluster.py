@@ -50,7 +50,7 @@ from onebaton.ports import Hypervisors, Platform, Reporter, StandBy, Store, Zone
 from onebaton.rollout import progress
 from onebaton.rollout.progress import Goal, UnderWay
 from onebaton.rollout.situation import Condemned, CutWish, Situation, Wanted
-from onebaton.rollout.stages import Progress, progress_of
+from onebaton.rollout.stage_progress import Progress, progress_of
 from onebaton.rollout.steps.step import Site
 from onebaton.state.lock import current_step, holder
 from onebaton.state.secrets import keep_from_programs, resolve

@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 
     from onebaton.cloud.guard import CloudGuard
     from onebaton.cluster import Cluster, Options
+    from onebaton.rollout.boundaries import Boundaries
     from onebaton.rollout.plan import Plan
     from onebaton.rollout.runner import Chronicle, Outcome
-    from onebaton.rollout.stages import Boundaries
     from onebaton.rollout.steps.step import Site, Step
     from onebaton.state.lock import Lock
     from onebaton.zone.probe import Probe
@@ -79,7 +79,7 @@ def run_id(cluster: Cluster, command: str) -> str:
 
 def warn_of_operations(cluster: Cluster, world: World, plan: Plan) -> None:
     """Warn if the plan has a hand-over, which kills the operations that OpenNebula is running."""
-    from onebaton.rollout.stages import operations
+    from onebaton.rollout.boundaries import operations
     from onebaton.rollout.steps.hand_over import HandOver
 
     hands_over = any(isinstance(step, HandOver) for step in plan.steps)

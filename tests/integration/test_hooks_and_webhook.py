@@ -12,7 +12,8 @@ from onebaton import process
 from onebaton.config.schema import EVENTS
 from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model import Secret
-from onebaton.rollout.stages import Notice, Webhook, run_program
+from onebaton.rollout.boundaries import run_program
+from onebaton.rollout.notices import Notice, Webhook
 
 pytestmark = pytest.mark.integration
 TOKEN = "t0psecret-path"

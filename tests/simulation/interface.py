@@ -28,9 +28,10 @@ from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView
 from onebaton.review.plan_file import Artefact
+from onebaton.rollout.notices import Notice
 from onebaton.rollout.progress import Goal
 from onebaton.rollout.situation import Condemned
-from onebaton.rollout.stages import Notice, Progress
+from onebaton.rollout.stage_progress import Progress
 from onebaton.state.lock import Entry, Owner
 from onebaton.views import BackupRow, RehearsalView, ReportView
 

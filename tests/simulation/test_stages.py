@@ -19,7 +19,8 @@ from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Transient
 from onebaton.rollout.runner import Chronicle
-from onebaton.rollout.stages import CUT, ROLL, Approval, progress_of
+from onebaton.rollout.stage_progress import Approval, progress_of
+from onebaton.rollout.stages import CUT, ROLL
 
 #: The simulated clock begins at 00:16 UTC on a Thursday.
 SHUT = "Thu 01:00-05:00 UTC"

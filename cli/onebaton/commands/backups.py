@@ -373,7 +373,7 @@ def _load(cluster: Cluster, backup: Backup) -> tuple[str, ...]:
 def _missing(cluster: Cluster, backup: Backup, strays: tuple[str, ...]) -> tuple[str, ...]:
     """What a restored zone may not know, a sentence each."""
     from onebaton.backup.restore import LOST_IDS
-    from onebaton.rollout.stages import operations
+    from onebaton.rollout.boundaries import operations
 
     at = f"{moment(backup.holds_until)} UTC"
     running = operations(cluster.api, cluster.look())

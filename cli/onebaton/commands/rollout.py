@@ -45,10 +45,12 @@ if TYPE_CHECKING:
     from onebaton.ports import Reporter
     from onebaton.review.guard import Around, PlanGuard
     from onebaton.review.plan_file import Artefact, PlanFile
+    from onebaton.rollout.boundaries import Boundaries
+    from onebaton.rollout.notices import Notify
     from onebaton.rollout.plan import Plan
     from onebaton.rollout.runner import Chronicle
     from onebaton.rollout.situation import Wanted
-    from onebaton.rollout.stages import Boundaries, Notify, Progress
+    from onebaton.rollout.stage_progress import Progress
 
 app = new_app()
 #: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
@@ -360,7 +362,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
     from onebaton.cutover.cut import CutReport
     from onebaton.planner import plan_roll
     from onebaton.rollout.progress import goal_of
-    from onebaton.rollout.stages import is_unfinished
+    from onebaton.rollout.stage_progress import is_unfinished
 
     def decide(world: World) -> Plan:
         plan = plan_roll(wanted, world)
@@ -589,7 +591,7 @@ def _boundaries(
     change: Change, chronicle: Chronicle, stop: threading.Event, notify: Notify
 ) -> Boundaries:
     """What happens between the stages of this rollout: checks, pauses, approvals, hooks."""
-    from onebaton.rollout.stages import Boundaries, Run, run_program
+    from onebaton.rollout.boundaries import Boundaries, Run, run_program
 
     cluster = change.cluster
     options, image = cluster.options, cluster.wanted.image
@@ -621,7 +623,7 @@ def _boundaries(
 
 def _approve(cluster: Cluster, by: str) -> None:
     """Note who approves the next stage of a rollout that waits; RefusedError if none waits."""
-    from onebaton.rollout.stages import Approval
+    from onebaton.rollout.stage_progress import Approval
 
     progress = cluster.stage_progress.load()
     waiting = progress.waiting if progress is not None else None
@@ -642,7 +644,7 @@ def _approve(cluster: Cluster, by: str) -> None:
 @contextlib.contextmanager
 def _notifying(cluster: Cluster, run: str, title: str) -> Iterator[Notify]:
     """Notify the configured webhook when the run begins, and if it fails."""
-    from onebaton.rollout.stages import Webhook
+    from onebaton.rollout.notices import Webhook
     from onebaton.state.secrets import resolve
 
     settings = cluster.config.notify
@@ -674,7 +676,7 @@ def _notifying(cluster: Cluster, run: str, title: str) -> Iterator[Notify]:
 def _notify(
     cluster: Cluster, notify: Notify, run: str, event: Event, text: str, *details: str
 ) -> None:
-    from onebaton.rollout.stages import Notice
+    from onebaton.rollout.notices import Notice
 
     zone, now = cluster.config.zone.name, cluster.clock.now()
     notify(Notice(event, zone, run, now, text, details=details))

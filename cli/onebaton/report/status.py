@@ -18,7 +18,7 @@ from onebaton.model import (
 )
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import AT_REST, UnderWay, kept_generation, not_at_rest
-from onebaton.rollout.stages import Waiting
+from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
 from onebaton.templates import moment

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from tests.fakes.store import MemoryStore
 
 from onebaton.config.schema import Stage, StagesConfig
-from onebaton.rollout.stages import Notice
+from onebaton.rollout.notices import Notice
 
 
 @dataclass

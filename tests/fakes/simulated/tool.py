@@ -20,11 +20,12 @@ from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model import Image, Secret, Vip, World
 from onebaton.planner import plan_roll
 from onebaton.rollout.bootstrap import plan_bootstrap
+from onebaton.rollout.boundaries import Boundaries, Run
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import plan_abort, plan_park, plan_replace, plan_swap_back, plan_unpark
 from onebaton.rollout.runner import Chronicle, Clearance, Runner
 from onebaton.rollout.situation import Condemned, Wanted
-from onebaton.rollout.stages import Boundaries, Run, progress_of
+from onebaton.rollout.stage_progress import progress_of
 from onebaton.rollout.steps.step import Site, Step
 from onebaton.state.lock import Journal
 from onebaton.zone.observe import Observer, observe_nodes

@@ -1,0 +1,120 @@
+"""Notices about a run, and the webhook that receives them."""
+
+import queue
+import threading
+import time
+from collections.abc import Callable, Collection
+from dataclasses import asdict, dataclass, field
+from typing import Self
+
+from onebaton.config.schema import Event
+from onebaton.model import Secret
+from onebaton.parallel import within
+from onebaton.ports import Reporter
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """A message about a run, for the webhook.
+
+    :param at: seconds since the epoch, UTC.
+    :param stage: empty if the message is about the whole run.
+    """
+
+    event: Event
+    zone: str
+    run: str
+    at: float
+    text: str
+    stage: str = ""
+    details: tuple[str, ...] = field(default=())
+
+
+#: Sends a notice; returns at once, and never fails.
+Notify = Callable[[Notice], None]
+#: Pause before the second attempt, in seconds; it doubles before each further one.
+PAUSE_S = 0.5
+#: How long the end of a run waits for notices that are not sent yet, in seconds.
+FAREWELL_S = 10.0
+
+
+@dataclass(slots=True)
+class Webhook:
+    """Posts notices about a run to a webhook, as JSON.
+
+    A thread sends them in order, so the run does not wait for it; a failure is only a warning. At
+    the end of the block, the rest has a little time left. The address is a secret, because most
+    such services accept posts from everyone who knows it.
+
+    :param events: only notices of these are sent.
+    :param timeout_s: for one whole attempt.
+    :param pause: sleeps between two attempts.
+    """
+
+    url: Secret
+    reporter: Reporter
+    events: Collection[Event]
+    timeout_s: float
+    attempts: int
+    pause: Callable[[float], None] = time.sleep
+    _waiting: queue.Queue[Notice | None] = field(default_factory=queue.Queue)
+    _thread: threading.Thread = field(init=False)
+
+    def tell(self, notice: Notice) -> None:
+        if notice.event in self.events:
+            self._waiting.put(notice)
+
+    def __enter__(self) -> Self:
+        self._thread = threading.Thread(target=self._work, name="webhook", daemon=True)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._waiting.put(None)
+        self._thread.join(FAREWELL_S)
+        if self._thread.is_alive():
+            self.reporter.warn("the webhook was not told everything in time")
+
+    def _work(self) -> None:
+        while (notice := self._waiting.get()) is not None:
+            problem = self._post(notice)
+            if problem is not None:
+                self.reporter.warn(f"the webhook was not told of {notice.event!r}: {problem}")
+
+    def _post(self, notice: Notice) -> str | None:
+        """Send one notice; returns why that failed, or ``None``."""
+        import requests
+
+        problem = None
+        for attempt in range(self.attempts):
+            if attempt:
+                self.pause(PAUSE_S * 2 ** (attempt - 1))
+            try:
+                status = within(self.timeout_s, lambda: self._send(notice), name="webhook post")
+            except (TimeoutError, requests.Timeout):
+                problem = f"no answer within {self.timeout_s:g} s"
+            except requests.RequestException as error:
+                # Only the type: the error's text may contain the secret address.
+                problem = f"it cannot be reached ({type(error).__name__})"
+            except ValueError:
+                return "its address is none"
+            else:
+                if status < 300:
+                    return None
+                problem = f"it answers with HTTP status {status}"
+                if 400 <= status < 500 and status != requests.codes.too_many_requests:
+                    return problem  # another attempt would get the same answer
+        return problem
+
+    def _send(self, notice: Notice) -> int:
+        import requests
+
+        # Redirects are not followed: they may lead to another service.
+        with requests.post(
+            self.url.reveal(),
+            json=asdict(notice),
+            timeout=self.timeout_s,
+            allow_redirects=False,
+            stream=True,
+        ) as answer:
+            return answer.status_code
