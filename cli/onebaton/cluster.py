@@ -52,7 +52,8 @@ from onebaton.rollout.progress import Goal, UnderWay
 from onebaton.rollout.situation import Condemned, CutWish, Situation, Wanted
 from onebaton.rollout.stage_progress import Progress, progress_of
 from onebaton.rollout.steps.step import Site
-from onebaton.state.lock import current_step, holder
+from onebaton.state.journal import current_step
+from onebaton.state.lock import holder
 from onebaton.state.secrets import keep_from_programs, resolve
 from onebaton.state.store import FolderStore, Note
 from onebaton.zone.api import OneZone, session_of

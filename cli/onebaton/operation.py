@@ -162,7 +162,7 @@ class Change:
         :param staged: makes what happens between stages, if the run has any.
         """
         from onebaton.rollout.runner import Chronicle, Clearance, Runner, stop_on_signals
-        from onebaton.state.lock import Journal
+        from onebaton.state.journal import Journal
 
         cluster, site = self.cluster, site or self.cluster.site
         times = _step_times(cluster)

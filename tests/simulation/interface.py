@@ -32,7 +32,8 @@ from onebaton.rollout.notices import Notice
 from onebaton.rollout.progress import Goal
 from onebaton.rollout.situation import Condemned
 from onebaton.rollout.stage_progress import Progress
-from onebaton.state.lock import Entry, Owner
+from onebaton.state.journal import Entry
+from onebaton.state.lock import Owner
 from onebaton.views import BackupRow, RehearsalView, ReportView
 
 ROOT = Path(__file__).parents[2]

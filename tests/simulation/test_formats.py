@@ -18,7 +18,7 @@ from tests.fakes.store import MemoryStore
 from tests.fakes.wanted import wanted
 
 from onebaton.rollout.progress import priors
-from onebaton.state import lock
+from onebaton.state import journal
 
 RECORDED = Path(__file__).parent / "recorded"
 #: Texts for people, which may be worded better at any time.
@@ -114,8 +114,8 @@ def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> Non
     put_back(zone, RECORDED / "half-done-oldest.json")
     assert zone.run("status", "--json") == 0, zone.err
     require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
-    (run,) = lock.runs(zone.store)
-    assert list(lock.read(zone.store, run))[-1].step == "join:z-b2"
+    (run,) = journal.runs(zone.store)
+    assert list(journal.read(zone.store, run))[-1].step == "join:z-b2"
     assert zone.run("rollout", "--plan", str(zone.plan)) == 4
     assert "the plan is stale" in zone.err
     assert "rollout.hypervisors.sync" in zone.err

@@ -22,7 +22,7 @@ from onebaton.model import PriorPhase
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
 from onebaton.rollout.progress import priors
-from onebaton.state import lock
+from onebaton.state import journal
 
 RELEASES = Path(__file__).parent / "releases"
 each_release = pytest.mark.parametrize("release", sorted(one.name for one in RELEASES.iterdir()))
@@ -122,6 +122,6 @@ def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Pat
     rehearsal = newest_rehearsal(store, image)
     assert rehearsal is not None
     assert rehearsal.losses == {"document_pool": "40 → 0"}
-    (run,) = lock.runs(store)
-    assert list(lock.read(store, run))[-1].event == "finished"
+    (run,) = journal.runs(store)
+    assert list(journal.read(store, run))[-1].event == "finished"
     assert "cut-over:z-b1" in [step.step_id for step in load_report(store, run).steps]

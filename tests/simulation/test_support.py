@@ -16,7 +16,7 @@ from tests.fakes.wanted import wanted
 from onebaton import process
 from onebaton.image.catalogue import Catalogue
 from onebaton.report.kept import keep
-from onebaton.state.lock import Journal
+from onebaton.state.journal import Journal
 from onebaton.views import ReportView
 
 RUN = "20261122T160000-rollout"

@@ -195,14 +195,14 @@ def _versions() -> str:
 def _runs(cluster: Cluster) -> list[dict[str, object]]:
     """Reports and journals of the last runs."""
     from onebaton.report.kept import load
-    from onebaton.state import lock
+    from onebaton.state import journal
 
     return [
         {
             "report": asdict(load(cluster.store, run)),
-            "journal": [asdict(entry) for entry in lock.read(cluster.store, run)],
+            "journal": [asdict(entry) for entry in journal.read(cluster.store, run)],
         }
-        for run in lock.runs(cluster.store)[-RUNS:]
+        for run in journal.runs(cluster.store)[-RUNS:]
     ]
 
 

@@ -14,7 +14,7 @@ from statistics import mean
 
 from onebaton.errors import UsageError
 from onebaton.ports import Store
-from onebaton.state.lock import Entry, read, runs
+from onebaton.state.journal import Entry, read, runs
 from onebaton.state.store import read_json
 from onebaton.templates import of_day, render_template
 from onebaton.views import Ending, GapRow, ReportView, StepRow

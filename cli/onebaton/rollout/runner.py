@@ -28,7 +28,7 @@ from onebaton.ports import Clock, Reporter
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
 from onebaton.rollout.steps.step import Site, Step, is_needed
-from onebaton.state.lock import Journal
+from onebaton.state.journal import Journal
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
 #: A comparison of databases counts for so long, in seconds.

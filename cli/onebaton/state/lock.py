@@ -1,13 +1,10 @@
-"""The lock, which lets only one run at a time change a cluster, and the journal of what runs did.
+"""The lock, which lets only one run at a time change a cluster.
 
 The lock is an object that can be created only if it does not exist. It is taken over, with a
 warning, if its owner was a process of this machine that certainly ended: the process does not
 exist, its id belongs to a later one, or the machine was rebooted. Any other lock is broken only on
 request. A host name does not prove that the machine is the same: containers of a pipeline often
 share one.
-
-The journal tells people, and the next run, what was under way when a run ended. No decision depends
-on it: every run looks at the real state of the cluster first. It never holds a secret.
 """
 
 import contextlib
@@ -22,7 +19,6 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Literal
 
 from onebaton.errors import LockedError, UnavailableError
 from onebaton.ports import Clock, Reporter, Store
@@ -220,78 +216,3 @@ def _born(pid: int) -> str:
     # proc(5): the state is field 3, the start time 22; field 2 may contain spaces and brackets.
     fields = stat.rpartition(")")[2].split()
     return "" if fields[0] in "ZXx" else f"{boot}:{fields[19]}"
-
-
-Event = Literal["begun", "started", "done", "failed", "interrupted", "stopped", "finished"]
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """Something that a run did, or was about to do.
-
-    :param number: counts from 1 within a run.
-    :param at: in seconds since the epoch.
-    :param step: id of the step; empty for events of the whole run.
-    """
-
-    run: str
-    number: int
-    at: float
-    event: Event
-    step: str = ""
-    text: str = ""
-
-
-class Journal:
-    """Writes the entries of one run, each to its own object, because stores cannot append.
-
-    :param run: its id, which sorts by time, e.g. ``20261122T141500-rollout``.
-    """
-
-    def __init__(self, store: Store, clock: Clock, run: str) -> None:
-        self._store = store
-        self._clock = clock
-        self.run = run
-        self._number = 0
-
-    def write(self, event: Event, *, step: str = "", text: str = "") -> Entry:
-        self._number += 1
-        entry = Entry(self.run, self._number, self._clock.now(), event, step, text)
-        key = f"journal/{self.run}/{self._number:05d}.json"
-        self._store.write(key, json.dumps(asdict(entry)).encode())
-        return entry
-
-
-def read(store: Store, run: str) -> Iterator[Entry]:
-    """Read the entries of a run, in order."""
-    for key in store.keys(f"journal/{run}/"):
-        content = store.read(key)
-        if content is not None:
-            yield _entry(key, content)
-
-
-def current_step(store: Store, *, since: float) -> str:
-    """Describe the step that is being done now; empty if there is none.
-
-    :param since: when the current run began, to ignore entries of earlier runs.
-    """
-    key = max(store.keys("journal/"), default="")
-    content = store.read(key) if key else None
-    entry = _entry(key, content) if content is not None else None
-    if entry is None or entry.event != "started" or entry.at < since:
-        return ""
-    return entry.text
-
-
-def runs(store: Store) -> tuple[str, ...]:
-    """List the ids of all runs, in order."""
-    return tuple(dict.fromkeys(key.split("/")[1] for key in store.keys("journal/")))
-
-
-def _entry(key: str, content: bytes) -> Entry:
-    return read_json(
-        content,
-        Entry,
-        what=f"the journal entry {key}",
-        resolution="Move it away; the next run starts from what the zone shows.",
-    )

@@ -27,7 +27,7 @@ from onebaton.rollout.runner import Chronicle, Clearance, Runner
 from onebaton.rollout.situation import Condemned, Wanted
 from onebaton.rollout.stage_progress import progress_of
 from onebaton.rollout.steps.step import Site, Step
-from onebaton.state.lock import Journal
+from onebaton.state.journal import Journal
 from onebaton.zone.observe import Observer, observe_nodes
 
 OLD, NEW = image("6.10.0"), image("6.10.5")

@@ -20,7 +20,7 @@ from onebaton.report.kept import (
     newest_run,
     render,
 )
-from onebaton.state.lock import Journal
+from onebaton.state.journal import Journal
 from onebaton.templates import markdown, of_day, seconds
 from onebaton.views import GapRow, ReportView, SampleRow, StageRow, StepRow
 

@@ -14,7 +14,7 @@ from onebaton.model import Quorum
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.runner import Chronicle, Clearance, Runner
 from onebaton.rollout.steps.step import Step
-from onebaton.state import lock
+from onebaton.state import journal
 from onebaton.state.store import FolderStore
 
 QUORUM = Quorum(3, 3)
@@ -85,7 +85,7 @@ def runner(tmp_path, world, stop=None):
         reporter=ListReporter(),
         observe=world.observe,
         decide=world.decide,
-        journal=lock.Journal(FolderStore(tmp_path), clock, "run"),
+        journal=journal.Journal(FolderStore(tmp_path), clock, "run"),
         stop=stop or threading.Event(),
         hand_back="onebaton rollout",
         chronicle=Chronicle("run", clock),
@@ -93,7 +93,7 @@ def runner(tmp_path, world, stop=None):
 
 
 def events(tmp_path):
-    return [(e.event, e.step) for e in lock.read(FolderStore(tmp_path), "run")]
+    return [(e.event, e.step) for e in journal.read(FolderStore(tmp_path), "run")]
 
 
 def test_every_step_is_checked_applied_verified_and_journalled(tmp_path):
