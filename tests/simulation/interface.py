@@ -27,7 +27,7 @@ from onebaton.model import Image, Prior
 from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView
-from onebaton.review.plan_file import Artefact
+from onebaton.review.artefact import Artefact
 from onebaton.rollout.notices import Notice
 from onebaton.rollout.progress import Goal
 from onebaton.rollout.situation import Condemned

@@ -43,8 +43,9 @@ if TYPE_CHECKING:
     from onebaton.operation import Change
     from onebaton.planner import PlanView
     from onebaton.ports import Reporter
+    from onebaton.review.artefact import Artefact
     from onebaton.review.guard import Around, PlanGuard
-    from onebaton.review.plan_file import Artefact, PlanFile
+    from onebaton.review.plan_file import PlanFile
     from onebaton.rollout.boundaries import Boundaries
     from onebaton.rollout.notices import Notify
     from onebaton.rollout.plan import Plan
@@ -136,7 +137,7 @@ def decide_rollout(cluster: Cluster, world: World) -> tuple[Plan, Checkup | None
         planner, the platform or the doctor finds a reason against the rollout.
     """
     from onebaton.health.doctor import spared
-    from onebaton.review.plan_file import first_nodes
+    from onebaton.review.compose import first_nodes
 
     plan = _plan_roll(cluster, world)
     nodes = first_nodes(world, plan)
@@ -187,7 +188,7 @@ def write_plan(
     :param markdown: file of the comment; with ``-``, it is only returned.
     """
     from onebaton.planner import describe_roll
-    from onebaton.review import plan_file
+    from onebaton.review import comment, plan_file
 
     comment_file = Path(markdown) if markdown not in (None, "-") else None
     with open_cluster(options) as cluster:
@@ -198,7 +199,7 @@ def write_plan(
         except RefusedError as error:
             if comment_file is not None:
                 # An older comment would be taken for this plan's.
-                text = plan_file.refusal_comment(cluster.config.zone.name, error)
+                text = comment.refusal_comment(cluster.config.zone.name, error)
                 plan_file.write_text(comment_file, text)
             raise
         key = _private_key(cluster.reporter, sign_key)
@@ -219,7 +220,8 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | 
     from onebaton import __version__
     from onebaton.health.doctor import Case, diagnose
     from onebaton.parallel import meanwhile
-    from onebaton.review.plan_file import Asked, compose, first_nodes
+    from onebaton.review.artefact import Asked
+    from onebaton.review.compose import compose, first_nodes
     from onebaton.rollout.situation import Situation
 
     def ask() -> tuple[StateIdentity | None, Preview]:
@@ -256,14 +258,14 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | 
 def current_settings(options: Options) -> dict[str, str]:
     """The settings in the configuration file now: it may be changed while a rollout runs."""
     from onebaton.config.load import load
-    from onebaton.review.plan_file import settings_of
+    from onebaton.review.settings import settings_of
 
     config = load(options.config, version=options.version, state=options.state)
     return settings_of(config, options.config.absolute().parent)
 
 
 def _comment(options: Options, artefact: Artefact, out: Path | None) -> str:
-    from onebaton.review.plan_file import plan_comment
+    from onebaton.review.comment import plan_comment
 
     if out is not None:
         options = replace(options, plan=out)
@@ -499,8 +501,8 @@ def _guard(cluster: Cluster, file: PlanFile | None, world: World) -> PlanGuard |
 
     :raises RefusedError: if the plan may not be carried out, or only signed plans are.
     """
+    from onebaton.review.artefact import essence
     from onebaton.review.guard import PlanGuard
-    from onebaton.review.plan_file import essence
 
     options, plans = cluster.options, cluster.config.plans
     if file is None:

@@ -22,14 +22,10 @@ from pydantic.dataclasses import dataclass as strict_dataclass
 from onebaton.errors import RefusedError
 from onebaton.model import PriorPhase, StateIdentity, World, short_name
 from onebaton.ports import Clock, Store
-from onebaton.review.plan_file import (
-    Artefact,
-    Listed,
-    PlanFile,
-    Waypoint,
-    changed_settings,
-    waypoint_of,
-)
+from onebaton.review.artefact import Artefact, Listed, Waypoint
+from onebaton.review.compose import waypoint_of
+from onebaton.review.plan_file import PlanFile
+from onebaton.review.settings import changed_settings
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.step import Step
 from onebaton.state.store import read_json

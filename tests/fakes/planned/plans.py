@@ -8,7 +8,8 @@ from tests.fakes.wanted import next_release, wanted
 from onebaton.health.doctor import Diagnosis, Verdict
 from onebaton.model import Preview, RecordedChange, StateIdentity
 from onebaton.planner import plan_roll
-from onebaton.review.plan_file import Artefact, Asked, compose
+from onebaton.review.artefact import Artefact, Asked
+from onebaton.review.compose import compose
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import Strategy
 from onebaton.views import TableRow

@@ -11,6 +11,8 @@ from tests.fakes.store import MemoryStore
 from onebaton.errors import RefusedError, UnreadableError
 from onebaton.model import StateIdentity
 from onebaton.planner import plan_roll
+from onebaton.review.artefact import Artefact, Listed, Waypoint
+from onebaton.review.compose import waypoint_of
 from onebaton.review.guard import (
     Around,
     Deviation,
@@ -19,7 +21,7 @@ from onebaton.review.guard import (
     changed_steps,
     changed_zone,
 )
-from onebaton.review.plan_file import Artefact, Listed, PlanFile, Waypoint, waypoint_of
+from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.plan import Plan
 
 DIGEST = "sha256:" + "a" * 64

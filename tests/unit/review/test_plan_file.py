@@ -18,7 +18,8 @@ from tests.fakes.planned.plans import planned
 from onebaton.errors import ConfigError, RefusedError, UnreadableError, UsageError
 from onebaton.model import Secret
 from onebaton.review import plan_file
-from onebaton.review.plan_file import Artefact, plain, sign
+from onebaton.review.artefact import Artefact, plain
+from onebaton.review.plan_file import sign
 from onebaton.state.store import canonical, digest_of
 
 

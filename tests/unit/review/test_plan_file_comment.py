@@ -8,14 +8,8 @@ from tests.fakes.wanted import lost
 
 from onebaton.errors import RefusedError
 from onebaton.health.doctor import Verdict
-from onebaton.review.plan_file import (
-    MAX_LENGTH,
-    Artefact,
-    essence,
-    fence,
-    plan_comment,
-    refusal_comment,
-)
+from onebaton.review.artefact import Artefact, essence
+from onebaton.review.comment import MAX_LENGTH, fence, plan_comment, refusal_comment
 from onebaton.templates import markdown
 
 COMMAND = "onebaton rollout --config cluster.yaml --plan plan.json"

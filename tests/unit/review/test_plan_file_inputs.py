@@ -9,7 +9,7 @@ from onebaton.config.load import load
 from onebaton.errors import ConfigError
 from onebaton.model import StateIdentity
 from onebaton.platform.terraform import recorded_changes, state_identity
-from onebaton.review.plan_file import changed_settings, settings_of
+from onebaton.review.settings import changed_settings, settings_of
 
 
 def resource(address: str = "node.a", **change: object) -> dict[str, object]:

@@ -1,0 +1,223 @@
+"""What a written plan holds: the steps, and everything that they were decided on.
+
+The file has the same field names, so changing one changes the format. It holds no secret: only
+digests of the configuration, and nothing that Terraform calls sensitive. Times are seconds since
+the epoch, in UTC.
+"""
+
+import json
+from dataclasses import asdict, dataclass
+from typing import Literal
+
+from pydantic import ConfigDict
+from pydantic.dataclasses import dataclass as strict_dataclass
+
+from onebaton.health.doctor import Verdict
+from onebaton.model import (
+    RecordedChange,
+    StateIdentity,
+)
+from onebaton.rollout.situation import CutWay
+from onebaton.state.store import digest_of
+
+_STRICT = ConfigDict(strict=True, extra="forbid")
+
+
+@dataclass(frozen=True, slots=True)
+class Votes:
+    """Numbers of servers, as in :class:`~onebaton.model.Quorum`."""
+
+    voters: int
+    healthy: int
+    needed: int
+
+
+@dataclass(frozen=True, slots=True)
+class Listed:
+    """A server in the zone's list; ``id`` is ``None`` until it has joined."""
+
+    id: int | None
+    name: str
+    endpoint: str
+
+
+@dataclass(frozen=True, slots=True)
+class Waypoint:
+    """How the zone must look at one moment of a rollout.
+
+    :param leader: name of the server that leads; ``None`` if none does.
+    :param members: ordered by endpoint.
+    """
+
+    leader: str | None
+    members: tuple[Listed, ...]
+    schema: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedStep:
+    """One step, with the quorum around it.
+
+    :param kind: first word of the id, e.g. ``join``.
+    :param during: the quorum at the worst moment of the step.
+    :param zone: how the zone must look afterwards.
+    """
+
+    id: str
+    kind: str
+    what: str
+    why: str
+    before: Votes
+    during: Votes
+    after: Votes
+    zone: Waypoint
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedImage:
+    """The new image; ``channel`` is ``None`` if it was chosen as the newest of its version."""
+
+    name: str
+    digest: str
+    version: str
+    schema: str
+    recipe_digest: str
+    built_at: str
+    channel: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedPlatform:
+    """What the platform would do in the first step that makes or destroys machines.
+
+    Later ones cannot be previewed, because they start from what this one leaves.
+
+    :param state: Terraform's, when the plan was made; ``None`` before the first node.
+    :param changes: in Terraform's saved plan, ordered by address.
+    :param plan_digest: over ``changes``, because the saved plan's file has other bytes each time.
+    """
+
+    kind: str
+    state: StateIdentity | None
+    pending: tuple[str, ...]
+    changes: tuple[RecordedChange, ...]
+    plan_digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedRehearsal:
+    """The rehearsal that a cut-over relies on; ``digest`` is over its report."""
+
+    kept_as: str
+    digest: str
+    began_at: float
+    ahead_proven: bool
+    migrators: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedLoss:
+    """A table whose loss of rows was accepted; ``rows`` is e.g. ``2099 → 0``."""
+
+    table: str
+    rows: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedGap:
+    """An expected time without writes; ``seconds`` is ``None`` if it is not known."""
+
+    step: str
+    seconds: float | None
+    source: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedFinding:
+    """What the doctor found that is not ok."""
+
+    check: str
+    verdict: Verdict
+    what: str
+    evidence: str
+    way_out: str
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """Options that the plan depends on: the rollout takes them from here."""
+
+    version: str | None
+    cut: Literal["auto", "stand-by", "plain"] | None
+    accepted: tuple[str, ...]
+
+
+@strict_dataclass(frozen=True, slots=True, config=_STRICT)
+class Artefact:
+    """A plan, and what it was decided on.
+
+    :param onebaton: version of the program that made it.
+    :param settings: digests of the configuration's values by dotted key.
+    :param start: the zone when it was made.
+    """
+
+    zone: str
+    onebaton: str
+    created_at: float
+    expires_at: float
+    asked: Asked
+    title: str
+    strategy: str
+    cut_way: CutWay | None
+    reason: str
+    from_version: str | None
+    from_schema: str | None
+    image: PlannedImage
+    settings: dict[str, str]
+    start: Waypoint
+    steps: tuple[PlannedStep, ...]
+    platform: PlannedPlatform
+    rehearsal: PlannedRehearsal | None
+    losses: tuple[PlannedLoss, ...]
+    gaps: tuple[PlannedGap, ...]
+    findings: tuple[PlannedFinding, ...]
+    warnings: tuple[str, ...]
+    carried: tuple[str, ...] = ()
+
+    @property
+    def waypoints(self) -> tuple[Waypoint, ...]:
+        """How the zone must look before the first step, and after each."""
+        return (self.start, *(step.zone for step in self.steps))
+
+
+@dataclass(frozen=True, slots=True)
+class Signature:
+    """An Ed25519 signature (RFC 8032) in base64, and the fingerprint of its key."""
+
+    key: str
+    signature: str
+
+
+@strict_dataclass(frozen=True, slots=True, config=_STRICT)
+class Envelope:
+    """The whole file.
+
+    Plan and digest may have any type here: a plan that was changed must be refused for its digest,
+    and not as a file of another format.
+    """
+
+    format: Literal[1]
+    plan: object
+    digest: object
+    signatures: tuple[Signature, ...]
+
+
+def plain(artefact: Artefact) -> dict[str, object]:
+    data: dict[str, object] = json.loads(json.dumps(asdict(artefact)))
+    return data
+
+
+def essence(artefact: Artefact) -> str:
+    """Digest over a plan without its times and without what the doctor found."""
+    passing = {"created_at", "expires_at", "findings"}
+    return digest_of({key: value for key, value in plain(artefact).items() if key not in passing})

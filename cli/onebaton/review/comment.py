@@ -1,0 +1,92 @@
+"""The comment for reviewers, in Markdown, short enough to read in a minute.
+
+It must stay the same as long as the zone does, so it has no ages and no measurements.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+
+from onebaton.errors import (
+    OnebatonError,
+)
+from onebaton.health.doctor import Verdict
+from onebaton.review.artefact import (
+    Artefact,
+    PlannedFinding,
+    essence,
+)
+from onebaton.templates import render_template
+
+#: GitHub takes 65,536 characters in a comment; GitLab a million.
+MAX_LENGTH = 60_000
+#: How many entries of each list are shown: the first number with which the comment is short enough.
+LIMITS = (400, 200, 100, 50, 25, 10, 5)
+#: Longest text of one entry.
+MAX_TEXT = 600
+STRATEGIES = {
+    "surge": "all new nodes are made and seeded at once; the zone never has fewer healthy voters",
+    "one-by-one": "at most one extra node; takes longer, and needs less room",
+    "swap": "each machine is made anew under its name, address and server id; meanwhile there "
+    "is one voter fewer",
+}
+_WORST_FIRST = (Verdict.BLOCKER, Verdict.UNKNOWN, Verdict.WARNING)
+
+
+def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) -> str:
+    """The comment on a plan, with the command that carries it out and the ways back."""
+    findings = sorted(
+        artefact.findings, key=lambda f: (_WORST_FIRST.index(f.verdict), f.check, f.what)
+    )
+    return _render(
+        "comments/plan.md.j2",
+        artefact.zone,
+        plan=artefact,
+        essence=essence(artefact).removeprefix("sha256:")[:12],
+        about_strategy=STRATEGIES.get(artefact.strategy, "") if artefact.cut_way is None else "",
+        outage=_outage(artefact),
+        findings=findings,
+        doctor=_count(findings),
+        command=command,
+        fence=fence(command),
+        ways_back=ways_back,
+    )
+
+
+def refusal_comment(zone: str, error: OnebatonError) -> str:
+    """The comment that says why there is no plan."""
+    return _render("comments/refused.md.j2", zone, error=error)
+
+
+def _render(template: str, zone: str, **variables: object) -> str:
+    """Render a comment with as many entries as fit; pipelines find it again by its marker."""
+    variables |= {"zone": zone, "marker": f"<!-- onebaton-plan zone={zone} -->", "cut": _cut}
+    for limit in LIMITS:
+        text = render_template(template, {**variables, "limit": limit})
+        if len(text) <= MAX_LENGTH:
+            break
+    return text
+
+
+def fence(text: str) -> str:
+    """What to put around a block of code: more backticks than it has itself."""
+    return "`" * max(3, 1 + max(map(len, re.findall(r"`+", text)), default=0))
+
+
+def _count(found: Sequence[PlannedFinding]) -> str:
+    counts = Counter(one.verdict for one in found)
+    return ", ".join(f"{count} {verdict}" for verdict, count in counts.items()) or "all is well"
+
+
+def _outage(artefact: Artefact) -> str:
+    known = [gap.seconds for gap in artefact.gaps if gap.seconds is not None]
+    if not artefact.gaps:
+        return "none is to be expected"
+    if len(known) < len(artefact.gaps):
+        return "unknown"
+    times = "once" if len(known) == 1 else f"{len(known)} times"
+    return f"{times}, about {max(known):.1f} s without writes"
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= MAX_TEXT else f"{text[:MAX_TEXT]}… ({len(text) - MAX_TEXT} more)"

@@ -1,0 +1,194 @@
+"""Composes a written plan from the observation and the planned steps."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, replace
+
+from onebaton.cutover.cut import CutOver
+from onebaton.health.doctor import Diagnosis, Verdict
+from onebaton.model import (
+    NodeSpec,
+    Preview,
+    Quorum,
+    Schema,
+    StateIdentity,
+    World,
+)
+from onebaton.planner import describe_roll
+from onebaton.review.artefact import (
+    Artefact,
+    Asked,
+    Listed,
+    PlannedFinding,
+    PlannedGap,
+    PlannedImage,
+    PlannedLoss,
+    PlannedPlatform,
+    PlannedRehearsal,
+    PlannedStep,
+    Votes,
+    Waypoint,
+)
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.situation import Situation, Wanted, schema_of
+from onebaton.rollout.steps.hand_over import HandOver
+from onebaton.rollout.steps.provision import Destroy, Provision
+from onebaton.rollout.steps.retire import Swap
+from onebaton.rollout.steps.step import nodes_wanted
+from onebaton.state.store import digest_of
+
+#: Longest time from the end of an election to the first write through the virtual IP
+#: (docs/opennebula.md, "The virtual IP").
+AFTER_ELECTION_S = 0.3
+
+
+def compose(
+    wanted: Wanted,
+    world: World,
+    plan: Plan,
+    *,
+    onebaton: str,
+    asked: Asked,
+    settings: Mapping[str, str],
+    channel: str | None,
+    platform: str,
+    state: StateIdentity | None,
+    preview: Preview,
+    findings: Sequence[Diagnosis],
+    carried: tuple[str, ...] = (),
+    created_at: float,
+    expires_at: float,
+) -> Artefact:
+    """Put together a plan and what it was decided on; ``preview`` is for :func:`first_nodes`."""
+    situation = Situation(wanted, world)
+    view = describe_roll(wanted, world, plan, dated=True)
+    cuts = situation.cutting or situation.changes_schema
+    found = wanted.cut.rehearsal if cuts else None
+    image = wanted.image
+    return Artefact(
+        zone=wanted.zone,
+        onebaton=onebaton,
+        created_at=created_at,
+        expires_at=expires_at,
+        asked=asked,
+        title=view.title,
+        strategy=view.strategy,
+        cut_way=next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
+        if cuts
+        else None,
+        reason=view.reason,
+        from_version=view.from_version,
+        from_schema=_schema_text(situation.schema),
+        image=PlannedImage(
+            image.name,
+            image.digest,
+            image.version,
+            str(image.schema),
+            image.recipe_digest,
+            image.built_at,
+            channel,
+        ),
+        settings=dict(settings),
+        start=waypoint_of(world),
+        steps=tuple(_steps(situation, plan)),
+        platform=PlannedPlatform(
+            kind=platform,
+            state=state,
+            pending=preview.pending,
+            changes=preview.changes,
+            plan_digest=digest_of([asdict(change) for change in preview.changes]),
+        ),
+        rehearsal=PlannedRehearsal(
+            found.kept_as,
+            digest_of(asdict(found)),
+            found.began_at,
+            found.ahead_proven is True,
+            found.migrators,
+        )
+        if found is not None
+        else None,
+        losses=tuple(PlannedLoss(*loss) for loss in sorted(found.losses.items())) if found else (),
+        gaps=tuple(_gaps(wanted, plan)),
+        findings=tuple(
+            PlannedFinding(one.check, one.verdict, one.what, one.evidence, one.way_out)
+            for one in findings
+            if one.verdict is not Verdict.OK
+        ),
+        warnings=view.warnings,
+        carried=carried,
+    )
+
+
+def waypoint_of(world: World) -> Waypoint:
+    servers = sorted((m.server for m in world.members), key=lambda server: server.endpoint)
+    return Waypoint(
+        leader=world.leader.server.name if world.leader is not None else None,
+        members=tuple(Listed(server.id, server.name, server.endpoint) for server in servers),
+        schema=_schema_text(schema_of(world)),
+    )
+
+
+def _schema_text(schema: Schema | None) -> str | None:
+    return str(schema) if schema is not None and schema.shared else None
+
+
+def _steps(situation: Situation, plan: Plan) -> Iterator[PlannedStep]:
+    known = {m.server.endpoint: m.server.id for m in situation.world.members}
+    for transition in plan:
+        step = transition.step
+        world = step.world_after(situation)
+        zone = waypoint_of(world)
+        # New servers have made-up ids in the forecast: the leader will choose the real ones.
+        members = (
+            one if known.get(one.endpoint) == one.id else replace(one, id=None)
+            for one in zone.members
+        )
+        yield PlannedStep(
+            id=step.id,
+            kind=step.id.partition(":")[0],
+            what=str(step),
+            why=transition.why,
+            before=_votes(transition.before),
+            during=_votes(transition.during),
+            after=_votes(transition.after),
+            zone=replace(zone, members=tuple(members)),
+        )
+        situation = Situation(situation.wanted, world)
+
+
+def _votes(quorum: Quorum) -> Votes:
+    return Votes(quorum.voters, quorum.healthy, quorum.needed)
+
+
+def _gaps(wanted: Wanted, plan: Plan) -> Iterator[PlannedGap]:
+    steered_s = wanted.steered_timeout_ms / 1000
+    for step in plan.steps:
+        if isinstance(step, HandOver):
+            yield PlannedGap(
+                step.id,
+                round(steered_s + AFTER_ELECTION_S, 1),
+                f"one election, steered: {steered_s:g} s until the new leader stands for it, and "
+                f"up to {AFTER_ELECTION_S:g} s until the virtual IP has moved",
+            )
+        if isinstance(step, CutOver):
+            found = wanted.cut.rehearsal
+            seconds = found.outage_s(step.way) if found is not None else None
+            if seconds is None:
+                yield PlannedGap(step.id, None, "it was not rehearsed")
+            else:
+                yield PlannedGap(step.id, round(seconds, 1), "measured in the rehearsal")
+
+
+def first_nodes(world: World, plan: Plan) -> tuple[NodeSpec, ...] | None:
+    """All nodes after the first step that makes or destroys some, ordered by name.
+
+    :returns: ``None`` if there is no such step.
+    """
+    for step in plan.steps:
+        match step:
+            case Provision(nodes=nodes):
+                return nodes_wanted(world.nodes, made=nodes)
+            case Destroy(names=names):
+                return nodes_wanted(world.nodes, gone=names)
+            case Swap(node=spec):
+                return nodes_wanted(world.nodes, made=[spec])
+    return None

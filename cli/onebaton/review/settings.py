@@ -1,0 +1,59 @@
+"""Digests of the settings that a plan was made with."""
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from onebaton.config.schema import RAISED_DEFAULTS, RETIRED_SETTINGS, ClusterConfig
+from onebaton.state.store import digest_of
+
+#: User and password in a URL. They are secrets, so they are left out.
+_USER_AND_PASSWORD = re.compile(r"(?<=://)[^/@\s]*@")
+
+
+def settings_of(config: ClusterConfig, folder: Path) -> dict[str, str]:
+    """A digest of each value of the configuration by its dotted key, defaults included.
+
+    Comments, order, layout and the folder of the file make no difference. Secrets are not read:
+    only the places that they come from count.
+
+    :param folder: of the file, absolute.
+    """
+    return {
+        key: _digest(_portable(value, folder))
+        for key, value in sorted(_values(config.model_dump(mode="json")))
+    }
+
+
+def changed_settings(planned: Mapping[str, str], now: Mapping[str, str]) -> tuple[str, ...]:
+    """Keys whose values differ. A setting that is newer than the plan counts only if it is set."""
+    unset = _digest(None)
+    raised = {
+        key
+        for key, values in RAISED_DEFAULTS.items()
+        if (planned.get(key), now.get(key)) == tuple(map(_digest, values))
+    }
+    empty = {key for key in now.keys() - planned.keys() if now[key] == _digest([])}
+    keys = sorted({*planned, *now} - RETIRED_SETTINGS.keys() - raised - empty)
+    return tuple(key for key in keys if planned.get(key, unset) != now.get(key, unset))
+
+
+def _digest(value: object) -> str:
+    return digest_of(value).removeprefix("sha256:")[:16]
+
+
+def _values(data: object, prefix: str = "") -> Iterator[tuple[str, object]]:
+    if isinstance(data, Mapping):
+        for key, value in data.items():
+            yield from _values(value, f"{prefix}.{key}" if prefix else str(key))
+    else:
+        yield prefix, data
+
+
+def _portable(value: object, folder: Path) -> object:
+    """The value without the configuration's folder, and without passwords."""
+    if isinstance(value, list):
+        return [_portable(item, folder) for item in value]
+    if isinstance(value, str):
+        return _USER_AND_PASSWORD.sub("", value.removeprefix(f"{folder}/"))
+    return value
