@@ -42,7 +42,9 @@ from onebaton.node.facts import Examiner
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.hypervisors import SshHypervisors
 from onebaton.node.oned_conf import hook_of
-from onebaton.node.seed import S3Passage, SeedByPipes, Seeding, SeedInParts
+from onebaton.node.seed import Seeding
+from onebaton.node.seed_pipes import SeedByPipes
+from onebaton.node.seed_s3 import S3Passage, SeedInParts
 from onebaton.node.ssh import Ssh
 from onebaton.platform.podman import PodmanPlatform
 from onebaton.platform.podman_images import Podman

@@ -19,7 +19,7 @@ from tests.contract.objectstore import (
 from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
 from onebaton.node import seed
-from onebaton.node.seed import S3Passage, SignedRequest
+from onebaton.node.seed_s3 import S3Passage, SignedRequest
 from onebaton.state.aws_session import Patience, S3Service
 from onebaton.state.s3 import S3Store
 

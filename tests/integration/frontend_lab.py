@@ -24,7 +24,7 @@ from onebaton.cluster import SystemClock
 from onebaton.config.schema import SshConfig
 from onebaton.model import Host, Secret, Server, Vip
 from onebaton.node.frontend import SshFrontEnds
-from onebaton.node.seed import SeedByPipes
+from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.ssh import Ssh
 from onebaton.platform.podman_images import Podman, PodmanBuild
 

@@ -13,7 +13,7 @@ import pytest
 from onebaton import process
 from onebaton.errors import DeadlineError
 from onebaton.node import seed
-from onebaton.node.seed import Target, copy_to_all
+from onebaton.node.seed_pipes import Target, copy_to_all
 
 pytestmark = pytest.mark.integration
 

@@ -21,7 +21,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Host
 from onebaton.node import raft_log, seed
 from onebaton.node.mariadb import NodeDatabase
-from onebaton.node.seed import S3Passage, SeedInParts
+from onebaton.node.seed_s3 import S3Passage, SeedInParts
 from onebaton.state.aws_session import S3Service
 
 pytestmark = pytest.mark.integration

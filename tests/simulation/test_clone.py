@@ -14,7 +14,7 @@ from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Production
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Host, Schema, Secret
-from onebaton.node.seed import Dump, DumpFile
+from onebaton.node.seed_pipes import Dump, DumpFile
 from onebaton.rollout.situation import Wanted
 from onebaton.rollout.steps.step import Stopwatch
 

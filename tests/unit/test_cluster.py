@@ -16,7 +16,8 @@ from onebaton.cluster import Cluster, Options, list_candidates
 from onebaton.commands import rollout
 from onebaton.errors import RefusedError
 from onebaton.model import Image, NodeSpec, Prior, PriorPhase, Schema, Zone
-from onebaton.node.seed import SeedByPipes, SeedInParts
+from onebaton.node.seed_pipes import SeedByPipes
+from onebaton.node.seed_s3 import SeedInParts
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import Goal, goal_of
 from onebaton.state.s3 import S3Store

@@ -18,7 +18,7 @@ from onebaton.node.configuration import read_files
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
 from onebaton.node.hypervisors import find_strays
 from onebaton.node.mariadb import NodeDatabase, derive_name
-from onebaton.node.seed import Dump, SeedByPipes
+from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.parallel import on_each
 from onebaton.ports import Store
 from onebaton.rollout.steps.step import Site

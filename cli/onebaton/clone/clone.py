@@ -32,7 +32,7 @@ from onebaton.model import (
     World,
     grpc_endpoint,
 )
-from onebaton.node.seed import Dump
+from onebaton.node.seed_pipes import Dump
 from onebaton.ports import Store
 from onebaton.rollout.situation import Wanted
 from onebaton.rollout.steps.provision import Provision

@@ -26,7 +26,7 @@ from onebaton.clone.scrub import (
 from onebaton.model import GRPC_PORT, Host
 from onebaton.node import frontend
 from onebaton.node.mariadb import Database, NodeDatabase
-from onebaton.node.seed import Dump, SeedByPipes
+from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 

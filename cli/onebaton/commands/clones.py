@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from onebaton.clone.clone import Clone, Making
     from onebaton.cluster import Cluster, Options
     from onebaton.config.schema import ClonesConfig
-    from onebaton.node import seed
+    from onebaton.node import seed_pipes
     from onebaton.report.status import ClonesView, CloneView
 
     #: A check of a fresh copy. It is given production, the clone, how it is made, and production's
@@ -380,9 +380,11 @@ def _fill_and_prove(
 
 
 @contextlib.contextmanager
-def _source(production: Cluster, clone: Clone, world: World | None) -> Iterator[Host | seed.Dump]:
+def _source(
+    production: Cluster, clone: Clone, world: World | None
+) -> Iterator[Host | seed_pipes.Dump]:
     """Where the copy comes from. A dump that was fetched is removed after the block."""
-    from onebaton.node.seed import DumpFile
+    from onebaton.node.seed_pipes import DumpFile
     from onebaton.rollout.situation import choose_source
 
     if clone.dump is None:

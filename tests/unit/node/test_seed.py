@@ -12,7 +12,8 @@ from onebaton import process
 from onebaton.config.schema import S3Config
 from onebaton.model import Secret
 from onebaton.node import seed
-from onebaton.node.seed import Looked, S3Passage, SeedInParts, SignedRequest, Taker
+from onebaton.node.seed import Looked
+from onebaton.node.seed_s3 import S3Passage, SeedInParts, SignedRequest, Taker
 from onebaton.process import Completed, ProgramError
 from onebaton.state.aws_session import S3Service
 

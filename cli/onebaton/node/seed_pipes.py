@@ -1,0 +1,244 @@
+"""Seeding through this machine: one dump is piped to all targets at the same time."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import queue
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from onebaton import process
+from onebaton.errors import (
+    StepFailedError,
+)
+from onebaton.model import Host
+from onebaton.node.ssh import Ssh
+from onebaton.ports import Reporter
+from onebaton.process import Pipe
+
+if TYPE_CHECKING:
+    pass
+from onebaton.node.seed import (
+    TELL_S,
+    Looked,
+    Seeding,
+    dump_script,
+    end_of_source,
+    end_of_target,
+    load_script,
+    look,
+    look_at,
+    mebibytes,
+    require_all_seeded,
+    too_late,
+)
+
+CHUNK_BYTES = 256 * 1024
+#: At most this many chunks are queued for one target: 16 MiB.
+QUEUED_CHUNKS = 64
+#: A target that takes nothing for this long is given up, so that the others go on.
+STALL_S = 60.0
+
+
+@dataclass(slots=True)
+class Target:
+    """The script that loads the dump on one machine.
+
+    :ivar problem: why it was given up; empty if it ended by itself: its exit status says why.
+    """
+
+    name: str
+    pipe: Pipe
+    problem: str | None = None
+    chunks: queue.Queue[bytes | None] = field(
+        default_factory=lambda: queue.Queue(maxsize=QUEUED_CHUNKS)
+    )
+
+    def write_all(self) -> None:
+        """Write the queued chunks to the script, until ``None`` ends them."""
+        try:
+            while (chunk := self.chunks.get()) is not None:
+                self.pipe.stdin.write(chunk)
+            self.pipe.stdin.close()
+        except (OSError, ValueError):
+            self.problem = self.problem or ""
+
+    def offer(self, chunk: bytes | None, stall_s: float) -> None:
+        """Queue a chunk, or ``None`` as the end; give the target up if it takes nothing."""
+        deadline = time.monotonic() + stall_s
+        while self.problem is None:
+            try:
+                # Only briefly: the target may end meanwhile, which sets ``problem``.
+                self.chunks.put(chunk, timeout=0.2)
+            except queue.Full:
+                if time.monotonic() > deadline:
+                    self.problem = f"took nothing for {stall_s:g} s"
+            else:
+                return
+
+
+def copy_to_all(
+    source: Pipe,
+    targets: Sequence[Target],
+    *,
+    progress: Callable[[int], None],
+    stall_s: float = STALL_S,
+) -> int:
+    """Copy a program's output to all targets, as fast as the slowest takes it; returns its size.
+
+    Ends early when no target is left. Targets that were given up have a ``problem``.
+    ``progress`` is called with the number of bytes so far.
+    """
+    writers = [threading.Thread(target=target.write_all, daemon=True) for target in targets]
+    for writer in writers:
+        writer.start()
+    total = 0
+    told = 0.0
+    while any(target.problem is None for target in targets):
+        # Unlike read() of the file, this returns what is there and waits for no whole chunk.
+        chunk = os.read(source.stdout.fileno(), CHUNK_BYTES)
+        if not chunk:
+            break
+        total += len(chunk)
+        for target in targets:
+            target.offer(chunk, stall_s)
+        if time.monotonic() - told > TELL_S:
+            told = time.monotonic()
+            progress(total)
+    for target in targets:
+        target.offer(None, stall_s)
+    for writer, target in zip(writers, targets, strict=True):
+        writer.join(stall_s)
+        if writer.is_alive():
+            target.problem = target.problem or f"took nothing for {stall_s:g} s"
+    progress(total)
+    return total
+
+
+@dataclass(frozen=True, slots=True)
+class SeedByPipes(Seeding):
+    """Streams the dump over ssh through this machine's memory to all targets.
+
+    :param source_ssh: for the source, if it is reached by other settings than the targets.
+    :param pace_mib_s: most MiB that are read from the source in a second.
+    """
+
+    ssh: Ssh
+    reporter: Reporter
+    source_ssh: Ssh | None = None
+    pace_mib_s: float | None = None
+
+    def seed(
+        self, database: str, source: Host, targets: Sequence[Host], *, timeout_s: float
+    ) -> None:
+        if not targets:
+            return
+        source_ssh = self.source_ssh or self.ssh
+        looked = look(self.ssh, database, source, targets, source_ssh=source_ssh)
+        script = dump_script(database, looked.packer, pace_mib_s=self.pace_mib_s)
+        dump = source_ssh.pipe(source, script, stdin=False, timeout_s=timeout_s)
+        load = load_script(database, looked, source.name, via="pipe")
+        self.fill(source.name, dump, targets, load, timeout_s=timeout_s)
+
+    def load(
+        self,
+        database: str,
+        name: str,
+        dumping: AbstractContextManager[Pipe],
+        target: Host,
+        *,
+        timeout_s: float,
+    ) -> None:
+        """Load a dump that was kept into a new database on a target.
+
+        :param name: of the dump, for messages.
+        :param dumping: starts a program that prints it as plain SQL.
+        :raises StepFailedError: if it is no dump of an OpenNebula database, or incomplete.
+        """
+        look_at(self.ssh, target)
+        # The script corrects the character set once it sees the tables.
+        unknown = Looked("utf8mb4", "utf8mb4_general_ci", 0, {})
+        load = load_script(database, unknown, name, via="file")
+        self.fill(name, dumping, [target], load, timeout_s=timeout_s)
+
+    def fill(
+        self,
+        source: str,
+        dumping: AbstractContextManager[Pipe],
+        targets: Sequence[Host],
+        load: str,
+        *,
+        timeout_s: float,
+    ) -> None:
+        """Start the program that dumps, and copy its output to the script ``load`` on every target.
+
+        :raises StepFailedError: if either of them fails.
+        """
+        deadline = time.monotonic() + timeout_s
+        what = f"seeding {', '.join(host.name for host in targets)} from {source}"
+
+        def progress(total: int) -> None:
+            if time.monotonic() > deadline:
+                raise too_late(what, timeout_s, total)
+            self.reporter.progress(f"{what}: {mebibytes(total)} sent")
+
+        with contextlib.ExitStack() as stack:
+            receivers = []
+            for host in targets:
+                pipe = self.ssh.pipe(host, load, stdin=True, timeout_s=timeout_s)
+                receivers.append(Target(host.name, stack.enter_context(pipe)))
+            dump = stack.enter_context(dumping)
+            copy_to_all(dump, receivers, progress=progress)
+            problems = {}
+            for target in receivers:
+                problem = target.problem or end_of_target(target.name, target.pipe, deadline)
+                if problem is not None:
+                    problems[target.name] = problem
+            # If all targets loaded the dump, only the source's connection still has to close.
+            more = end_of_source(dump, source, timeout_s=2 if problems else 30)
+        require_all_seeded(source, targets, problems, more)
+
+
+class Dump(Protocol):
+    """A copy of a zone's database that was kept; ``str`` names it in messages."""
+
+    def load(self, way: SeedByPipes, database: str, target: Host, *, timeout_s: float) -> None:
+        """Load it into a new database on a target."""
+
+
+@dataclass(frozen=True, slots=True)
+class DumpFile(Dump):
+    """A file of SQL, which may be packed by gzip or zstd."""
+
+    path: Path
+
+    def __str__(self) -> str:
+        return f"the dump {self.path}"
+
+    def load(self, way: SeedByPipes, database: str, target: Host, *, timeout_s: float) -> None:
+        way.load(database, self.path.name, _unpack(self.path), target, timeout_s=timeout_s)
+
+
+def _unpack(dump: Path) -> AbstractContextManager[Pipe]:
+    """Start the program that prints a dump as plain SQL; its first bytes say how it is packed."""
+    try:
+        with dump.open("rb") as file:
+            head = file.read(4)
+    except OSError as error:
+        raise StepFailedError(
+            f"the dump {dump} cannot be read: {error.strerror}", resolution="Name another file."
+        ) from None
+    if head == b"\x28\xb5\x2f\xfd":
+        process.require_program("zstd", package="the Debian package zstd")
+        words = ["zstd", "-q", "-d", "-c"]
+    elif head[:2] == b"\x1f\x8b":
+        words = ["gzip", "-d", "-c"]
+    else:
+        words = ["cat"]
+    return process.pipe([*words, "--", str(dump)], stdin=False)
