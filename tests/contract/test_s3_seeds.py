@@ -18,7 +18,7 @@ from tests.contract.objectstore import (
 
 from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
-from onebaton.node import seed
+from onebaton.node import seed_s3
 from onebaton.node.seed_s3 import S3Passage, SignedRequest
 from onebaton.state.aws_session import Patience, S3Service
 from onebaton.state.s3 import S3Store
@@ -63,7 +63,7 @@ def test_a_machine_without_keys_sends_and_another_one_fetches(objects):
 
 @pytest.mark.parametrize("versioned", [False, True])
 def test_nothing_is_left_and_nothing_else_is_touched(objects, monkeypatch, versioned):
-    monkeypatch.setattr(seed, "PAGE", 2)
+    monkeypatch.setattr(seed_s3, "PAGE", 2)
     if versioned:
         objects.client.put_bucket_versioning(
             Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"}

@@ -19,7 +19,7 @@ from tests.integration.frontend_lab import ROOT, Lab, front_ends, wait_for
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Host
-from onebaton.node import raft_log, seed
+from onebaton.node import raft_log, seed_s3
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.seed_s3 import S3Passage, SeedInParts
 from onebaton.state.aws_session import S3Service
@@ -117,7 +117,7 @@ def test_two_machines_are_seeded_without_keys_and_nobody_sees_what_passes(road, 
         return made[-1]
 
     road.objects.faults = objectstore.for_ever(spy)
-    monkeypatch.setattr(seed, "token_hex", hexadecimal)
+    monkeypatch.setattr(seed_s3, "token_hex", hexadecimal)
     with Arguments() as arguments:
         road.seed()
     assert len(sent) > 4

@@ -24,8 +24,9 @@ from onebaton.clone.scrub import (
     TableChange,
 )
 from onebaton.model import GRPC_PORT, Host
-from onebaton.node import frontend
 from onebaton.node.mariadb import Database, NodeDatabase
+from onebaton.node.reachability import find_answering
+from onebaton.node.secrets import write_auth
 from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
@@ -247,7 +248,7 @@ class CloneNodes:
             what=what,
         )
         # Servers call each other as the first user, whatever its name.
-        frontend.write_auth(self.ssh, target, scrub.first_user(self._db(target)), identity.password)
+        write_auth(self.ssh, target, scrub.first_user(self._db(target)), identity.password)
         lines = "".join(f"{name} {SERVICE_USER}:{service}\n" for name in SERVICE_FILES)
         self.ssh.run(
             target,
@@ -279,7 +280,7 @@ class CloneNodes:
 
     def answering(self, node: Host, places: Sequence[Place]) -> tuple[Place, ...]:
         """The places that answer a node, even if only by a refusal."""
-        answering = frontend.find_answering(
+        answering = find_answering(
             self.ssh, node, places, patience_s=KNOCK_S, timeout_s=KNOCK_TIMEOUT_S
         )
         return tuple(sorted(Place(*place) for place in answering))

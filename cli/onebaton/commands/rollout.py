@@ -188,7 +188,8 @@ def write_plan(
     :param markdown: file of the comment; with ``-``, it is only returned.
     """
     from onebaton.planner import describe_roll
-    from onebaton.review import comment, plan_file
+    from onebaton.review import plan_file
+    from onebaton.review.comment import refusal_comment
 
     comment_file = Path(markdown) if markdown not in (None, "-") else None
     with open_cluster(options) as cluster:
@@ -199,7 +200,7 @@ def write_plan(
         except RefusedError as error:
             if comment_file is not None:
                 # An older comment would be taken for this plan's.
-                text = comment.refusal_comment(cluster.config.zone.name, error)
+                text = refusal_comment(cluster.config.zone.name, error)
                 plan_file.write_text(comment_file, text)
             raise
         key = _private_key(cluster.reporter, sign_key)

@@ -1,0 +1,67 @@
+"""oneadmin's secrets: copied from node to node through memory, never onto a local disk."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from onebaton import shell
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import (
+    Host,
+    Secret,
+)
+from onebaton.node.archives import read_archive
+from onebaton.node.service import SHORT_TIMEOUT_S
+from onebaton.node.ssh import Ssh
+from onebaton.parallel import on_all
+
+SECRETS_TIMEOUT_S = 60.0
+
+
+def write_auth(ssh: Ssh, host: Host, user: str, password: Secret) -> None:
+    """Write ``one_auth`` for a new zone's first start, and give oneadmin an ssh key."""
+    if "\n" in password.reveal() or not password.reveal():
+        raise RefusedError(
+            "the password of a new zone's oneadmin is empty or has several lines",
+            resolution="Give zone.credentials.password another source or value.",
+        )
+    script = shell.script("node/write_auth.sh")
+    stdin = f"{user}:{password.reveal()}\n"
+    ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
+
+
+def read_secrets(ssh: Ssh, host: Host) -> bytes:
+    script = shell.script("node/pack_secrets.sh")
+    return read_archive(ssh, host, script, f"reading the secrets of {host.name}")
+
+
+def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: Host) -> str | None:
+    """Unpack an archive of secrets; returns their digest."""
+    done = ssh.run(
+        target,
+        shell.script("node/unpack_secrets.sh", names=",".join([target.address, *vips])),
+        stdin=packed,
+        timeout_s=SECRETS_TIMEOUT_S,
+        what="putting secrets in place",
+    )
+    return done.stdout.strip() or None
+
+
+def read_digest(ssh: Ssh, host: Host) -> str | None:
+    script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
+    return (
+        ssh.run(host, script, timeout_s=SHORT_TIMEOUT_S, what="reading a digest").stdout.strip()
+        or None
+    )
+
+
+def copy_secrets(ssh: Ssh, source: Host, targets: Sequence[Host], vips: Sequence[str]) -> None:
+    packed = read_secrets(ssh, source)
+    digest = read_digest(ssh, source)
+    for target, written in on_all(targets, partial(write_secrets, ssh, packed, vips)).items():
+        if written != digest:
+            raise StepFailedError(
+                f"the secrets of {target.name} are not those of {source.name} after copying",
+                details=["SHA-256 over /var/lib/one/.one differs"],
+                resolution="Run the same command again. If it fails again, find out what "
+                "writes to that folder.",
+            )
