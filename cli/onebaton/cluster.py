@@ -66,7 +66,7 @@ if TYPE_CHECKING:
     from onebaton.cloud.guard import Cloud, CloudGuard
     from onebaton.cutover.new_nodes import NewNodes
     from onebaton.cutover.trial_copy import Migrations
-    from onebaton.health.doctor import Checkup
+    from onebaton.health.checkup import Checkup
     from onebaton.platform.module import ModulePlatform
     from onebaton.platform.terraform import S3Backend
 
@@ -492,7 +492,7 @@ class Cluster:
 
     def check_up(self, world: World, *, window_s: float) -> Checkup:
         """Read what the doctor judges besides ``world``, over ``window_s`` seconds."""
-        from onebaton.health.doctor import check_up
+        from onebaton.health.checkup import check_up
 
         return check_up(
             self.api,

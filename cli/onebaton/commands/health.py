@@ -97,7 +97,8 @@ def doctor(options: Options, window: Window = 6.0) -> Answer:
     it matters. The status is 4 if something stands in the way of a rollout, or if that could not be
     checked; otherwise 0, even with warnings.
     """
-    from onebaton.health.doctor import Case, DoctorView, diagnose
+    from onebaton.health.check import Case
+    from onebaton.health.doctor import DoctorView, diagnose
     from onebaton.rollout.situation import Situation
 
     with open_cluster(options) as cluster:

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from onebaton.cluster import Cluster, Options
     from onebaton.config.schema import Event
-    from onebaton.health.doctor import Checkup
+    from onebaton.health.checkup import Checkup
     from onebaton.operation import Change
     from onebaton.planner import PlanView
     from onebaton.ports import Reporter
@@ -162,7 +162,8 @@ def _ask_doctor(cluster: Cluster, world: World) -> Checkup | None:
 
     :raises RefusedError: if there is a blocker.
     """
-    from onebaton.health.doctor import Case, in_the_way, spared
+    from onebaton.health.check import Case
+    from onebaton.health.doctor import in_the_way, spared
     from onebaton.rollout.gates import refuse_if_any
     from onebaton.rollout.situation import Situation
 
@@ -219,7 +220,8 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | 
     The platform is asked while the zone is watched.
     """
     from onebaton import __version__
-    from onebaton.health.doctor import Case, diagnose
+    from onebaton.health.check import Case
+    from onebaton.health.doctor import diagnose
     from onebaton.parallel import meanwhile
     from onebaton.review.artefact import Asked
     from onebaton.review.compose import compose, first_nodes

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.health.doctor import ENABLE_UNIT, against, differing, stays_down
+from onebaton.health.evidence import ENABLE_UNIT, against, differing, stays_down
 from onebaton.model import (
     UNKNOWN_SCHEMA,
     Health,

@@ -13,8 +13,10 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from onebaton.health.doctor import UNKNOWN_WHETHER, Diagnosis, DoctorView, Verdict, amount
+from onebaton.health.check import UNKNOWN_WHETHER, Diagnosis, Verdict
+from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
+from onebaton.health.evidence import amount
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
 from onebaton.planner import PlanView

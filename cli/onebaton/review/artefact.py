@@ -12,7 +12,7 @@ from typing import Literal
 from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
-from onebaton.health.doctor import Verdict
+from onebaton.health.check import Verdict
 from onebaton.model import (
     RecordedChange,
     StateIdentity,

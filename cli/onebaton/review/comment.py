@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from onebaton.errors import (
     OnebatonError,
 )
-from onebaton.health.doctor import Verdict
+from onebaton.health.check import Verdict
 from onebaton.review.artefact import (
     Artefact,
     PlannedFinding,

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 
 from onebaton.cutover.cut import CutOver
-from onebaton.health.doctor import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis, Verdict
 from onebaton.model import (
     NodeSpec,
     Preview,

@@ -5,7 +5,7 @@ from dataclasses import replace
 from tests.fakes.planned.zone import Lab, zone
 from tests.fakes.wanted import next_release, wanted
 
-from onebaton.health.doctor import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis, Verdict
 from onebaton.model import Preview, RecordedChange, StateIdentity
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, Asked

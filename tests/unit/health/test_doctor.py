@@ -7,7 +7,9 @@ from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.planned.zone import Lab, zone
 from tests.fakes.wanted import next_release, wanted
 
-from onebaton.health.doctor import Case, Checkup, Reading, in_the_way, spared
+from onebaton.health.check import Case
+from onebaton.health.checkup import Checkup, Reading
+from onebaton.health.doctor import in_the_way, spared
 from onebaton.model import Examination, Transients
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import Finding

@@ -10,7 +10,9 @@ from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
 from tests.fakes.wanted import image, wanted
 
-from onebaton.health.doctor import CHECKS, Case, Checkup, Diagnosis, Reading, Verdict, diagnose
+from onebaton.health.check import Case, Diagnosis, Verdict
+from onebaton.health.checkup import Checkup, Reading
+from onebaton.health.doctor import CHECKS, diagnose
 from onebaton.model import (
     ConfigChange,
     Examination,

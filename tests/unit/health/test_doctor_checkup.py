@@ -13,7 +13,7 @@ from tests.fakes.wanted import wanted
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.health.doctor import Reading, check_up
+from onebaton.health.checkup import Reading, check_up
 from onebaton.model import Transient
 from onebaton.node import facts
 from onebaton.zone.api import image_state, vm_state

@@ -9,7 +9,8 @@ from tests.fakes.wanted import next_release, wanted
 from tests.unit.commands.test_clones import ROW as CLONE
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
-from onebaton.health.doctor import CHECKS, UNKNOWN_WHETHER, Diagnosis, DoctorView, Verdict
+from onebaton.health.check import UNKNOWN_WHETHER, Diagnosis, Verdict
+from onebaton.health.doctor import CHECKS, DoctorView
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import Image, Schema

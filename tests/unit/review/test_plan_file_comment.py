@@ -7,7 +7,7 @@ from tests.fakes.planned.plans import finding, planned, planned_cut
 from tests.fakes.wanted import lost
 
 from onebaton.errors import RefusedError
-from onebaton.health.doctor import Verdict
+from onebaton.health.check import Verdict
 from onebaton.review.artefact import Artefact, essence
 from onebaton.review.comment import MAX_LENGTH, fence, plan_comment, refusal_comment
 from onebaton.templates import markdown

@@ -1,0 +1,367 @@
+"""The doctor's checks of the machines."""
+
+from collections.abc import Iterator
+
+from onebaton.config.inventory import is_accepted
+from onebaton.health.check import (
+    Case,
+    Result,
+    Verdict,
+    blocker,
+    check,
+    from_gate,
+    not_examined,
+    others_unknown,
+    seen,
+    unknown,
+    warning,
+)
+from onebaton.health.evidence import (
+    ENABLE_UNIT,
+    against,
+    amount,
+    differing,
+    list_by_name,
+    list_values,
+    stays_down,
+)
+from onebaton.model import (
+    HOOKS,
+    VENDORS_HOOK,
+    Examination,
+    RaftHook,
+)
+from onebaton.rollout import gates
+
+#: With less free disk space than this, a database is about to stop.
+LEAST_FREE_BYTES = 256 << 20
+#: Largest difference between the clocks of two machines that is accepted.
+CLOCK_S = 2.0
+
+
+@check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
+def machines(case: Case) -> Iterator[Result]:
+    """Every machine can be examined over ssh."""
+    yield from from_gate(gates.machines_seen(case.situation))
+    yield from not_examined(case)
+    yield seen(f"examined: {', '.join(case.machines)}")
+
+
+@check(
+    "hooks", because="a hook that fails for a wrong interface leaves the zone without its address"
+)
+def hooks(case: Case) -> Iterator[Result]:
+    """The Raft hooks are there and move the virtual IP."""
+    foreign = {member.host.name for member in case.members if member.node is None}
+    commands, silent = set(), []
+    for name, machine in case.machines.items():
+        for hook in machine.hooks:
+            yield from _wrong_hook(name, hook, machine)
+            yield from _unlike(name, hook, case.hook, foreign=name in foreign)
+            if hook.command is not None:
+                commands.add(hook.command)
+                if hook.executable is None:
+                    silent.append(name)
+        if not machine.has_arping:
+            yield warning(
+                f"arping is not installed on {name}",
+                "without it clients go on sending to the old leader's machine",
+                "Install the package arping or iputils-arping.",
+            )
+    yield from not_examined(case)
+    yield from unknown(silent, "COMMAND was not understood")
+    yield seen(f"{list_values(sorted(commands))} with {' '.join(case.hook.arguments[1:])}")
+
+
+def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Result]:
+    statement = f"RAFT_{hook.role.upper()}_HOOK"
+    if hook.command is None:
+        yield blocker(
+            f"{name} has no {statement}",
+            "its oned.conf has no such section",
+            "Add it, with COMMAND raft/vip.sh, as on the other servers.",
+        )
+        return
+    if hook.executable is False:
+        yield blocker(
+            f"oneadmin on {name} cannot run the hook {hook.command}",
+            f"COMMAND of {statement} is not there or not executable",
+            "Put it into /var/lib/one/remotes/hooks with the owner oneadmin and mode 0750.",
+        )
+    for interface in sorted({interface for interface, _ in hook.vips} - machine.interfaces):
+        yield blocker(
+            f"{name} has no network interface {interface}",
+            f"{statement} names it; there are {', '.join(sorted(machine.interfaces))}",
+            "Correct ARGUMENTS in its oned.conf.",
+        )
+
+
+def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> Iterator[Result]:
+    """Compare a machine's hook with that of new nodes, which must move the same virtual IPs.
+
+    :param foreign: onebaton did not make the machine: its interfaces and prefixes may be other
+        ones, and its command was not chosen by the configuration.
+    """
+    if hook.command is None:
+        return
+    arguments = " ".join(hook.arguments) or "empty"
+    has, needs = hook.vips, wanted.vips
+    if foreign:
+        has, needs = (tuple(("", a.partition("/")[0]) for _, a in vips) for vips in (has, needs))
+    kept = {address.partition("/")[0] for _, address in wanted.vips}
+    lost = [address for _, address in hook.vips if address.partition("/")[0] not in kept]
+    if lost:
+        yield blocker(
+            f"a rollout would lose the virtual IP {', '.join(lost)}",
+            f"the {hook.role}'s hook on {name} has the ARGUMENTS {arguments}",
+            "Name every virtual IP in the configuration: zone.vip and zone.more_vips.",
+        )
+    elif hook.arguments[:1] != (hook.role,) or set(has) != set(needs):
+        expected = " ".join([hook.role, *(word for vip in wanted.vips for word in vip)])
+        yield blocker(
+            f"the {hook.role}'s hook on {name} does not move the virtual IP",
+            f"ARGUMENTS are {arguments}, not {expected}",
+            "Correct ARGUMENTS in its oned.conf, or zone.vip and zone.more_vips in the "
+            "configuration.",
+        )
+    command = hook.command.removeprefix(f"{HOOKS}/")
+    if foreign and command not in (VENDORS_HOOK, wanted.command):
+        yield blocker(
+            f"{name} has a hook of its own, and new nodes would have {wanted.command}",
+            f"COMMAND of RAFT_{hook.role.upper()}_HOOK is {hook.command}",
+            "Name it in zone.hook. If new nodes do not need it, let COMMAND be raft/vip.sh there.",
+        )
+
+
+@check(
+    "hook-rights",
+    because="without `sudo -n ip address` the leader's hook cannot take the virtual IP",
+)
+def hook_rights(case: Case) -> Iterator[Result]:
+    """The user oneadmin may change addresses."""
+    addresses = ", ".join(address for _, address in case.hook.vips)
+    for name, machine in case.machines.items():
+        if not machine.may_change_addresses:
+            yield blocker(
+                f"oneadmin on {name} may not change addresses",
+                f"`sudo -n -l ip address add` is refused for {addresses}",
+                "Give it back its rules in /etc/sudoers.d (package opennebula): "
+                "NOPASSWD for `ip address *` and `arping`.",
+            )
+    yield from not_examined(case)
+    yield seen(f"`sudo -n ip address add` is allowed to oneadmin for {addresses}")
+
+
+@check("sudo", because="the leader's hook starts OneFlow, OneGate and HEM by sudo", blocks=False)
+def sudo(case: Case) -> Iterator[Result]:
+    """The user oneadmin may use sudo."""
+    for name, machine in case.machines.items():
+        if not machine.may_sudo:
+            yield warning(
+                f"oneadmin on {name} cannot use sudo",
+                "`sudo -n -l` is refused",
+                "Look at /etc/sudoers.d for the rules of the package opennebula.",
+            )
+    yield from not_examined(case)
+    yield seen("`sudo -n -l` answers oneadmin")
+
+
+@check("disk", because="a leader whose database is gone may go on leading")
+def disk(case: Case) -> Iterator[Result]:
+    """The disks have room for the databases."""
+    sizes = {}
+    for name, free in case.facts(lambda facts: facts.disk_free_bytes).items():
+        machine = case.machines.get(name)
+        taken = machine.database_bytes if machine is not None else None
+        text = f"{name} {amount(free)} free, database {amount(taken)}"
+        if free < LEAST_FREE_BYTES:
+            way_out = "Make room where MariaDB keeps its data."
+            yield blocker(f"the disk of {name} is full", text, way_out)
+        elif taken is None:
+            continue
+        elif free < taken:
+            way_out = "Make room: a dump or a copy of the database would not fit."
+            yield warning(f"{name} has less room than its database takes", text, way_out)
+        sizes[name] = text
+    reason = "it could not be examined, or its database does not answer"
+    yield from others_unknown(case, sizes, reason)
+    yield seen("; ".join(sizes.values()))
+
+
+@check("datastores", because="new servers lack what is on an old machine's own disk")
+def datastores(case: Case) -> Iterator[Result]:
+    """No machine holds images that exist only there."""
+    yield from from_gate(gates.nothing_only_there(case.situation))
+    yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
+    yield seen("no files on the own disks of machines that go")
+
+
+@check("clock", because="a clock that jumps by more than the election timeout starts an election")
+def clock(case: Case) -> Iterator[Result]:
+    """The clocks agree, and are synchronised."""
+    # A jump cannot be seen before it happens: NTP sets a clock once it has measured the error. But
+    # if two clocks differ and one of them is synchronised, the other will be set.
+    offsets = {name: machine.clock_offset_s for name, machine in case.machines.items()}
+    evidence = "compared with ours: " + list_by_name({n: f"{s:+.1f} s" for n, s in offsets.items()})
+    apart_s = max(offsets.values(), default=0.0) - min(offsets.values(), default=0.0)
+    synchronised = {name: machine.clock_synchronised for name, machine in case.machines.items()}
+    if alone := [name for name, is_set in synchronised.items() if is_set is False]:
+        yield warning(
+            f"no time server sets the clock of {', '.join(alone)}",
+            "timedatectl says NTPSynchronized=no",
+            "Install chrony or systemd-timesyncd, and let it reach its servers on UDP port 123.",
+        )
+    election_timeout_s = case.situation.wanted.oned.election_timeout_ms / 1000
+    if any(synchronised.values()) and apart_s > election_timeout_s:
+        yield blocker(
+            f"the clock of a machine is about to be set by {apart_s:.1f} s",
+            evidence,
+            "Stop opennebula where the clock is wrong, set it, and start opennebula again.",
+        )
+    elif apart_s > CLOCK_S:
+        way_out = "Let chrony or systemd-timesyncd set them."
+        yield warning("the clocks of the machines differ", evidence, way_out)
+    yield from not_examined(case)
+    yield seen(evidence)
+
+
+@check(
+    "monitor-address",
+    because="hosts that report to one server lose contact when it is replaced",
+    blocks=False,
+)
+def monitor_address(case: Case) -> Iterator[Result]:
+    """The hosts send their monitoring to an address that stays."""
+    for name, machine in case.machines.items():
+        if machine.monitor_address != case.monitored_at:
+            yield warning(
+                f"the hosts are told another address than {case.monitored_at} by {name}",
+                f"MONITOR_ADDRESS is {machine.monitor_address or 'not set'} in its monitord.conf",
+                "Set it there and restart opennebula.service, or correct zone.monitor_address.",
+            )
+    yield from not_examined(case)
+    yield seen(f"MONITOR_ADDRESS is {case.monitored_at}")
+
+
+@check(
+    "config-drift",
+    because="a change that was made on one machine only is lost with it",
+    blocks=False,
+)
+def config_drift(case: Case) -> Iterator[Result]:
+    """The file oned.conf is the same on all machines."""
+    digests = {name: dict(machine.config_digests) for name, machine in case.machines.items()}
+    known = {name: statements for name, statements in digests.items() if statements}
+    for statement, groups in differing(known):
+        yield warning(
+            f"{statement} of oned.conf is not the same on all machines",
+            against(groups),
+            "Decide which one is right; new nodes get theirs from image and configuration.",
+        )
+    yield from not_examined(case)
+    yield from unknown([name for name in digests if name not in known], "there is no oned.conf")
+    count = len(next(iter(known.values()), {}))
+    yield seen(f"{count} statements compared on {len(known)} machines")
+
+
+@check("own-configuration", because="a new node begins with the files of its image")
+def own_configuration(case: Case) -> Iterator[Result]:
+    """What was changed in configuration files fits the new image."""
+    changes = case.checkup.changes
+    if isinstance(changes, str):
+        way_out = "Repair that, then look again: such a change could be lost."
+        yield warning("it is unknown whether changed files fit the new image", changes, way_out)
+        return
+    accepted = case.situation.wanted.cut.accepted
+    for change in changes:
+        if change.blocks(accepted):
+            yield blocker(
+                f"a change of {change.path} does not fit the new image",
+                f"{change.what}: {change.misfit}",
+                "Make it in a script of image.scripts and bake again; or let it be lost: "
+                f"`onebaton rollout --accept-loss {change.path}`",
+            )
+    yield seen("; ".join(map(str, changes)) or "nothing was changed")
+
+
+@check("inventory", because="a new node has only what its image and the section inventory give it")
+def inventory(case: Case) -> Iterator[Result]:
+    """Everything that was added to the machines has a fate."""
+    foreign = {member.host.name for member in case.members if member.node is None}
+    accepted = case.situation.wanted.cut.accepted
+    for one in case.checkup.undecided:
+        # On its own nodes onebaton only warns: their operator knows that they are replaced.
+        blocks = one.is_lost and not foreign.isdisjoint(one.servers)
+        found = blocker if blocks and not is_accepted(one.item, accepted) else warning
+        if one.problem:
+            way_out = "Correct that. `onebaton inventory --fetch` copies the baked files again."
+            yield found(f"{one.item}: {one.problem}", str(one), way_out)
+        else:
+            yield found(
+                f"{one.item} has no fate, and new nodes would lack it",
+                f"{one.what} on {', '.join(one.servers)}",
+                f"Put it into inventory.{one.proposed} or another list: `onebaton inventory` "
+                "prints the section with all proposals.",
+            )
+    yield seen("nothing without a fate")
+
+
+@check(
+    "known-servers",
+    because="a follower forwards nothing to a leader that joined after its start",
+    blocks=False,
+)
+def known_servers(case: Case) -> Iterator[Result]:
+    """Every follower knows all servers."""
+    restart = "Restart opennebula.service there while all servers are healthy, one at a time."
+    silent = []
+    # The leader knows all: it added later ones itself, or read the list again as a candidate.
+    for member in (m for m in case.members if not m.is_leader):
+        name, reading = member.server.name, case.checkup.readings.get(member.server.id)
+        if case.situation.leader is not None and reading is not None and reading.version is None:
+            yield warning(
+                f"{name} refuses every write",
+                "it does not reach the leader, or the leader joined after its start",
+                restart,
+            )
+            continue
+        known = member.facts.known_servers if member.facts is not None else frozenset()
+        others = [m.server for m in case.members if m is not member]
+        missing = [server.name for server in others if server.known_as not in known]
+        if not known:
+            silent.append(name)
+        elif missing:
+            yield warning(
+                f"{name} was not restarted since others joined",
+                f"{', '.join(missing)} came later: it could not forward writes to them",
+                restart,
+            )
+    if silent:
+        yield Result(
+            Verdict.UNKNOWN,
+            ", ".join(silent),
+            "it could not be examined, or onebaton never started its oned",
+            "Nothing has to be done: the first rollout replaces such servers.",
+        )
+    yield seen(f"every follower knows {', '.join(m.server.name for m in case.members)}")
+
+
+@check("leftovers", because="a masked or disabled unit does not start after a reboot", blocks=False)
+def leftovers(case: Case) -> Iterator[Result]:
+    """No interrupted step left anything behind."""
+    for name, machine in case.machines.items():
+        if machine.leftovers:
+            yield warning(
+                f"an interrupted step left something behind on {name}",
+                ", ".join(machine.leftovers),
+                "Run the interrupted command again; if there is none, remove it by hand.",
+            )
+    for member in case.members:
+        if state := stays_down(member.facts):
+            yield warning(
+                f"oned on {member.host.name} would not come back after a reboot",
+                f"opennebula.service is {state}",
+                ENABLE_UNIT,
+            )
+    yield from not_examined(case)
+    yield seen("none found")

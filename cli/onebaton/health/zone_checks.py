@@ -1,0 +1,483 @@
+"""The doctor's checks of the zone, its servers, and the settings that Raft depends on."""
+
+from collections.abc import Iterator
+
+from onebaton.health.check import (
+    Case,
+    Result,
+    Verdict,
+    blocker,
+    check,
+    from_gate,
+    not_examined,
+    others_unknown,
+    seen,
+    unknown,
+    warning,
+)
+from onebaton.health.evidence import (
+    against,
+    amount,
+    differing,
+    list_by_name,
+    list_timeouts,
+    list_values,
+    machines_by_value,
+)
+from onebaton.model import (
+    Health,
+    NodeState,
+    is_same_charset,
+    speaks_grpc,
+)
+from onebaton.rollout import gates
+
+#: ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS where nothing is set (docs/opennebula.md,
+#: "Elections").
+ELECTION_MS, BROADCAST_MS = 5000, 500
+#: A log grows past LOG_RETENTION between purges; at this many times of it, purging does not work.
+LOG_FACTOR = 2
+#: How many operations in flight are listed by name.
+NAMED = 5
+
+
+@check("leader", because="two leaders mean a split zone, and without a leader all writes fail")
+def leader(case: Case) -> Iterator[Result]:
+    """Exactly one server leads."""
+    yield from from_gate(gates.one_leader(case.situation))
+    found = case.situation.leader
+    if found is None or found.raft is None:
+        yield seen("a hand-over by onebaton is under way")
+    else:
+        yield seen(f"{found.server.name} leads in term {found.raft.term}")
+
+
+@check(
+    "quorum",
+    because="every listed server counts for the majority, and a new one counts as dead at first",
+)
+def quorum(case: Case) -> Iterator[Result]:
+    """A majority of the listed servers is healthy."""
+    yield from from_gate(gates.quorum_holds(case.situation))
+    if case.situation.leader is None and case.situation.handing_over is None:
+        yield from unknown(["the zone"], "it has no leader")
+    yield seen(str(case.situation.quorum))
+
+
+@check(
+    "members",
+    because="a roll that began with one server in error has cost a zone its quorum for good",
+)
+def members(case: Case) -> Iterator[Result]:
+    """Every server is healthy."""
+    found = gates.unhealthy(case.situation)
+    yield from from_gate(what for member, what in found if member.health is not Health.LAGGING)
+    yield seen(", ".join(f"{m.server.name} {m.health.value}" for m in case.members))
+
+
+@check(
+    "lag",
+    because="a follower that lacks purged records of the log looks healthy and never catches up",
+)
+def lag(case: Case) -> Iterator[Result]:
+    """Every follower is level with the leader."""
+    found = gates.unhealthy(case.situation)
+    yield from from_gate(what for member, what in found if member.health is Health.LAGGING)
+    silent = [m.server.name for m in case.answering if m.lag is None]
+    yield from unknown(silent, "it did not answer with its log index")
+    followers = [m for m in case.members if not m.is_leader and m.lag is not None]
+    lags = ", ".join(f"{m.server.name} {m.lag}" for m in followers)
+    yield seen(f"records behind: {lags or 'there is no follower'}")
+
+
+@check(
+    "term",
+    because="a removed server or a copy that still runs can ask for votes and depose the leader",
+)
+def term(case: Case) -> Iterator[Result]:
+    """The term does not change and is the same on all servers."""
+    yield from from_gate(gates.same_term(case.situation))
+    risen, silent, terms = [], [], set()
+    for member in case.answering:
+        later = case.checkup.readings.get(member.server.id)
+        if member.raft is None or later is None:
+            silent.append(member.server.name)
+            continue
+        terms.add(later.term)
+        if later.term != member.raft.term:
+            risen.append(f"{member.server.name} from {member.raft.term} to {later.term}")
+    window = f"within {case.checkup.window_s:.1f} s"
+    if risen:
+        yield blocker(
+            f"the term changed {window}",
+            ", ".join(risen),
+            "Wait until it stops changing. If it keeps rising, a server outside of the zone asks "
+            "for votes: stop and mask the oned of every removed server and every copy.",
+        )
+    yield from unknown(silent, "its term could not be read twice")
+    yield seen(f"term {list_values(sorted(terms))} of all, twice {window}")
+
+
+@check("views", because="a server does not learn of members that were added after its start")
+def views(case: Case) -> Iterator[Result]:
+    """All servers list the same zone."""
+    leads, readings = case.situation.leader, case.checkup.readings
+    if leads is not None and leads.server.id in readings:
+        # Read at the same moment: a server may have come or gone since the observation.
+        right = readings[leads.server.id].servers
+    else:
+        right = tuple(sorted(server.id for server in case.situation.world.zone.servers))
+    for member in case.answering:
+        later = readings.get(member.server.id)
+        if later is not None and later.servers != right:
+            yield blocker(
+                f"{member.server.name} does not list the same servers as the leader",
+                f"it lists the servers {list_values(later.servers)}, "
+                f"the leader {list_values(right)}",
+                "If this persists, restart opennebula.service there while the others are healthy.",
+            )
+    silent = [m.server.name for m in case.answering if m.server.id not in readings]
+    yield from unknown(silent, "it did not answer when it was asked again")
+    yield seen(f"all list the servers {list_values(right)}")
+
+
+@check("strays", because="a removed server that still runs deposes the leader again and again")
+def strays(case: Case) -> Iterator[Result]:
+    """No oned runs outside of the zone."""
+    yield from from_gate(gates.no_strays(case.situation))
+    world, ours = case.situation.world, {node.spec.address for node in case.situation.world.nodes}
+    kept = [server.name for server in world.kept_servers if server.address not in ours]
+    silent = [name for name in kept if name in world.unseen]
+    if silent:
+        yield warning(
+            f"{', '.join(silent)} was not seen since the cut-over",
+            "it does not answer over ssh",
+            "Leave it off, or see that opennebula.service stays stopped and masked there.",
+        )
+    yield seen(f"{len(case.situation.world.node_facts)} further nodes looked at")
+
+
+@check("log", because="a deposed leader may silently apply a write that no other server confirmed")
+def log(case: Case) -> Iterator[Result]:
+    """No server skipped a record of the log."""
+    yield from from_gate(gates.log_whole(case.situation))
+    applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
+    yield from others_unknown(case, applied, "its logdb could not be read")
+    yield seen(f"applied up to record: {list_by_name(applied)}")
+
+
+@check("vip", because="a leader that is cut off keeps the address while the next one takes it too")
+def vip(case: Case) -> Iterator[Result]:
+    """The leader's machine alone holds the virtual IP."""
+    yield from from_gate(gates.one_vip(case.situation))
+    world = case.situation.world
+    listed = {m.host.name for m in case.members}
+    nodes = [n.spec.name for n in world.nodes if n.state is NodeState.RUNNING]
+    silent = [m.host.name for m in case.members if m.facts is None]
+    silent += [name for name in nodes if name not in listed and name not in world.node_facts]
+    yield from unknown(silent, "it could not be examined, and may hold the address")
+    yield seen(f"{', '.join(a for _, a in case.hook.vips)} on {', '.join(world.vip_holders)}")
+
+
+@check(
+    "secrets",
+    because="a server with another one_auth answers with term 4294967295 and deposes the leader",
+)
+def secrets(case: Case) -> Iterator[Result]:
+    """All servers have the same secrets."""
+    yield from from_gate(gates.secrets_seen(case.situation))
+    digests = case.facts(lambda facts: facts.secret_digest)
+    groups = machines_by_value(digests)
+    if len(groups) > 1:
+        files = differing({name: one.secret_files for name, one in case.machines.items()})
+        yield blocker(
+            "the secrets of the servers differ",
+            "; ".join(f"{file}: {against(names)}" for file, names in files) or against(groups),
+            "Find out which server is right. Make these files in /var/lib/one/.one the same on "
+            "the others: copy them, and remove those that it does not have.",
+        )
+    yield from others_unknown(case, digests, "no digest of /var/lib/one/.one")
+    yield seen(f"one digest of /var/lib/one/.one on {len(digests)} machines")
+
+
+@check("schema", because="oned starts only on exactly the schema that it was built for")
+def schema(case: Case) -> Iterator[Result]:
+    """All databases have one schema."""
+    schemas = case.facts(lambda facts: facts.schema)
+    if len(set(schemas.values())) > 1:
+        yield blocker(
+            "the databases have different schemas",
+            list_by_name(schemas),
+            "Find out first how that happened: one of them was migrated alone.",
+        )
+    yield from others_unknown(case, schemas, "no OpenNebula database was seen")
+    yield seen(f"schema {list_values(set(schemas.values()))} on {len(schemas)} machines")
+
+
+@check(
+    "encoding",
+    because="onebaton replays log records and migrates rows in the database's character set",
+)
+def encoding(case: Case) -> Iterator[Result]:
+    """The connections of oned have the character set of its database."""
+    for name, machine in case.machines.items():
+        used, stored = machine.encoding, machine.database_charset
+        if used and stored and not is_same_charset(used, stored):
+            yield blocker(
+                f"oned on {name} uses another character set than its database has",
+                f"DB/ENCODING is {machine.encoding}, the database's is {machine.database_charset}",
+                "Text that is not ASCII would be corrupted. Convert the database and its tables, "
+                "until oned reads all names correctly without ENCODING in oned.conf.",
+            )
+    yield from not_examined(case)
+    yield seen("DB/ENCODING is not set, or is the database's")
+
+
+@check(
+    "versions",
+    because="different versions should run together only for the time of a roll",
+    blocks=False,
+)
+def versions(case: Case) -> Iterator[Result]:
+    """All servers run the version that is installed."""
+    installed = {m.server.name: m.version for m in case.members if m.version is not None}
+    if len(set(installed.values())) > 1:
+        yield warning(
+            "the servers run different versions",
+            list_by_name(installed),
+            "Finish the rollout that is under way, or roll all of them to one image.",
+        )
+    leads = case.situation.leader
+    reading = case.checkup.readings.get(leads.server.id) if leads is not None else None
+    runs = reading.version if reading is not None else None
+    if leads is not None and leads.version and runs not in (None, leads.version):
+        yield warning(
+            f"{leads.server.name} runs another version than is installed",
+            f"{runs} answers, the package is {leads.version}",
+            "It was upgraded in place and not restarted: roll it to a baked image.",
+        )
+    silent = [m.server.name for m in case.answering if m.version is None]
+    yield from unknown(silent, "its package was not seen over ssh")
+    yield seen(f"all run {list_values(sorted(set(installed.values())))}")
+
+
+@check(
+    "grpc", because="followers refuse gRPC calls for a leader without ENDPOINT_GRPC", blocks=False
+)
+def grpc(case: Case) -> Iterator[Result]:
+    """Servers that speak gRPC are listed with their gRPC endpoint."""
+    speaking = [member for member in case.members if speaks_grpc(member.version or "")]
+    for member in speaking:
+        if not member.server.grpc:
+            yield warning(
+                f"{member.server.name} is listed without its gRPC endpoint",
+                f"server {member.server.id} has no ENDPOINT_GRPC",
+                "The next rollout lists it anew.",
+            )
+    yield seen(f"{len(speaking)} servers speak gRPC")
+
+
+@check(
+    "target", because="a roll cannot change the database schema, and OpenNebula has no downgrade"
+)
+def target(case: Case) -> Iterator[Result]:
+    """The zone can be rolled to the wanted image."""
+    image = case.situation.wanted.image
+    if not case.baked:
+        yield warning(
+            f"there is no image of OpenNebula {image.version} to roll to",
+            "whether the zone can be rolled to it is unknown",
+            f"Bake one: `onebaton bake --version {image.version}`. If image.channel is set, put "
+            "one into it: `onebaton images promote IMAGE CHANNEL`.",
+        )
+        return
+    for gate in (gates.same_schema, gates.not_older, gates.not_revoked):
+        yield from from_gate(gate(case.situation))
+    yield seen(f"{image.name} requires schema {image.schema}")
+
+
+@check("places", because="OpenNebula adds a second server of the same name without a warning")
+def places(case: Case) -> Iterator[Result]:
+    """No server or node has the new nodes' names and addresses."""
+    yield from from_gate(gates.places_free(case.situation))
+    addresses = list_values(spec.address for spec in case.situation.targets)
+    yield seen(f"generation {case.situation.slot}: {addresses}")
+
+
+@check("size", because="a zone of two servers needs both of them")
+def size(case: Case) -> Iterator[Result]:
+    """One server can stop without stopping the zone."""
+    yield from from_gate(gates.large_enough(case.situation))
+    listed, wanted = len(case.members), case.situation.wanted.size
+    if listed < wanted:
+        yield warning(
+            f"the zone has {listed} of {wanted} servers",
+            str(case.situation.quorum),
+            "`onebaton rollout` brings it to its size.",
+        )
+    yield seen(f"{listed} servers")
+
+
+@check(
+    "under-way", because="a rollout would mistake a machine that is being replaced for a new one"
+)
+def under_way(case: Case) -> Iterator[Result]:
+    """No other change has to be finished first."""
+    world, change = case.situation.world, case.under_way
+    if change.run:
+        way_out = "Wait for its end: there is one run at a time."
+        yield blocker("a run is under way", change.run, way_out)
+    for found in change.against_rollout(case.situation.wanted, world):
+        yield blocker(found.what, found.evidence, found.way_out)
+    yield seen(change.describe(world) or "nothing is half-done")
+
+
+@check(
+    "seeds", because="the leader keeps only LOG_RETENTION records, and never sends a whole database"
+)
+def seeds(case: Case) -> Iterator[Result]:
+    """No server runs on a database that cannot catch up."""
+    yield from from_gate(gates.seeds_replaceable(case.situation))
+    yield seen("no database has to be copied again")
+
+
+@check(
+    "transients",
+    because="operations in flight at a change of leader are lost by design",
+    blocks=False,
+)
+def transients(case: Case) -> Iterator[Result]:
+    """No operation on a VM or an image is in flight."""
+    listed = case.checkup.transients
+    if listed is None:
+        yield from unknown(["VMs and images"], "the zone did not list them")
+        return
+    if listed.found:
+        named = ", ".join(f"{t.kind} {t.id} ({t.name}) {t.state}" for t in listed.found[:NAMED])
+        more = len(listed.found) - NAMED
+        yield warning(
+            f"{len(listed.found)} operations on VMs and images are in flight",
+            f"{named} and {more} more" if more > 0 else named,
+            "Wait for their end (`onevm list`, `oneimage list`); look again after the change of "
+            "leader.",
+        )
+    if not listed.complete:
+        yield Result(
+            Verdict.UNKNOWN,
+            "all VMs and images",
+            f"there are more than the {listed.looked_at} looked at",
+            "Look at `onevm list` and `oneimage list` before the leader changes.",
+        )
+    yield seen(f"{listed.looked_at} active VMs and images looked at")
+
+
+def _settings_unseen(case: Case) -> Iterator[Result]:
+    if case.situation.world.settings is None:
+        yield from unknown(["the zone"], "one.system.config of the leader gave no answer")
+
+
+@check("zone-state", because="a disabled zone refuses writes, addserver and delserver")
+def zone_state(case: Case) -> Iterator[Result]:
+    """The zone is enabled."""
+    yield from from_gate(gates.enabled(case.situation))
+    yield seen(f"STATE of zone {case.situation.world.zone.id}")
+
+
+@check("federation", because="a federated zone has rules of its own")
+def federation(case: Case) -> Iterator[Result]:
+    """The zone is not federated."""
+    yield from from_gate(gates.standalone(case.situation))
+    yield from _settings_unseen(case)
+    if settings := case.situation.world.settings:
+        yield seen(f"FEDERATION/MODE is {settings.federation_mode}")
+
+
+@check(
+    "xmlrpc-timeout",
+    because="with XMLRPC_TIMEOUT_MS 0 one dead server keeps all others from an election",
+)
+def xmlrpc_timeout(case: Case) -> Iterator[Result]:
+    """Calls between servers have a deadline."""
+    yield from from_gate(gates.settings_seen(case.situation))
+    timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
+    for name, timeout_ms in timeouts.items():
+        if timeout_ms == 0:
+            yield blocker(
+                f"oned on {name} would wait for a dead server for ever",
+                "XMLRPC_TIMEOUT_MS is 0 in its oned.conf",
+                "Set it to 1000 in the RAFT section there, and restart opennebula.service.",
+            )
+    yield from not_examined(case)
+    yield seen(f"XMLRPC_TIMEOUT_MS: {list_timeouts(timeouts)}")
+
+
+@check(
+    "election-timeout",
+    because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts elections without need",
+)
+def election_timeout(case: Case) -> Iterator[Result]:
+    """No server starts an election while the leader is healthy."""
+    yield from from_gate(gates.steering(case.situation))
+    wanted_ms = case.situation.wanted.oned.election_timeout_ms
+    settings = case.situation.world.settings
+    zone_wide_ms = settings.broadcast_timeout_ms if settings is not None else BROADCAST_MS
+    timeouts = {m.host.name: m.facts.election_timeout_ms for m in case.members if m.facts}
+    for name, election_ms in timeouts.items():
+        machine = case.machines.get(name)
+        own_ms = machine.broadcast_timeout_ms if machine is not None else None
+        broadcast_ms = zone_wide_ms if own_ms is None else own_ms
+        if (ELECTION_MS if election_ms is None else election_ms) < 2 * broadcast_ms:
+            yield blocker(
+                f"{name} would stand for election against a healthy leader",
+                f"ELECTION_TIMEOUT_MS is {election_ms}, BROADCAST_TIMEOUT_MS {broadcast_ms}",
+                f"Set the first to {2 * broadcast_ms} or more, and restart opennebula.service.",
+            )
+        elif election_ms not in (None, wanted_ms):
+            yield warning(
+                f"{name} has another election timeout than is configured",
+                f"ELECTION_TIMEOUT_MS is {election_ms}, oned.election_timeout_ms {wanted_ms}",
+                "An interrupted hand-over leaves that: run the rollout again, or set it.",
+            )
+    yield from others_unknown(case, timeouts, "it could not be examined")
+    yield seen(
+        f"ELECTION_TIMEOUT_MS: {list_timeouts(timeouts)}; heartbeats every {zone_wide_ms} ms"
+    )
+
+
+@check(
+    "log-window",
+    because="a database copy that lags by more than LOG_RETENTION records never catches up",
+)
+def log_window(case: Case) -> Iterator[Result]:
+    """A new server can catch up after the database was copied to it."""
+    yield from from_gate(gates.log_window(case.situation))
+    yield from _settings_unseen(case)
+    if settings := case.situation.world.settings:
+        rate, lasts_s = case.situation.world.records_per_second, case.situation.seed_s
+        yield seen(
+            f"{rate:.1f} records/s for {lasts_s:.0f} s, LOG_RETENTION {settings.log_retention}"
+        )
+
+
+@check("logdb", because="the whole logdb is copied to each new server", blocks=False)
+def logdb(case: Case) -> Iterator[Result]:
+    """The log is purged."""
+    settings = case.situation.world.settings
+    sizes, silent = [], []
+    for name, machine in case.machines.items():
+        records = machine.logdb_records
+        if records is None or machine.logdb_bytes is None:
+            silent.append(name)
+            continue
+        sizes.append(f"{name} {records} records, {amount(machine.logdb_bytes)}")
+        if settings is not None and records > LOG_FACTOR * settings.log_retention:
+            yield warning(
+                f"the log on {name} is not purged",
+                f"{records} records, and LOG_RETENTION is {settings.log_retention}",
+                "Look at LOG_PURGE_TIMEOUT and LIMIT_PURGE in oned.conf, and at oned.log: a "
+                "follower that lags keeps the leader from purging.",
+            )
+    yield from not_examined(case)
+    yield from unknown(silent, "its database does not answer")
+    yield from _settings_unseen(case)
+    yield seen("; ".join(sizes))
