@@ -33,6 +33,7 @@ from onebaton.model import (
     RaftHook,
     Secret,
     Undecided,
+    Unknown,
     World,
     machine_of,
     short_name,
@@ -504,7 +505,7 @@ class Cluster:
             take_inventory=partial(self.find_undecided, world),
         )
 
-    def changed_configuration(self, world: World) -> tuple[ConfigChange, ...] | str:
+    def changed_configuration(self, world: World) -> tuple[ConfigChange, ...] | Unknown:
         """What an operator changed in the files of the machine that new nodes are seeded from.
 
         :returns: a text says why it is unknown whether the changes fit the wanted image.
@@ -512,10 +513,11 @@ class Cluster:
         wanted, is_baked = self.wanted_or_unbaked
         source = Situation(wanted, world).source
         if source is None or not is_baked:
-            return "there is no image yet" if source else "there is no server to look at"
+            return Unknown("there is no image yet" if source else "there is no server to look at")
         files = self.catalogue.configuration(wanted.image)
         if files is None:
-            return f"{wanted.image.short} was baked by an earlier onebaton: bake again with --force"
+            short = wanted.image.short
+            return Unknown(f"{short} was baked by an earlier onebaton: bake again with --force")
         try:
             return self.frontends.changed_configuration(source.host, files)
         except OnebatonError as error:

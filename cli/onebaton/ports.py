@@ -29,6 +29,7 @@ from onebaton.model import (
     Server,
     StateIdentity,
     Transients,
+    Unknown,
     VirtualMachine,
     Written,
     Zone,
@@ -225,7 +226,7 @@ class FrontEnds(Protocol):
     def facts(self, host: Host) -> FrontEndFacts:
         """All that a plan needs to know of a node, in one read-only round trip."""
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
+    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
         """Facts of several nodes at once, by name; for a node without facts, a text says why."""
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:

@@ -140,8 +140,8 @@ def test_a_bare_machine_has_only_its_package(lab, port, one):
 def test_the_facts_of_several_machines_give_a_reason_for_each_failure(lab, port, one):
     found = port.facts_of([one, lab.gone, lab.impostor])
     assert isinstance(found[one.name], FrontEndFacts)
-    assert "does not answer over ssh" in found[lab.gone.name]
-    assert "another ssh host key" in found[lab.impostor.name]
+    assert "does not answer over ssh" in found[lab.gone.name].reason
+    assert "another ssh host key" in found[lab.impostor.name].reason
 
 
 def test_a_server_that_never_ran_is_stopped_and_noted_without_an_error(lab, port, one, two):

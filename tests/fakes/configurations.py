@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from tests.fakes.examiner import VIP
 
-from onebaton.model import Host, Vip
+from onebaton.model import Host, Unknown, Vip
 from onebaton.node.facts import Configured
 
 STATEMENTS = (("LOG", "d1"), ("VM_MAD", "d2"))
@@ -42,10 +42,12 @@ class FakeConfigurations:
         self.machines = machines
         self.calls: list[tuple[str, ...]] = []
 
-    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | str]:
+    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | Unknown]:
         self.calls.append(tuple(host.name for host in hosts))
         return {
-            host.name: self.machines.get(host.name, f"{host.name} does not answer over ssh")
+            host.name: self.machines.get(
+                host.name, Unknown(f"{host.name} does not answer over ssh")
+            )
             for host in hosts
         }
 

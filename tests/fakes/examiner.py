@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from onebaton.model import Examination, Host, RaftHook, Vip
+from onebaton.model import Examination, Host, RaftHook, Unknown, Vip
 
 VIP = Vip("10.0.0.100", 24, "eth0")
 HOOK = RaftHook("leader", "raft/vip.sh", ("leader", "eth0", "10.0.0.100/24"))
@@ -41,9 +41,11 @@ class FakeExaminer:
         self.machines = machines
         self.calls: list[tuple[str, ...]] = []
 
-    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | str]:
+    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | Unknown]:
         self.calls.append(tuple(host.name for host in hosts))
         return {
-            host.name: self.machines.get(host.name, f"{host.name} does not answer over ssh")
+            host.name: self.machines.get(
+                host.name, Unknown(f"{host.name} does not answer over ssh")
+            )
             for host in hosts
         }

@@ -16,7 +16,7 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import AheadStage, Host, RaftState, Secret, Server
+from onebaton.model import AheadStage, Host, RaftState, Secret, Server, Unknown
 from onebaton.zone.api import session_of
 
 pytestmark = pytest.mark.integration
@@ -87,7 +87,7 @@ def connects(lab: Lab, source: Host, target: Host) -> bool:
 
 
 def reached(lab: Lab, host: Host) -> bool:
-    return lab.frontends.facts_of([host])[host.name].__class__ is not str
+    return not isinstance(lab.frontends.facts_of([host])[host.name], Unknown)
 
 
 def leads(standby: SshStandBy, host: Host) -> bool:

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.simulated.commands import Commands, commands, make_folder, simulate, wired
-from tests.fakes.simulated.cutover import goal_of, zone_to_cut
+from tests.fakes.simulated.cutover import goal_of
+from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 from tests.fakes.wanted import wanted

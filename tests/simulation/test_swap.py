@@ -138,7 +138,7 @@ def test_no_machine_is_destroyed_whose_writes_the_others_lack() -> None:
             cluster.raft.no_database.add("z-a3")
             cluster.clock.sleep(3.0)
 
-    with pytest.raises(OnebatonError, match="in vain for 2 of the other servers to hold record"):
+    with pytest.raises(OnebatonError, match="waiting for 2 of the other servers to hold record"):
         Tool(cluster, GOAL, before=behind).roll()
     assert {n.spec.image_digest for n in cluster.platform.nodes()} == {OLD.digest}
 

@@ -11,7 +11,7 @@ from onebaton.adoption import foreign
 from onebaton.adoption.foreign import Foreign
 from onebaton.adoption.inventory import Inventory, take
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import FrontEndFacts, Host, RaftState, Server, Zone
+from onebaton.model import FrontEndFacts, Host, RaftState, Server, Unknown, Zone
 from onebaton.node.facts import ask_each, facts_script, parse_facts
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter, ZoneApi
@@ -87,8 +87,8 @@ def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZ
     reporter.progress("reading the machines")
     hosts = [Host(server.name, server.address) for server in zone.servers]
     answers = ask_each(hosts, lambda host: foreign.read(ssh, host))
-    machines = {name: one for name, one in answers.items() if not isinstance(one, str)}
-    unread = {name: why for name, why in answers.items() if isinstance(why, str)}
+    machines = {name: one for name, one in answers.items() if not isinstance(one, Unknown)}
+    unread = {name: one.reason for name, one in answers.items() if isinstance(one, Unknown)}
     if not machines:
         raise UnavailableError(
             "no machine of the zone can be read over ssh",

@@ -33,6 +33,7 @@ from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.step import Site, carriers
 from onebaton.state.lock import machine_digest
 from onebaton.state.store import Note
+from onebaton.waiting import Pending
 
 DATABASE, FILES, LOG = "/database.sql", "/files.tar", "/log-{first:012d}-{last:012d}.sql"
 #: Names in the archive of the files.
@@ -254,7 +255,7 @@ class BackupTaker:
             )
         wanted = site.api.raft_status(leader.server.endpoint).log_index
 
-        def look() -> int | str:
+        def poll() -> int | Pending:
             nonlocal before
             reached = self.frontends.log_position(source).last_applied
             if reached >= wanted:
@@ -263,10 +264,10 @@ class BackupTaker:
                 # In a quiet zone, a follower moves on only with the next write.
                 write_once(site, site.vip_endpoint)
             before = reached
-            return f"{source.name} at {reached} of {wanted}"
+            return Pending(f"{source.name} at {reached} of {wanted}")
 
         what = f"{source.name} to have all records"
-        return site.wait_for(what, look, timeout_s=site.timeouts.catch_up_s)
+        return site.wait_for(what, poll, timeout_s=site.timeouts.catch_up_s)
 
     def _term(self, host: Host, index: int) -> int | None:
         """Term of a log record; ``None`` if the machine does not have it (any more)."""

@@ -5,6 +5,7 @@ from xml.etree import ElementTree
 
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.rollout.steps.step import Site
+from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone, name_state, name_step
 
 NAME = "onebaton-canary"
@@ -67,7 +68,7 @@ class Canary:
     def _wait(self, vm: int, action: str, wanted: tuple[int, int]) -> None:
         last = ""
 
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             nonlocal last
             info = self._read("vm.info", vm)
             state = int(info.findtext("STATE", "")), int(info.findtext("LCM_STATE", ""))
@@ -75,11 +76,11 @@ class Canary:
                 raise StepFailedError(f"{action} of VM {vm}: {' '.join(error.split())[:300]}")
             reason = info.findtext("USER_TEMPLATE/SCHED_MESSAGE", "")
             last = f"{name_step(state[1]) if state[1] else name_state(state[0])} {reason}".strip()
-            return True if state == wanted else last
+            return True if state == wanted else Pending(last)
 
         try:
             what = f"{action} of the canary VM {vm}"
-            self.site.wait_for(what, look, timeout_s=self.timeout_s, interval_s=1.0)
+            self.site.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=1.0)
         except DeadlineError:
             message = f"{action} of VM {vm} did not end within {self.timeout_s:g} s: {last}"
             raise StepFailedError(message) from None

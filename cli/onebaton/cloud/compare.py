@@ -17,6 +17,7 @@ from onebaton.model import Host, World
 from onebaton.node.listening import is_operators, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.rollout.steps.step import Site, carriers, leader_of
+from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone
 
 #: Before failed checks are repeated: a service may still be starting.
@@ -205,13 +206,13 @@ class SshCloud(Cloud):
         """The failures that remain until the deadline."""
         left: list[Failure] | None = None
 
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             nonlocal left
             left = find()
-            return f"{len(left)} missing, e.g. {left[0].item}" if left else True
+            return Pending(f"{len(left)} missing, e.g. {left[0].item}") if left else True
 
         try:
-            site.wait_for(what, look, timeout_s=self._settings.timeout_s, interval_s=2.0)
+            site.wait_for(what, poll, timeout_s=self._settings.timeout_s, interval_s=2.0)
         except DeadlineError:
             if not left:
                 raise

@@ -83,6 +83,7 @@ from onebaton.rollout.steps.step import (
     with_facts,
 )
 from onebaton.views import StepRow
+from onebaton.waiting import Pending
 
 #: Seconds between two looks at the new server.
 LOOK_S = 0.05
@@ -429,7 +430,7 @@ class Crossing:
         election timeout later, while the last batch is migrated, it is a candidate again.
         """
 
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             own = self.site.standby.held_status(self.host)
             if own is None:
                 raise StepFailedError(
@@ -440,7 +441,7 @@ class Crossing:
 
         self.site.wait_for(
             f"{self.server.name} to hear a heartbeat",
-            look,
+            poll,
             timeout_s=HEARTBEAT_S,
             interval_s=LOOK_S,
         )
@@ -451,12 +452,12 @@ class Crossing:
         with self._timed("stand-by released"):
             self.site.standby.release(self.host, server=self.server)
 
-    def _send_heartbeat(self, term: int) -> bool | str:
-        """Send a heartbeat; return the refusal's text if the server's term has risen meanwhile."""
+    def _send_heartbeat(self, term: int) -> bool | Pending:
+        """Send a heartbeat; pending if the server's term has risen meanwhile."""
         try:
             self.site.standby.heartbeat(self.host, term)
         except ZoneRefusal as error:
-            return error.message
+            return Pending(error.message)
         return True
 
     def _start(self) -> None:
@@ -478,7 +479,7 @@ class Crossing:
         """
         seen_in: int | None = None
 
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             nonlocal seen_in
             own = self.site.api.raft_status(self.server.endpoint)
             stands_in = own.term if own.state is RaftState.CANDIDATE else None
@@ -486,11 +487,11 @@ class Crossing:
                 self._send_heartbeat(stands_in + 1)
                 stands_in = None
             seen_in = stands_in
-            return True if own.state is RaftState.LEADER else own.state.name.lower()
+            return True if own.state is RaftState.LEADER else Pending(own.state.name.lower())
 
         with self._timed("new server leads"):
             self.site.wait_for(
-                f"{self.server.name} to lead", look, timeout_s=LEAD_S, interval_s=LOOK_S
+                f"{self.server.name} to lead", poll, timeout_s=LEAD_S, interval_s=LOOK_S
             )
 
     def _serve(self, record: Prior) -> Prior:

@@ -22,6 +22,7 @@ from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_brought, until_level
 from onebaton.rollout.steps.step import SOLO_ID, Site, Step, host_named, servers_to_come, with_facts
+from onebaton.waiting import Pending
 
 #: Stages in which the migrated copy is complete.
 WHOLE = (AheadStage.MIGRATED, AheadStage.HELD)
@@ -216,15 +217,15 @@ def start_followers(site: Site, leader: Server, hosts: Sequence[Host]) -> None:
 def wait_stands(site: Site, host: Host) -> None:
     """Wait until a held stand-by stands for an election, which ends its warm-up; it cannot win."""
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         status = site.standby.held_status(host)
         if status is None:
-            return "it does not answer on its node"
-        return True if status.state is RaftState.CANDIDATE else status.state.name.lower()
+            return Pending("it does not answer on its node")
+        return True if status.state is RaftState.CANDIDATE else Pending(status.state.name.lower())
 
     site.wait_for(
         f"{host.name} to stand for an election that it cannot win",
-        look,
+        poll,
         timeout_s=site.timeouts.start_s,
     )
 

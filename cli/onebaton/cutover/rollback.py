@@ -53,6 +53,7 @@ from onebaton.rollout.steps.proof import (
 )
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import Site, Step, host_named, host_of
+from onebaton.waiting import Pending
 
 
 def plan_rollback(world: World) -> Plan:
@@ -531,16 +532,17 @@ def _end_warm_up(site: Site, started: Sequence[Server], leader_id: int) -> None:
         site.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
 
 
-def _find_leader(site: Site, servers: Sequence[Server]) -> Server | str:
+def _find_leader(site: Site, servers: Sequence[Server]) -> Server | Pending:
     """The one server that leads; otherwise the state of each server, in words."""
     said = _raft_statuses(site, servers)
     leaders = [server for server, status in said.items() if status.state is RaftState.LEADER]
     if len(leaders) == 1:
         return leaders[0]
-    return ", ".join(
+    states = (
         f"{server.name} {said[server].state.name.lower() if server in said else 'does not answer'}"
         for server in servers
     )
+    return Pending(", ".join(states))
 
 
 def _raft_statuses(site: Site, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
@@ -602,7 +604,7 @@ class Reinstate(Step):
         """Wait until an old server leads and only its machine holds the virtual IP."""
         leader = site.wait_for(
             "the old generation to lead",
-            lambda: site.observe().leader or "no server leads",
+            lambda: site.observe().leader or Pending("no server leads"),
             timeout_s=site.timeouts.election_s,
         )
         wait_one_vip_holder(site, leader.host)

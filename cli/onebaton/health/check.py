@@ -17,6 +17,7 @@ from onebaton.model import (
     FrontEndFacts,
     Member,
     RaftHook,
+    Unknown,
 )
 from onebaton.rollout.gates import Finding
 from onebaton.rollout.progress import AT_REST, UnderWay
@@ -143,8 +144,10 @@ def others_unknown(case: Case, known: Iterable[str], reason: str) -> Iterator[Re
 def not_examined(case: Case) -> Iterator[Result]:
     """Report members whose machines could not be examined."""
     examinations = case.checkup.examinations
-    found = {m.host.name: examinations.get(m.host.name, "was not asked") for m in case.members}
-    reasons = {name: reason for name, reason in found.items() if isinstance(reason, str)}
+    found = {
+        m.host.name: examinations.get(m.host.name, Unknown("was not asked")) for m in case.members
+    }
+    reasons = {name: one.reason for name, one in found.items() if isinstance(one, Unknown)}
     yield from unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 

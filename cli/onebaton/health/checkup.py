@@ -11,6 +11,7 @@ from onebaton.model import (
     Member,
     Transients,
     Undecided,
+    Unknown,
     World,
 )
 from onebaton.parallel import meanwhile, on_each
@@ -19,7 +20,7 @@ from onebaton.ports import Clock, ZoneApi
 #: Of active VMs and of images, at most this many each are looked at.
 TRANSIENTS_LIMIT = 5000
 #: Examines machines; the result has, by name, what was found or why nothing was.
-Examine = Callable[[Sequence[Host]], Mapping[str, Examination | str]]
+Examine = Callable[[Sequence[Host]], Mapping[str, Examination | Unknown]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,17 +50,17 @@ class Checkup:
     """
 
     window_s: float
-    examinations: Mapping[str, Examination | str]
+    examinations: Mapping[str, Examination | Unknown]
     readings: Mapping[int, Reading]
     transients: Transients | None
-    changes: tuple[ConfigChange, ...] | str = ()
+    changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
 
     @property
     def carried(self) -> tuple[str, ...]:
         """The changes of configuration files that new nodes take over, a line each."""
-        if isinstance(self.changes, str):
-            return (f"it is unknown what, because {self.changes}",)
+        if isinstance(self.changes, Unknown):
+            return (f"it is unknown what, because {self.changes.reason}",)
         return tuple(str(one) for one in self.changes if not one.misfit)
 
     @property
@@ -75,7 +76,7 @@ def check_up(
     *,
     clock: Clock,
     window_s: float,
-    compare: Callable[[], tuple[ConfigChange, ...] | str] = tuple,
+    compare: Callable[[], tuple[ConfigChange, ...] | Unknown] = tuple,
     take_inventory: Callable[[], tuple[Undecided, ...]] = tuple,
 ) -> Checkup:
     """Examine all members' machines, and ask all servers again ``window_s`` after ``world``.

@@ -20,6 +20,7 @@ from onebaton.model import (
     NodeState,
     RaftStatus,
     Undecided,
+    Unknown,
     Vip,
     World,
     short_name,
@@ -89,7 +90,7 @@ class Sight:
     channel: str | None
     revoked: Mapping[str, str]
     settings: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
-    configured: Mapping[str, Configured | str] = field(default_factory=dict)
+    configured: Mapping[str, Configured | Unknown] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
     strangers: Mapping[str, str] = field(default_factory=dict)
     undecided: tuple[Undecided, ...] = ()
@@ -276,7 +277,7 @@ def configuration(sight: Sight) -> Iterator[Deviation]:
             yield from _edited(node.spec.name, found)
         elif found is not None and member.facts is not None:
             way_back = "Make the machine answer over ssh, then look again."
-            yield node.spec.name, "files that can be read", found, way_back
+            yield node.spec.name, "files that can be read", found.reason, way_back
     yield from _unlike_the_others(sight)
     yield from _secrets(sight)
 

@@ -30,6 +30,7 @@ from onebaton.model import (
     VENDORS_HOOK,
     Examination,
     RaftHook,
+    Unknown,
 )
 from onebaton.rollout import gates
 
@@ -268,9 +269,11 @@ def config_drift(case: Case) -> Iterator[Result]:
 def own_configuration(case: Case) -> Iterator[Result]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
-    if isinstance(changes, str):
+    if isinstance(changes, Unknown):
         way_out = "Repair that, then look again: such a change could be lost."
-        yield warning("it is unknown whether changed files fit the new image", changes, way_out)
+        yield warning(
+            "it is unknown whether changed files fit the new image", changes.reason, way_out
+        )
         return
     accepted = case.situation.wanted.cut.accepted
     for change in changes:

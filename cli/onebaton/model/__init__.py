@@ -16,6 +16,7 @@ from onebaton.model.facts import (
     LogPosition,
     RaftHook,
     Undecided,
+    Unknown,
     WaitingState,
     is_same_charset,
 )

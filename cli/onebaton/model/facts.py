@@ -20,6 +20,13 @@ _ADDRESS = re.compile(r"[0-9a-fA-F]*[.:][0-9a-fA-F.:]*(/\d+)?")
 
 
 @dataclass(frozen=True, slots=True)
+class Unknown:
+    """In place of something that could not be read."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class LogPosition:
     """A database's position in Raft's log.
 

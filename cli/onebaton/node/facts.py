@@ -21,6 +21,7 @@ from onebaton.model import (
     RaftHook,
     Schema,
     Secret,
+    Unknown,
     WaitingState,
 )
 from onebaton.node import oned_conf
@@ -39,10 +40,10 @@ PASSWORD = "DB/PASSWD"  # noqa: S105 - the name of a setting
 T = TypeVar("T")
 
 
-def ask_each(hosts: Sequence[Host], ask: Callable[[Host], T]) -> dict[str, T | str]:
-    """The answer of each machine by its name, or a text that says why there is none."""
+def ask_each(hosts: Sequence[Host], ask: Callable[[Host], T]) -> dict[str, T | Unknown]:
+    """The answer of each machine by its name."""
     return {
-        host.name: "; ".join([answer.message, *answer.details[:1]])
+        host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
         if isinstance(answer, OnebatonError)
         else answer
         for host, answer in on_each(hosts, ask).items()
@@ -150,7 +151,7 @@ class Examiner:
     config: ClusterConfig
     clock: Clock
 
-    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | str]:
+    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | Unknown]:
         """Examine all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._examine)
 
@@ -243,7 +244,7 @@ class Configurations:
     ssh: Ssh
     config: ClusterConfig
 
-    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | str]:
+    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | Unknown]:
         """Read those of all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._read)
 

@@ -13,6 +13,7 @@ from onebaton.model import (
     LogPosition,
     Secret,
     Server,
+    Unknown,
     Zone,
 )
 from onebaton.node import carried, object_xml, raft_log
@@ -26,6 +27,7 @@ from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
 from onebaton.node.setup import create_database, write_configuration
 from onebaton.parallel import on_all
 from onebaton.ports import FrontEnds
+from onebaton.waiting import Pending, wait_for
 
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
 #: ``3@10.0.0.21``, separated by blanks. The same name with ``.next`` is for the next start.
@@ -63,27 +65,26 @@ class SshFrontEnds(OnedService, FrontEnds):
         done = self.ssh.run(host, script, timeout_s=FACTS_TIMEOUT_S, what="looking at the machine")
         return understand(host.name, lambda: parse_facts(done.stdout))
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
+    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
         return ask_each(hosts, self.facts)
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:
         booted = "timeout 5 systemctl is-system-running --wait || true"
         script = f"{shell.script('node/sql.sh')}{booted}\nsql -e 'DO 1'"
-        deadline = self.clock.monotonic() + timeout_s
-        while (problem := self._not_ready(host, script)) is not None:
-            self._wait(deadline, f"{host.name} to be ready", problem)
+        poll = partial(self._poll_boot, host, script)
+        wait_for(f"{host.name} to be ready", poll, self.clock, self.reporter, timeout_s=timeout_s)
 
-    def _not_ready(self, host: Host, script: str) -> str | None:
+    def _poll_boot(self, host: Host, script: str) -> Pending | None:
         try:
             done = self.ssh.run(
                 host, script, timeout_s=FACTS_TIMEOUT_S, what="waiting for the boot", check=False
             )
         except (UnavailableError, DeadlineError) as error:
-            return "; ".join([error.message, *error.details[-1:]])
+            return Pending("; ".join([error.message, *error.details[-1:]]))
         state = done.stdout.strip()
         if state not in ("running", "degraded"):
-            return f"the boot is {state or 'not over'}"
-        return None if done.status == 0 else "MariaDB does not answer"
+            return Pending(f"the boot is {state or 'not over'}")
+        return None if done.status == 0 else Pending("MariaDB does not answer")
 
     def read_files(self, host: Host, others: Sequence[Host] = ()) -> FrontEndFiles:
         """Read what a backup needs besides the database.

@@ -13,14 +13,13 @@ from onebaton.node.oned_log import hide_secrets
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
+from onebaton.waiting import Pending, wait_for
 
 SHORT_TIMEOUT_S = 30.0
 #: On an overloaded machine ``oned`` gives up if a driver loads too slowly.
 START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
 ADMIT_AFTER_S = 60
-#: Seconds between two looks while waiting.
-LOOK_S = 0.5
 #: This much of a stop's time is reserved for SIGKILL and cleaning up.
 LAST_RESORT_S = 30.0
 #: Seconds in which a server that is stopped for good answers requests in progress.
@@ -74,18 +73,19 @@ class OnedService:
 
     def _try_start(self, host: Host, timeout_s: float) -> Mapping[str, str] | None:
         """Start the unit and wait for its API; the unit's state if ``oned`` ends instead."""
-        deadline = self.clock.monotonic() + timeout_s
         script = shell.script("node/start.sh", address=host.address)
         self._run_slow(host, script, "starting opennebula.service")
-        while True:
+
+        def poll() -> dict[str, str] | Pending | None:
             seen = self._look(host)
             if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
                 return None
             ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
             is_idle = seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")
-            if ended or is_idle or "given_up" in seen:
-                return seen
-            self._wait(deadline, f"oned on {host.name} to start", seen["SubState"])
+            return seen if ended or is_idle or "given_up" in seen else Pending(seen["SubState"])
+
+        what = f"oned on {host.name} to start"
+        return wait_for(what, poll, self.clock, self.reporter, timeout_s=timeout_s)
 
     def start_waiting(
         self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
@@ -253,14 +253,3 @@ class OnedService:
         """Run a script that reloads systemd, which is slow on a machine where a start is."""
         timeout_s = SHORT_TIMEOUT_S + self.config.rollout.timeouts.start_s
         self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what)
-
-    def _wait(self, deadline: float, what: str, seen: str) -> None:
-        """Report what is waited for, and sleep; DeadlineError if the deadline is over."""
-        if self.clock.monotonic() > deadline:
-            raise DeadlineError(
-                f"timed out waiting for {what}",
-                details=[f"last seen: {seen}"],
-                resolution="Look at the machine, then run the same command again.",
-            )
-        self.reporter.progress(f"waiting for {what} ({seen})")
-        self.clock.sleep(LOOK_S)

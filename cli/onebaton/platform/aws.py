@@ -42,13 +42,13 @@ from onebaton.platform.nodes import (
     require_addresses,
     spec_from,
     user_data,
-    wait_until,
 )
 from onebaton.platform.terraform import Resource, S3Backend
 from onebaton.ports import Clock, Reporter
 from onebaton.process import Completed
 from onebaton.state import aws_session
 from onebaton.templates import part
+from onebaton.waiting import Pending, wait_for
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client
@@ -420,25 +420,30 @@ class AwsPlatform(TerraformPlatform):
 
     def _wait_started(self, machine: str, image: str) -> None:
         """Wait until a trial's instance runs. If EC2 cannot start it, it terminates it at once."""
-        state = "pending"
+        resolution = "Check that platform.instance_type fits the image's architecture."
 
-        def is_decided() -> bool:
-            nonlocal state
+        def poll() -> Pending | None:
             # EC2 may not show a new instance yet.
             mine = named("instance-id", machine)
-            for item in self._ec2.call("look at the trial", lambda ec2: find_instances(ec2, mine)):
-                state = item["State"]["Name"]
-            self._reporter.progress(f"waiting for {machine} to start; it is {state}")
-            return state in ("running", *_ENDING)
+            found = self._ec2.call("look at the trial", lambda ec2: find_instances(ec2, mine))
+            state = found[-1]["State"]["Name"] if found else "pending"
+            reason = f"instance {machine} is {state}"
+            if state in _ENDING:
+                raise DeadlineError(
+                    f"the image {image} did not start", details=[reason], resolution=resolution
+                )
+            return None if state == "running" else Pending(reason)
 
         timeout_s = self._settings.timeouts.trial_s
-        wait_until(is_decided, self._clock, timeout_s=timeout_s)
-        if state != "running":
-            raise DeadlineError(
-                f"the image {image} did not start",
-                details=[f"instance {machine} is {state}; it has {timeout_s:g} s to start"],
-                resolution="See that platform.instance_type fits the image's architecture.",
-            )
+        wait_for(
+            f"the image {image} to start",
+            poll,
+            self._clock,
+            self._reporter,
+            timeout_s=timeout_s,
+            interval_s=3,
+            resolution=resolution,
+        )
 
     def _clear_trials(self, started: Sequence[str] = ()) -> None:
         """End all trials of this cluster. No other run needs them: only one can hold the lock.

@@ -12,14 +12,14 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from onebaton.config.schema import AwsConfig
-from onebaton.errors import ConfigError, DeadlineError, OnebatonError, RefusedError, StepFailedError
+from onebaton.errors import ConfigError, OnebatonError, RefusedError, StepFailedError
 from onebaton.image.packer import Packer
 from onebaton.image.recipe import Recipe
 from onebaton.model import Image
-from onebaton.platform.nodes import wait_until
 from onebaton.ports import Clock, Reporter
 from onebaton.state import aws_session
 from onebaton.templates import hcl
+from onebaton.waiting import Pending, wait_for
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client
@@ -64,20 +64,22 @@ def wait_for_end(
     ec2: Service[EC2Client], reporter: Reporter, clock: Clock, *filters: FilterTypeDef
 ) -> None:
     """Wait until instances that pass all filters are gone; raises DeadlineError if one remains."""
-    ending: list[str] = []
 
-    def ended() -> bool:
+    def poll() -> Pending | None:
         found = ec2.call("look at instances", lambda client: find_instances(client, *filters))
-        ending[:] = [i["InstanceId"] for i in found if i["State"]["Name"] != "terminated"]
-        if ending:
-            reporter.progress(f"waiting for the end of {', '.join(ending)}")
-        return not ending
+        left = [i["InstanceId"] for i in found if i["State"]["Name"] != "terminated"]
+        return Pending(", ".join(left)) if left else None
 
-    if not wait_until(ended, clock, timeout_s=END_TIMEOUT_S):
-        raise DeadlineError(
-            f"{', '.join(ending)} did not end within {END_TIMEOUT_S:g} s",
-            resolution="See in the EC2 console what keeps it; then run the same command again.",
-        )
+    resolution = "Find the cause in the EC2 console, then run the same command again."
+    wait_for(
+        "instances to terminate",
+        poll,
+        clock,
+        reporter,
+        timeout_s=END_TIMEOUT_S,
+        interval_s=3,
+        resolution=resolution,
+    )
 
 
 class AwsImages:

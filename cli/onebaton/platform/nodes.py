@@ -7,7 +7,7 @@ specification changes is replaced.
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
@@ -35,6 +35,7 @@ from onebaton.model import (
 )
 from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
 from onebaton.ports import Clock, Reporter, TrialNode
+from onebaton.waiting import Pending, wait_for
 
 QUESTION_TIMEOUT_S = 30.0
 
@@ -311,18 +312,6 @@ def require_taken_over_only(changes: Iterable[RecordedChange], parts: Sequence[s
         )
 
 
-def wait_until(
-    done: Callable[[], bool], clock: Clock, *, timeout_s: float, pause_s: float = 3.0
-) -> bool:
-    """Call ``done`` until it returns ``True``; returns ``False`` if the time is up before that."""
-    deadline = clock.monotonic() + timeout_s
-    while not done():
-        if clock.monotonic() >= deadline:
-            return False
-        clock.sleep(pause_s)
-    return True
-
-
 class TerraformPlatform(ABC):
     """Implements :class:`~onebaton.ports.Platform` with a Terraform module.
 
@@ -567,13 +556,12 @@ class TerraformPlatform(ABC):
 
         :raises StepFailedError: naming every node that is missing, left over or stopped.
         """
-        wrong: list[str] = []
 
-        def settled() -> bool:
+        def settled() -> Pending | None:
             inventory = self._inventory()
             found = {node.spec: node.state for node in inventory.nodes()}
             names = {spec.name for spec in wanted}
-            wrong[:] = [
+            wrong = [
                 *(f"{name} still exists" for name in inventory.unknown if name not in names),
                 *(f"{spec.name} is missing" for spec in wanted if spec not in found),
                 *(f"{spec.name} is still there" for spec in found if spec not in set(wanted)),
@@ -583,16 +571,18 @@ class TerraformPlatform(ABC):
                     if spec.name in todo.made and state is not NodeState.RUNNING
                 ),
             ]
-            if wrong:
-                self._reporter.progress("waiting for the platform to show the changes")
-            return not wrong
+            return Pending("; ".join(wrong)) if wrong else None
 
-        if not wait_until(settled, self._clock, timeout_s=self.shown_s):
-            raise StepFailedError(
-                "the platform does not show the nodes as planned",
-                details=wrong,
-                resolution="Run the same command again: it goes on from what is there.",
-            )
+        what = "the platform to show the nodes as planned"
+        wait_for(
+            what,
+            settled,
+            self._clock,
+            self._reporter,
+            timeout_s=self.shown_s,
+            interval_s=3,
+            error=StepFailedError,
+        )
 
     def _wait_booted(
         self,
@@ -610,20 +600,20 @@ class TerraformPlatform(ABC):
         :param way_out: what to do if the machine does not boot in time.
         :raises DeadlineError: if it does not boot in time.
         """
-        said = "nothing yet"
 
-        def booted() -> bool:
-            nonlocal said
-            self._reporter.progress(f"waiting for {image} to boot; systemd says: {said}")
+        def poll() -> Pending | None:
             try:
-                said = trial.run(question, timeout_s=QUESTION_TIMEOUT_S)[1].strip()
+                state = trial.run(question, timeout_s=QUESTION_TIMEOUT_S)[1].strip()
             except (UnavailableError, DeadlineError) as error:
-                said = error.message
-            return said in ("running", "degraded")
+                return Pending(error.message)
+            return None if state in ("running", "degraded") else Pending(f"systemd says: {state}")
 
-        if not wait_until(booted, self._clock, timeout_s=timeout_s, pause_s=pause_s):
-            raise DeadlineError(
-                f"the image {image} did not boot within {timeout_s:g} s",
-                details=[f"systemctl is-system-running: {said}"],
-                resolution=way_out,
-            )
+        wait_for(
+            f"the image {image} to boot",
+            poll,
+            self._clock,
+            self._reporter,
+            timeout_s=timeout_s,
+            interval_s=pause_s,
+            resolution=way_out,
+        )

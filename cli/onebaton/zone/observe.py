@@ -23,6 +23,7 @@ from onebaton.model import (
     RaftState,
     RaftStatus,
     Server,
+    Unknown,
     World,
     Zone,
     machine_of,
@@ -69,7 +70,7 @@ def observe_nodes(platform: Platform, frontends: FrontEnds) -> World:
     """Observe the nodes alone, if no server answers for the zone."""
     nodes = platform.nodes()
     found = frontends.facts_of([node.host for node in nodes])
-    facts = {name: one for name, one in found.items() if not isinstance(one, str)}
+    facts = {name: one for name, one in found.items() if not isinstance(one, Unknown)}
     return World.without_zone(nodes, facts)
 
 
@@ -139,7 +140,7 @@ class Observer:
                 for name in others
                 if name not in taken and isinstance(found := facts.get(name), FrontEndFacts)
             },
-            unseen={name: why for name, why in facts.items() if isinstance(why, str)},
+            unseen={name: one.reason for name, one in facts.items() if isinstance(one, Unknown)},
             records_per_second=rate,
             prior=self.prior,
             read_at=read_at,
@@ -244,7 +245,7 @@ class Observer:
 
     def _ask_all(
         self, servers: Sequence[Server], nodes: Sequence[Node]
-    ) -> tuple[dict[Server, ServerAnswer], dict[str, FrontEndFacts | str]]:
+    ) -> tuple[dict[Server, ServerAnswer], dict[str, FrontEndFacts | Unknown]]:
         """Ask all servers by their API and all running machines over ssh, at the same time."""
         off = {node.host for node in nodes if node.state is not NodeState.RUNNING}
         hosts = [machine_of(server, nodes) for server in servers]
@@ -441,7 +442,7 @@ def _member(
     answer: ServerAnswer,
     leader: Leader | None,
     nodes: Sequence[Node],
-    facts: Mapping[str, FrontEndFacts | str],
+    facts: Mapping[str, FrontEndFacts | Unknown],
 ) -> Member:
     found = facts.get(machine_of(server, nodes).name)
     known = found if isinstance(found, FrontEndFacts) else None

@@ -27,6 +27,7 @@ from onebaton.model import (
     Schema,
     Secret,
     Server,
+    Unknown,
     WaitingState,
     Zone,
 )
@@ -301,13 +302,13 @@ class FakeFrontEnds:
             waiting=machine.waiting,
         )
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
-        seen: dict[str, FrontEndFacts | str] = {}
+    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
+        seen: dict[str, FrontEndFacts | Unknown] = {}
         for host in hosts:
             try:
                 seen[host.name] = self.facts(host)
             except OnebatonError as error:
-                seen[host.name] = error.message
+                seen[host.name] = Unknown(error.message)
         return seen
 
     def wait_ready(self, host: Host, *, timeout_s: float) -> None:

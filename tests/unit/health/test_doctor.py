@@ -10,7 +10,7 @@ from tests.fakes.wanted import next_release, wanted
 from onebaton.health.check import Case
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import in_the_way, spared
-from onebaton.model import Examination, Transients
+from onebaton.model import Examination, Transients, Unknown
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import Finding
 from onebaton.rollout.situation import Situation
@@ -19,7 +19,7 @@ from onebaton.rollout.situation import Situation
 def looked_at(lab: Lab, **others: Examination) -> Checkup:
     """Sound machines, but for some."""
     ids = tuple(sorted(s.id for s in lab.servers))
-    machines: dict[str, Examination | str] = {s.name: sound() for s in lab.servers} | others
+    machines: dict[str, Examination | Unknown] = {s.name: sound() for s in lab.servers} | others
     readings = {i: Reading(lab.term, ids, "6.10.0") for i in ids}
     return Checkup(2.0, machines, readings, Transients((), 1, complete=True))
 

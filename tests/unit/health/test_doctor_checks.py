@@ -24,6 +24,7 @@ from onebaton.model import (
     Transient,
     Transients,
     Undecided,
+    Unknown,
 )
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import GATES
@@ -39,12 +40,12 @@ B, W, U = Verdict.BLOCKER, Verdict.WARNING, Verdict.UNKNOWN
 class Patient(SeenZone):
     """A zone that the tests break: z-a1 (server 0) leads, z-a2 and z-a3 follow."""
 
-    machines: dict[str, Examination | str]
+    machines: dict[str, Examination | Unknown]
     readings: dict[int, Reading]
     transients: Transients | None = NOTHING_IN_FLIGHT
     baked: bool = True
     under_way: UnderWay = AT_REST
-    changes: tuple[ConfigChange, ...] | str = ()
+    changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
 
     def machine(self, name: str, **changes: object) -> None:
@@ -153,7 +154,7 @@ def other_secret(p: Patient) -> None:
 
 
 def unread(p: Patient) -> None:
-    p.changes = "no answer"
+    p.changes = Unknown("no answer")
 
 
 def leader_says(version: str) -> Callable[[Patient], None]:
@@ -188,7 +189,7 @@ def no_vip(p: Patient) -> None:
 
 def no_ssh(p: Patient) -> None:
     p.lab.named("z-a2").ssh = False
-    p.machines["z-a2"] = "z-a2 does not answer over ssh"
+    p.machines["z-a2"] = Unknown("z-a2 does not answer over ssh")
 
 
 def no_image(p: Patient) -> None:

@@ -14,7 +14,7 @@ from tests.fakes.wanted import wanted
 from onebaton import shell
 from onebaton.errors import StepFailedError
 from onebaton.health.checkup import Reading, check_up
-from onebaton.model import Transient
+from onebaton.model import Transient, Unknown
 from onebaton.node import facts
 from onebaton.zone.api import image_state, vm_state
 
@@ -216,7 +216,7 @@ def test_a_checkup_asks_every_machine_once_and_every_server_again_after_the_wind
 
     assert examiner.calls == [("z-a1", "z-a2", "z-a3")]
     assert seen.examinations["z-a1"] == sound()
-    assert seen.examinations["z-a3"] == "z-a3 does not answer over ssh"
+    assert seen.examinations["z-a3"] == Unknown("z-a3 does not answer over ssh")
     assert seen.readings == {0: Reading(2, (0, 1, 2), "6.10.0"), 1: Reading(9, (0, 1, 2), "6.10.0")}
     assert seen.transients is not None
     assert seen.transients.found == (Transient("VM", 4, "v", "BOOT"),)

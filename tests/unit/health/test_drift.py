@@ -13,7 +13,7 @@ from tests.fakes.wanted import ELSEWHERE, image, next_release, wanted
 from onebaton.cutover.cut import CutOver
 from onebaton.errors import RefusedError
 from onebaton.health.drift import Drift, Sight, drift_view, look_closer
-from onebaton.model import Health, NodeState, Prior, PriorPhase, RaftState, Schema
+from onebaton.model import Health, NodeState, Prior, PriorPhase, RaftState, Schema, Unknown
 from onebaton.node.facts import Configured
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import AT_REST, UnderWay, goal_of
@@ -28,7 +28,7 @@ class Place(SeenZone):
     """A zone on the image that is wanted: z-a1 (server 0) leads, z-a2 and z-a3 follow."""
 
     goal: Wanted
-    machines: dict[str, Configured | str]
+    machines: dict[str, Configured | Unknown]
     unbaked: str = ""
     channel: str | None = None
     revoked: dict[str, str] = field(default_factory=dict)
@@ -186,7 +186,7 @@ def remotes(p: Place) -> None:
 
 
 def unread(p: Place) -> None:
-    p.machines["z-a2"] = "z-a2 does not answer over ssh"
+    p.machines["z-a2"] = Unknown("z-a2 does not answer over ssh")
 
 
 def secrets(p: Place) -> None:

@@ -25,6 +25,7 @@ from onebaton.model import (
     RaftState,
     Schema,
     Server,
+    Unknown,
     World,
     Zone,
 )
@@ -49,13 +50,13 @@ FACTS = FrontEndFacts(
 class Machines:
     """``facts_of`` of the port FrontEnds; what it was asked for is kept."""
 
-    def __init__(self, **facts: FrontEndFacts | str) -> None:
+    def __init__(self, **facts: FrontEndFacts | Unknown) -> None:
         self.facts = facts
         self.asked: list[Host] = []
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | str]:
+    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
         self.asked += hosts
-        return {h.name: self.facts.get(h.name, "no answer over ssh") for h in hosts}
+        return {h.name: self.facts.get(h.name, Unknown("no answer over ssh")) for h in hosts}
 
     def stored_zone(self, host: Host) -> NoReturn:
         raise UnavailableError(f"MariaDB does not answer on {host.name}")

@@ -17,6 +17,7 @@ from onebaton.rollout.steps.proof import (
     write_once,
 )
 from onebaton.rollout.steps.step import Site, Step, host_of, member_named, put_down, require_leads
+from onebaton.waiting import Pending
 
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier
 #: ones reach every follower (12 to 18 ms a record), so that none is ahead of the chosen server.
@@ -126,14 +127,14 @@ class HandOver(Step):
         """
         endpoint = member_named(world, self.to_server).server.endpoint
 
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             ahead = require_leads(site, self.from_server)
             lag = ahead.log_index - site.api.raft_status(endpoint).log_index
-            return True if lag <= LEVEL_RECORDS else f"{lag} records behind"
+            return True if lag <= LEVEL_RECORDS else Pending(f"{lag} records behind")
 
         site.wait_for(
             f"{self.to_server} to be level with {self.from_server.name}",
-            look,
+            poll,
             timeout_s=site.timeouts.catch_up_s,
             interval_s=0.1,
         )

@@ -28,6 +28,7 @@ from onebaton.model import (
 )
 from onebaton.parallel import on_all
 from onebaton.rollout.steps.step import Site, require_leads
+from onebaton.waiting import Pending
 from onebaton.zone.probe import CHECK_PREFIX
 
 #: How often a comparison with a stopped copy is repeated while the source has records pending.
@@ -43,18 +44,18 @@ def _require_reached(site: Site, leader: Host, host: Host, server: Server) -> No
     """
     ports = _raft_ports(site, server)
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         # The new machine first: it announces its address, which another one may have had before.
         for one, other in ((host, leader), (leader, host)):
             silent = site.frontends.unreached(one, other, ports)
             if silent:
-                return f"{other.name} does not answer {one.name} on port {_join(silent)}"
+                return Pending(f"{other.name} does not answer {one.name} on port {_join(silent)}")
         return True
 
     try:
         site.wait_for(
             f"{leader.name} and {host.name} to reach each other",
-            look,
+            poll,
             timeout_s=site.timeouts.election_s,
         )
     except DeadlineError as error:
@@ -99,13 +100,13 @@ def leads(site: Site, server: Server) -> bool:
 
 
 def wait_leads(site: Site, server: Server, *, interval_s: float = 0.5) -> None:
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         state = site.api.raft_status(server.endpoint).state
-        return state is RaftState.LEADER or state.name.lower()
+        return state is RaftState.LEADER or Pending(state.name.lower())
 
     site.wait_for(
         f"{server.name} to lead",
-        look,
+        poll,
         timeout_s=site.timeouts.election_s,
         interval_s=interval_s,
         through_refusals=True,
@@ -117,7 +118,7 @@ def wait_leads_alone(site: Site, host: Host) -> None:
     endpoint = site.endpoint(host.address)
     woken_at: float | None = None
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         nonlocal woken_at
         own = site.api.raft_status(endpoint)
         now = site.clock.monotonic()
@@ -126,11 +127,11 @@ def wait_leads_alone(site: Site, host: Host) -> None:
             # No other server can lead. An empty heartbeat ends its warm-up of 15 s early.
             site.api.heartbeat(endpoint, own.term + 1)
             woken_at = now
-        return own.state is RaftState.LEADER or own.state.name.lower()
+        return own.state is RaftState.LEADER or Pending(own.state.name.lower())
 
     site.wait_for(
         f"{host.name} to lead its zone",
-        look,
+        poll,
         timeout_s=site.timeouts.election_s,
         interval_s=0.2,
         through_refusals=True,
@@ -157,14 +158,14 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
     """
     in_a_row = 0
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         nonlocal in_a_row
         seen_before, in_a_row = in_a_row, 0
         ahead = require_leads(site, leader)
         try:
             own = site.api.raft_status(member.endpoint)
         except ZoneRefusal as refusal:
-            return refusal.message
+            return Pending(refusal.message)
         lag = ahead.log_index - own.log_index
         if own.server_id != member.id:
             raise StepFailedError(
@@ -172,16 +173,18 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
                 resolution="Its oned.conf is wrong; run the same command again to rewrite it.",
             )
         if own.state not in (RaftState.FOLLOWER, RaftState.LEADER) or own.term != ahead.term:
-            return f"{own.state.name.lower()} in term {own.term}, the leader's is {ahead.term}"
+            return Pending(
+                f"{own.state.name.lower()} in term {own.term}, the leader's is {ahead.term}"
+            )
         if lag > site.gates.max_lag_records:
-            return f"{lag} records behind"
+            return Pending(f"{lag} records behind")
         in_a_row = seen_before + 1
         if in_a_row < site.gates.caught_up_in_a_row:
-            return f"caught up, seen {in_a_row} of {site.gates.caught_up_in_a_row} times"
+            return Pending(f"caught up, seen {in_a_row} of {site.gates.caught_up_in_a_row} times")
         return True
 
     site.wait_for(
-        f"{member.name} to catch up", look, timeout_s=site.timeouts.catch_up_s, interval_s=0.1
+        f"{member.name} to catch up", poll, timeout_s=site.timeouts.catch_up_s, interval_s=0.1
     )
 
 
@@ -216,8 +219,8 @@ def _is_slow(member: Member) -> bool:
     return member.raft.state is RaftState.FOLLOWER
 
 
-def _has_list(site: Site, server: Server, listed: Sequence[Server]) -> bool | str:
-    return {*site.api.zone(server.endpoint).servers} == {*listed} or "it has another one"
+def _has_list(site: Site, server: Server, listed: Sequence[Server]) -> bool | Pending:
+    return {*site.api.zone(server.endpoint).servers} == {*listed} or Pending("it has another one")
 
 
 def wait_listed_by(site: Site, host: Host, server: Server) -> None:
@@ -225,7 +228,7 @@ def wait_listed_by(site: Site, host: Host, server: Server) -> None:
     endpoint = site.endpoint(host.address)
     site.wait_for(
         f"{host.name} to list {server.name}",
-        lambda: server in site.api.zone(endpoint).servers or "it does not yet",
+        lambda: server in site.api.zone(endpoint).servers or Pending("it does not yet"),
         timeout_s=site.timeouts.catch_up_s,
         interval_s=0.1,
     )
@@ -265,17 +268,19 @@ def write_once(site: Site, endpoint: str) -> None:
 def wait_one_vip_holder(site: Site, expected: Host) -> None:
     """Wait until the expected machine, and no other, holds the zone's virtual IPs."""
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         world = site.observe()
         holders, missing = world.vip_holders, world.missing_vips
         if holders == (expected.name,) and missing:
-            return f"{', '.join(missing)} is still to come"
-        return holders == (expected.name,) or f"held by {', '.join(holders) or 'no machine'}"
+            return Pending(f"{', '.join(missing)} is still to come")
+        return holders == (expected.name,) or Pending(
+            f"held by {', '.join(holders) or 'no machine'}"
+        )
 
     addresses = ", ".join(vip.address for vip in site.vips)
     site.wait_for(
         f"the virtual IP {addresses} to be on {expected.name} alone",
-        look,
+        poll,
         # The vendor's hook takes them one after the other.
         timeout_s=site.timeouts.election_s + HOOK_S * (len(site.vips) - 1),
     )
@@ -324,12 +329,14 @@ def require_parity(
     :raises TablesDifferError: if a table differs.
     """
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         (one, ours), (other, theirs) = site.frontends.checksums_at_equal_index(source, target)
         if one.last_applied != other.last_applied:
             # In a quiet zone, the one that is behind moves on only with the next write.
             write_once(site, site.vip_endpoint)
-            return f"{source.name} at {one.last_applied}, {target.name} at {other.last_applied}"
+            return Pending(
+                f"{source.name} at {one.last_applied}, {target.name} at {other.last_applied}"
+            )
         differing = differing_tables(ours, theirs)
         if differing:
             raise TablesDifferError(
@@ -346,7 +353,7 @@ def require_parity(
 
     site.wait_for(
         f"{target.name} and {source.name} at an equal log index",
-        look,
+        poll,
         timeout_s=site.timeouts.catch_up_s,
         interval_s=0.2,
     )
@@ -505,13 +512,13 @@ def require_parity_before_start(
 def wait_has_record(site: Site, server: Server, index: int) -> None:
     """Wait until a server's log reaches this index."""
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         reached = site.api.raft_status(server.endpoint).log_index
-        return reached >= index or f"it is at {reached}"
+        return reached >= index or Pending(f"it is at {reached}")
 
     site.wait_for(
         f"{server.name} to have record {index}",
-        look,
+        poll,
         timeout_s=site.timeouts.election_s,
         interval_s=0.1,
     )

@@ -24,6 +24,7 @@ from onebaton.rollout.steps.step import (
     with_nodes_made,
     without_nodes,
 )
+from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,11 +170,11 @@ class Destroy(Step):
         site.platform.apply(kept)
 
     def verify(self, site: Site, world: World) -> None:
-        def look() -> bool | str:
+        def poll() -> bool | Pending:
             left = self._left(site)
-            return f"{', '.join(left)} still there" if left else True
+            return Pending(f"{', '.join(left)} still there") if left else True
 
-        site.wait_for("old nodes to be gone", look, timeout_s=site.timeouts.boot_s)
+        site.wait_for("old nodes to be gone", poll, timeout_s=site.timeouts.boot_s)
 
     def _left(self, site: Site) -> list[str]:
         return sorted(n.spec.name for n in site.platform.nodes() if n.spec.name in self.names)

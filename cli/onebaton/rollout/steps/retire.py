@@ -29,6 +29,7 @@ from onebaton.rollout.steps.step import (
     with_nodes_made,
     without_nodes,
 )
+from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,14 +135,14 @@ def _is_listed(site: Site, world: World, server: Server) -> bool:
 def _wait_unlisted(site: Site, world: World, server: Server) -> None:
     leader = leader_of(world).server
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         state = site.api.raft_status(leader.endpoint).state
         if state is not RaftState.LEADER:
-            return f"{leader.name} is {state.name.lower()}"
+            return Pending(f"{leader.name} is {state.name.lower()}")
         listed = {one.id for one in site.api.zone(leader.endpoint).servers}
-        return "still listed" if server.id in listed else True
+        return Pending("still listed") if server.id in listed else True
 
-    site.wait_for(f"{server.name} to be out of the zone", look, timeout_s=site.timeouts.election_s)
+    site.wait_for(f"{server.name} to be out of the zone", poll, timeout_s=site.timeouts.election_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,16 +244,16 @@ def _wait_held_by_others(site: Site, leader: Server, leaving: Server) -> None:
     index = require_leads(site, leader).log_index
     needed = majority(len(servers))
 
-    def look() -> bool | str:
+    def poll() -> bool | Pending:
         term = require_leads(site, leader).term
         holding = [one.name for one in others if _holds(site, one, term, index)]
         if len(holding) >= needed:
             return True
-        return f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must"
+        return Pending(f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must")
 
     site.wait_for(
         f"{needed} of the other servers to hold record {index}",
-        look,
+        poll,
         timeout_s=site.timeouts.catch_up_s,
         interval_s=0.2,
     )

@@ -11,10 +11,10 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
-from onebaton.errors import DeadlineError, RefusedError, UnavailableError, ZoneRefusal
+from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model import (
     FrontEndFacts,
     Health,
@@ -38,8 +38,8 @@ from onebaton.ports import Clock, FrontEnds, Platform, Reporter, StandBy, ZoneAp
 from onebaton.rollout.situation import Situation, seeding_s
 from onebaton.state.store import Note
 from onebaton.views import PartRow
+from onebaton.waiting import Pending, T, wait_for
 
-T = TypeVar("T")
 #: FEDERATION/SERVER_ID of a server that runs alone, outside of any Raft group.
 SOLO_ID = -1
 #: What to do if the world is not as a step needs it.
@@ -116,43 +116,31 @@ class Site:
     def wait_for(
         self,
         what: str,
-        look: Callable[[], T | str],
+        poll: Callable[[], T | Pending],
         *,
         timeout_s: float,
         interval_s: float = 0.5,
         through_refusals: bool = False,
     ) -> T:
-        """Call ``look`` until it returns a result.
+        """As :func:`onebaton.waiting.wait_for`; a server that does not answer is asked again.
 
-        :param what: what is waited for, for messages.
-        :param look: returns the result, or a text that says what is still missing. If it raises
-            UnavailableError, because a server does not answer, it is called again.
-        :param through_refusals: also call it again if a server refuses, as all do during an
-            election. Otherwise a refusal (for instance of a wrong password) ends the wait.
-        :raises DeadlineError: if there is no result after ``timeout_s`` seconds.
+        :param through_refusals: also ask again if a server refuses, as all do during an election.
+            Otherwise a refusal (for instance of a wrong password) ends the wait.
         """
-        begin = self.clock.monotonic()
-        while True:
+        retried = (UnavailableError, ZoneRefusal) if through_refusals else (UnavailableError,)
+
+        def attempt() -> T | Pending:
             try:
-                seen = look()
-            except UnavailableError as error:
-                seen = error.message
-            except ZoneRefusal as error:
-                if not through_refusals:
-                    raise
-                seen = error.message
-            if not isinstance(seen, str):
-                return seen
-            self.watch()
-            waited = self.clock.monotonic() - begin
-            if waited >= timeout_s:
-                raise DeadlineError(
-                    f"waited {timeout_s:g} s in vain for {what}",
-                    details=[f"last seen: {seen}"],
-                    resolution="Look into it, then run the same command again: it goes on.",
-                )
-            self.reporter.progress(f"waiting for {what}: {seen} ({waited:.0f} s)")
-            self.clock.sleep(interval_s)
+                result = poll()
+            except retried as error:
+                result = Pending(error.message)
+            if isinstance(result, Pending):
+                self.watch()
+            return result
+
+        return wait_for(
+            what, attempt, self.clock, self.reporter, timeout_s=timeout_s, interval_s=interval_s
+        )
 
 
 class Step(ABC):

@@ -1,0 +1,45 @@
+"""Waits for a condition, with a deadline and progress messages."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeVar
+
+from onebaton.errors import DeadlineError, OnebatonError
+from onebaton.model import Member, Server
+from onebaton.ports import Clock, Reporter
+
+#: Never a string: the type checker then rejects a reason that is not wrapped in Pending.
+T = TypeVar("T", bound=int | Server | Member | dict[str, str] | None)
+
+
+@dataclass(frozen=True, slots=True)
+class Pending:
+    """The condition does not hold yet."""
+
+    reason: str
+
+
+def wait_for(
+    what: str,
+    poll: Callable[[], T | Pending],
+    clock: Clock,
+    reporter: Reporter,
+    *,
+    timeout_s: float,
+    interval_s: float = 0.5,
+    resolution: str = "Find the cause, then run the same command again to resume.",
+    error: type[OnebatonError] = DeadlineError,
+) -> T:
+    """Call ``poll`` until it returns a result; raise ``error`` after ``timeout_s`` seconds."""
+    begin = clock.monotonic()
+    while isinstance(result := poll(), Pending):
+        waited = clock.monotonic() - begin
+        if waited >= timeout_s:
+            raise error(
+                f"timed out after {timeout_s:g} s waiting for {what}",
+                details=[f"last seen: {result.reason}"],
+                resolution=resolution,
+            )
+        reporter.progress(f"waiting for {what}: {result.reason} ({waited:.0f} s)")
+        clock.sleep(interval_s)
+    return result
