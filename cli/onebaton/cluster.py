@@ -25,13 +25,13 @@ from onebaton.model import (
     MACHINES,
     UNKNOWN_SCHEMA,
     ConfigChange,
-    Host,
+    CutoverPhase,
+    CutoverRecord,
     Image,
     NodeState,
-    Prior,
-    PriorPhase,
     RaftHook,
     Secret,
+    SshTarget,
     Undecided,
     Unknown,
     World,
@@ -51,14 +51,14 @@ from onebaton.platform.podman import PodmanPlatform
 from onebaton.platform.podman_images import Podman
 from onebaton.ports import Hypervisors, Platform, Reporter, StandBy, Store, ZoneApi
 from onebaton.rollout import progress
-from onebaton.rollout.progress import Goal, UnderWay
-from onebaton.rollout.situation import Condemned, CutWish, Situation, Wanted
+from onebaton.rollout.progress import PendingChanges, RolloutRecord
+from onebaton.rollout.situation import CutoverOptions, DesiredState, Replacement, Situation
 from onebaton.rollout.stage_progress import Progress, progress_of
-from onebaton.rollout.steps.step import Site
+from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import current_step
 from onebaton.state.lock import holder
 from onebaton.state.secrets import keep_from_programs, resolve
-from onebaton.state.store import FolderStore, Note
+from onebaton.state.store import DirectoryStore, Note
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.observe import Observer, observe_nodes
 
@@ -157,12 +157,12 @@ class Cluster:
             self.config = load(own, version=options.version)
         keep_from_programs(*dict(secrets_in(self.config)).values())
         #: Folder of what stays on this machine.
-        self.local = self.config.local_folder
+        self.local = self.config.local_directory
         self._closing = closing
 
     def clone_folder(self, clone: str) -> Path:
         """Where a clone of this zone keeps what stays on this machine."""
-        return self.config.local_folder / "clones" / clone
+        return self.config.local_directory / "clones" / clone
 
     @cached_property
     def store(self) -> Store:
@@ -182,48 +182,48 @@ class Cluster:
         return f"{self.config.state}/{key}"
 
     @cached_property
-    def priors(self) -> Note[Prior]:
+    def cutover_note(self) -> Note[CutoverRecord]:
         """The record of the last cut-over."""
-        return progress.priors(self.store)
+        return progress.cutover_note(self.store)
 
     @cached_property
-    def goals(self) -> Note[Goal]:
+    def rollout_note(self) -> Note[RolloutRecord]:
         """The note of a rollout that is under way."""
-        return progress.goals(self.store)
+        return progress.rollout_note(self.store)
 
     @cached_property
     def stage_progress(self) -> Note[Progress]:
         return progress_of(self.store)
 
     @cached_property
-    def machines(self) -> Note[tuple[Host, ...]]:
+    def machines(self) -> Note[tuple[SshTarget, ...]]:
         """The zone's machines as they were seen last, on this machine."""
         return Note(
-            FolderStore(self.local),
-            tuple[Host, ...],
+            DirectoryStore(self.local),
+            tuple[SshTarget, ...],
             key=MACHINES,
             about="the list of machines seen last",
             resolution="Remove it: the next command writes it again.",
         )
 
     @cached_property
-    def condemned(self) -> Note[Condemned]:
+    def replacement(self) -> Note[Replacement]:
         """The note of a machine that is being replaced."""
-        return progress.condemnations(self.store)
+        return progress.replacement_note(self.store)
 
     def forget_rollout(self) -> None:
         """Remove the notes of a rollout that has ended."""
-        self.goals.forget()
+        self.rollout_note.forget()
         self.stage_progress.forget()
 
     def forget_changes(self) -> None:
         """Remove the notes of all changes that were begun in a generation that is gone."""
         self.forget_rollout()
-        self.condemned.forget()
-        self.priors.forget()
+        self.replacement.forget()
+        self.cutover_note.forget()
 
     @property
-    def under_way(self) -> UnderWay:
+    def under_way(self) -> PendingChanges:
         """What was begun and not finished, and the run that holds the lock."""
         owner = holder(self.store)
         run = ""
@@ -232,7 +232,7 @@ class Cluster:
             run = f"{owner}, at the step: {step}" if step else str(owner)
             if not owner.is_here:
                 run += "; if it died there, the same command with --break-lock goes on"
-        return UnderWay(self.goals.load(), self.condemned.load(), run)
+        return PendingChanges(self.rollout_note.load(), self.replacement.load(), run)
 
     @cached_property
     def catalogue(self) -> Catalogue:
@@ -315,9 +315,9 @@ class Cluster:
     def standby(self) -> StandBy:
         from onebaton.cutover.standby import SshStandBy
 
-        record = self.priors.load()
+        record = self.cutover_note.load()
         # A cut-over that was begun goes on with what was accepted for it.
-        begun = record is not None and record.phase is PriorPhase.CUTTING
+        begun = record is not None and record.phase is CutoverPhase.CUTTING
         accepted = record.accepted if record is not None and begun else ()
         return SshStandBy(
             self._new_nodes,
@@ -358,7 +358,7 @@ class Cluster:
 
         if self.config.clone is not None:
             return None
-        return CloudGuard(self.cloud, self.site, baselines(self.store), self.options.again(command))
+        return CloudGuard(self.cloud, self.ctx, baselines(self.store), self.options.again(command))
 
     def find_undecided(self, world: World) -> tuple[Undecided, ...]:
         """What the servers have and new nodes would lack, although nobody decided that."""
@@ -368,8 +368,8 @@ class Cluster:
             return ()
         members = sorted(world.members, key=lambda member: not member.is_leader)
         hosts = [member.host for member in members if member.facts is not None]
-        wanted, is_baked = self.wanted_or_unbaked
-        files = self.catalogue.configuration(wanted.image) if is_baked else None
+        desired, is_baked = self.desired_or_unbaked
+        files = self.catalogue.configuration(desired.image) if is_baked else None
         of_image = review_image(self.config, files, tuple(host.name for host in hosts))
         return (*review(take(self.ssh, hosts), self.config), *of_image)
 
@@ -414,14 +414,14 @@ class Cluster:
         return choose_image(self)
 
     @cached_property
-    def wanted(self) -> Wanted:
+    def desired(self) -> DesiredState:
         return self._wanting(self.image)
 
     @property
-    def wanted_or_unbaked(self) -> tuple[Wanted, bool]:
-        """As :attr:`wanted`, but also without a baked image; and whether there is one."""
+    def desired_or_unbaked(self) -> tuple[DesiredState, bool]:
+        """As :attr:`desired`, but also without a baked image; and whether there is one."""
         with contextlib.suppress(RefusedError):
-            return self.wanted, True
+            return self.desired, True
         version = self.config.image.version
         unbaked = Image(
             name=f"OpenNebula {version}",
@@ -436,12 +436,12 @@ class Cluster:
         )
         return self._wanting(unbaked), False
 
-    def _wanting(self, image: Image) -> Wanted:
+    def _wanting(self, image: Image) -> DesiredState:
         from onebaton.cutover.rehearse import newest_rehearsal
 
         config, rehearsal = self.config, newest_rehearsal(self.store, image)
         age_s = self.clock.now() - rehearsal.began_at if rehearsal is not None else 0.0
-        return Wanted(
+        return DesiredState(
             zone=config.zone.name,
             size=config.zone.size,
             strategy=config.rollout.strategy,
@@ -454,7 +454,7 @@ class Cluster:
             oned=config.oned,
             steered_timeout_ms=config.rollout.steered_election_timeout_ms,
             port=config.zone.port,
-            cut=CutWish(
+            cut=CutoverOptions(
                 way=self.options.cut or config.rollout.cut,
                 max_outage_s=config.rollout.max_outage_s,
                 rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,
@@ -468,9 +468,9 @@ class Cluster:
         )
 
     @cached_property
-    def site(self) -> Site:
+    def ctx(self) -> StepContext:
         config = self.config
-        return Site(
+        return StepContext(
             api=self.api,
             frontends=self.frontends,
             platform=self.platform,
@@ -485,17 +485,17 @@ class Cluster:
             timeouts=config.rollout.timeouts,
             gates=config.rollout.gates,
             standby=self.standby,
-            priors=self.priors,
+            cutover_note=self.cutover_note,
             database=config.database.name,
             accepted=frozenset(self.options.accepted),
             max_outage_s=config.rollout.max_outage_s,
         )
 
-    def check_up(self, world: World, *, window_s: float) -> Checkup:
+    def collect_checkup(self, world: World, *, window_s: float) -> Checkup:
         """Read what the doctor judges besides ``world``, over ``window_s`` seconds."""
-        from onebaton.health.checkup import check_up
+        from onebaton.health.checkup import collect_checkup
 
-        return check_up(
+        return collect_checkup(
             self.api,
             self.examiner.examine,
             world,
@@ -510,13 +510,13 @@ class Cluster:
 
         :returns: a text says why it is unknown whether the changes fit the wanted image.
         """
-        wanted, is_baked = self.wanted_or_unbaked
-        source = Situation(wanted, world).source
+        desired, is_baked = self.desired_or_unbaked
+        source = Situation(desired, world).source
         if source is None or not is_baked:
             return Unknown("there is no image yet" if source else "there is no server to look at")
-        files = self.catalogue.configuration(wanted.image)
+        files = self.catalogue.configuration(desired.image)
         if files is None:
-            short = wanted.image.short
+            short = desired.image.short
             return Unknown(f"{short} was baked by an earlier onebaton: bake again with --force")
         try:
             return self.frontends.changed_configuration(source.host, files)
@@ -548,7 +548,7 @@ class Cluster:
     def known_endpoints(self) -> tuple[str, ...]:
         """Endpoints to ask for the zone, in order; the last are noted of an unfinished rollout."""
         addresses = [str(a) for _, group in self.config.network.generations for a in group]
-        goal = self.goals.load()
+        goal = self.rollout_note.load()
         noted = goal.endpoints if goal is not None else ()
         return (self.vip_endpoint, *map(self.endpoint, addresses), *noted)
 
@@ -584,10 +584,10 @@ class Cluster:
             max_lag_records=self.config.rollout.gates.max_lag_records,
             clock=self.clock,
             rate_interval_s=rate_interval_s,
-            prior=self.priors.load(),
+            last_cutover=self.cutover_note.load(),
         )
 
-    def find_machines(self) -> tuple[Host, ...]:
+    def find_machines(self) -> tuple[SshTarget, ...]:
         """Machines of the zone's servers, and all other nodes that run.
 
         If no server or the platform does not answer, those that were seen last.
@@ -675,18 +675,18 @@ def list_candidates(cluster: Cluster) -> tuple[Image, ...]:
 
 def _find_begun(cluster: Cluster) -> tuple[str, str]:
     """Digest of the image that an unfinished change goes to, and why; both empty if none."""
-    from onebaton.backup.restore import restorings
+    from onebaton.backup.restore import restore_note
 
-    restoring = restorings(cluster.store).load()
+    restoring = restore_note(cluster.store).load()
     if restoring is not None and restoring.owns(cluster.platform.nodes()):
         return restoring.image_digest, "a restore to it did not come to its end"
-    goal, prior = cluster.goals.load(), cluster.priors.load()
+    goal, last_cutover = cluster.rollout_note.load(), cluster.cutover_note.load()
     if goal is not None and any(
         node.spec.image_digest == goal.digest for node in cluster.platform.nodes()
     ):
         return goal.digest, "the rollout to it did not come to its end"
-    if prior is not None and prior.phase is not PriorPhase.FINAL:
-        return prior.image_digest, "the cut-over to it is not final"
+    if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
+        return last_cutover.image_digest, "the cut-over to it is not final"
     return "", ""
 
 
@@ -708,7 +708,7 @@ def open_store(place: str, s3: S3Config) -> Store:
         from onebaton.state.s3 import S3Store
 
         return S3Store(place, s3)
-    return FolderStore(Path(place))
+    return DirectoryStore(Path(place))
 
 
 def _podman(cluster: Cluster, settings: schema.PodmanConfig) -> Platform:

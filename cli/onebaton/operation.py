@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
     from onebaton.cloud.guard import CloudGuard
     from onebaton.cluster import Cluster, Options
-    from onebaton.rollout.boundaries import Boundaries
+    from onebaton.rollout.boundaries import StageBoundaries
     from onebaton.rollout.plan import Plan
-    from onebaton.rollout.runner import Chronicle, Outcome
-    from onebaton.rollout.steps.step import Site, Step
+    from onebaton.rollout.runner import Outcome, RunRecorder
+    from onebaton.rollout.steps.step import Step, StepContext
     from onebaton.state.lock import Lock
     from onebaton.zone.probe import Probe
 
@@ -88,21 +88,21 @@ def warn_of_operations(cluster: Cluster, world: World, plan: Plan) -> None:
 
 
 def follow_up_drivers(
-    cluster: Cluster, chronicle: Chronicle, *, every: bool = False
+    cluster: Cluster, recorder: RunRecorder, *, every: bool = False
 ) -> tuple[Outcome, tuple[str, ...]]:
     """Update the drivers of the hypervisors if configured; otherwise say how to do that.
 
-    :param every: see :func:`~onebaton.rollout.drivers.tell_outdated`.
+    :param every: see :func:`~onebaton.rollout.drivers.report_outdated`.
     """
-    from onebaton.rollout.drivers import tell_outdated, update_drivers
+    from onebaton.rollout.drivers import report_outdated, update_drivers
 
     settings = cluster.config.rollout.hypervisors
     if cluster.config.clone is not None:
         # The hosts in its database are those of the zone that it copies.
         return "done", ()
     if not settings.sync:
-        return "done", tell_outdated(cluster.site, cluster.hypervisors, every=every)
-    return update_drivers(cluster.site, cluster.hypervisors, settings, chronicle, every=every)
+        return "done", report_outdated(cluster.ctx, cluster.hypervisors, every=every)
+    return update_drivers(cluster.ctx, cluster.hypervisors, settings, recorder, every=every)
 
 
 class Follower(Protocol):
@@ -123,7 +123,7 @@ class Change:
         self.run = run_id(cluster, command.split(maxsplit=1)[0])
         self._lock = lock
         self._command = command
-        self._chronicle: Chronicle | None = None
+        self._chronicle: RunRecorder | None = None
         self._probe: ServerProbe | None = None
 
     def require_lock(self) -> None:
@@ -149,26 +149,26 @@ class Change:
         decide: Callable[[World], Plan],
         *,
         probed: Literal["nothing", "vip", "servers"] = "nothing",
-        site: Site | None = None,
+        ctx: StepContext | None = None,
         followers: Sequence[Follower] = (),
-        staged: Callable[[threading.Event, Chronicle], Boundaries] | None = None,
-    ) -> Chronicle:
+        staged: Callable[[threading.Event, RunRecorder], StageBoundaries] | None = None,
+    ) -> RunRecorder:
         """Take steps until the plan is empty, or the run is to stop after a stage.
 
         A report is kept even if the run fails or is interrupted.
 
         :param probed: what is probed meanwhile; ``servers`` includes the virtual IP.
-        :param site: by default the cluster's.
+        :param ctx: by default the cluster's.
         :param staged: makes what happens between stages, if the run has any.
         """
-        from onebaton.rollout.runner import Chronicle, Clearance, Runner, stop_on_signals
+        from onebaton.rollout.runner import Clearance, Runner, RunRecorder, stop_on_signals
         from onebaton.state.journal import Journal
 
-        cluster, site = self.cluster, site or self.cluster.site
+        cluster, ctx = self.cluster, ctx or self.cluster.ctx
         times = _step_times(cluster)
         again = cluster.options.again(self._command)
-        chronicle = self._chronicle = self._chronicle or Chronicle(self.run, cluster.clock)
-        observe_site = site.observe
+        recorder = self._chronicle = self._chronicle or RunRecorder(self.run, cluster.clock)
+        observe_ctx = ctx.observe
 
         def before(step: Step) -> None:
             self.require_lock()
@@ -176,7 +176,7 @@ class Change:
                 follower.before(step)
 
         def seen(world: World) -> None:
-            chronicle.seen(world)
+            recorder.seen(world)
             for follower in followers:
                 follower.seen(world)
 
@@ -188,8 +188,8 @@ class Change:
             return plan
 
         def observe_in_step() -> World:
-            world = observe_site()
-            chronicle.seen(world)
+            world = observe_ctx()
+            recorder.seen(world)
             return world
 
         with _probe_zone(cluster, probed) as self._probe:
@@ -197,25 +197,25 @@ class Change:
                 followers = (self._probe, *followers)
             try:
                 with stop_on_signals(cluster.reporter) as stop:
-                    between = staged(stop, chronicle) if staged is not None else None
+                    between = staged(stop, recorder) if staged is not None else None
                     Runner(
-                        site=replace(site, observe=observe_in_step, require_lock=self.require_lock),
+                        ctx=replace(ctx, observe=observe_in_step, require_lock=self.require_lock),
                         reporter=cluster.reporter,
                         observe=observe,
                         decide=decide_and_expect,
                         journal=Journal(cluster.store, cluster.clock, self.run),
                         stop=stop,
-                        hand_back=again,
-                        chronicle=chronicle,
+                        resume_command=again,
+                        recorder=recorder,
                     ).run(
                         seen=seen,
                         before=before,
                         reached=between.reached if between else lambda _world, _plan: Clearance.GO,
                     )
             except (OnebatonError, KeyboardInterrupt) as error:
-                self._report_failure(chronicle, error, again)
+                self._report_failure(recorder, error, again)
                 raise
-        return chronicle
+        return recorder
 
     @cached_property
     def cloud(self) -> CloudGuard | None:
@@ -231,18 +231,20 @@ class Change:
         :param notes: for the report of a failure.
         :raises CloudError: if it does not work; a report is kept then.
         """
-        from onebaton.rollout.runner import Chronicle
+        from onebaton.rollout.runner import RunRecorder
 
         if self.cloud is None:
             return ()
         world = self.cluster.look()
         self.cloud.again = self.cluster.options.again(again or self._command)
         if strict or self.cloud.is_due(world):
-            chronicle = self._chronicle = self._chronicle or Chronicle(self.run, self.cluster.clock)
+            recorder = self._chronicle = self._chronicle or RunRecorder(
+                self.run, self.cluster.clock
+            )
             try:
-                self.cloud.verify(world, chronicle, strict=strict)
+                self.cloud.verify(world, recorder, strict=strict)
             except (OnebatonError, KeyboardInterrupt) as error:
-                self._report_failure(chronicle, error, self.cloud.again, notes)
+                self._report_failure(recorder, error, self.cloud.again, notes)
                 raise
         return tuple(self.cloud.warnings)
 
@@ -260,16 +262,16 @@ class Change:
         return tuple(self.cloud.warnings)
 
     def _report_failure(
-        self, chronicle: Chronicle, error: BaseException, again: str, notes: Sequence[str] = ()
+        self, recorder: RunRecorder, error: BaseException, again: str, notes: Sequence[str] = ()
     ) -> None:
         from onebaton.cloud.checks import CloudError
 
         cluster, word = self.cluster, self._command.split(maxsplit=1)[0]
-        chronicle.broken_off(error, again)
-        what = error.message if isinstance(error, CloudError) else f"{word} {chronicle.ending}"
+        recorder.record_failure(error, again)
+        what = error.message if isinstance(error, CloudError) else f"{word} {recorder.ending}"
         title = f"zone {cluster.config.zone.name}: {what}"
         try:
-            view = _keep_report(cluster, chronicle.view(title, self._gaps(), notes))
+            view = _keep_report(cluster, recorder.view(title, self._gaps(), notes))
         except OnebatonError as problem:
             # Only a warning: the error that ended the run must reach the operator.
             cluster.reporter.warn(f"no report was kept: {problem.message}")
@@ -287,11 +289,11 @@ class Change:
 
         :param nothing: further notes for a run that had nothing to do.
         """
-        chronicle = self._chronicle
-        if chronicle is None or not chronicle.is_worth_keeping:
+        recorder = self._chronicle
+        if recorder is None or not recorder.is_worth_keeping:
             said = ("nothing was to be done", *nothing)
             return ReportView(title, (), tuple(self._gaps()), said, self.run)
-        return _keep_report(self.cluster, chronicle.view(title, self._gaps(), notes))
+        return _keep_report(self.cluster, recorder.view(title, self._gaps(), notes))
 
 
 def _step_times(cluster: Cluster) -> dict[str, float]:

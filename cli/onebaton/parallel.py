@@ -8,7 +8,7 @@ from functools import partial
 from typing import TypeVar
 
 from onebaton.errors import OnebatonError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 
 K = TypeVar("K")
 T = TypeVar("T")
@@ -40,7 +40,9 @@ def call_each(
         pool.shutdown(wait=timeout_s is None)
 
 
-def on_each(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T | OnebatonError]:
+def on_each(
+    hosts: Sequence[SshTarget], work: Callable[[SshTarget], T]
+) -> dict[SshTarget, T | OnebatonError]:
     """Work on all machines at once, and wait for all; the result or the error of each.
 
     There is no deadline here: the work needs its own.
@@ -48,9 +50,9 @@ def on_each(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T | 
     return call_each({host: partial(work, host) for host in hosts})
 
 
-def on_all(hosts: Sequence[Host], work: Callable[[Host], T]) -> dict[Host, T]:
+def on_all(hosts: Sequence[SshTarget], work: Callable[[SshTarget], T]) -> dict[SshTarget, T]:
     """As :func:`on_each`, but raises the first error, once all have ended."""
-    done: dict[Host, T] = {}
+    done: dict[SshTarget, T] = {}
     for host, answer in on_each(hosts, work).items():
         if isinstance(answer, OnebatonError):
             raise answer

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from onebaton.cutover import rules as cutover
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.rules import CUT_GATES, duration
-from onebaton.model import PriorPhase, World, is_table
+from onebaton.model import CutoverPhase, World, is_table
 from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_open, same_schema_only
 from onebaton.rollout.plan import (
     Choice,
@@ -20,7 +20,7 @@ from onebaton.rollout.plan import (
     require_bearable,
 )
 from onebaton.rollout.progress import kept_generation
-from onebaton.rollout.situation import WAYS, CutWish, Situation, Wanted
+from onebaton.rollout.situation import WAYS, CutoverOptions, DesiredState, Situation
 from onebaton.rollout.steps.retire import Swap
 
 
@@ -60,7 +60,7 @@ class PlanView:
     carried: tuple[str, ...] = ()
 
 
-def plan_roll(wanted: Wanted, world: World) -> Plan:
+def plan_roll(desired: DesiredState, world: World) -> Plan:
     """Plan the steps that are left until only the wanted generation runs the zone.
 
     If the wanted image has another database schema, the plan is a cut-over
@@ -68,11 +68,11 @@ def plan_roll(wanted: Wanted, world: World) -> Plan:
 
     :raises RefusedError: with all gates that are shut, or if a step would lose the quorum.
     """
-    situation = Situation(wanted, world)
-    was_cut = world.prior is not None and world.prior.phase is PriorPhase.SERVED
+    situation = Situation(desired, world)
+    was_cut = world.last_cutover is not None and world.last_cutover.phase is CutoverPhase.SERVED
     if was_cut and (recovery := plan_recovery(situation)) is not None:
         return recovery
-    refuse_if_any(wanted.zone, [*same_schema_only(situation)], again="onebaton plan")
+    refuse_if_any(desired.zone, [*same_schema_only(situation)], again="onebaton plan")
     if situation.cutting:
         cutover.require_continuable(situation)
     elif situation.changes_schema:
@@ -89,44 +89,50 @@ def next_step(situation: Situation) -> Choice | None:
     return next_in_roll(situation)
 
 
-def describe_roll(wanted: Wanted, world: World, plan: Plan, *, dated: bool = False) -> PlanView:
+def describe_roll(
+    desired: DesiredState, world: World, plan: Plan, *, dated: bool = False
+) -> PlanView:
     """Describe the plan of a roll or a cut-over.
 
     :param dated: give dates instead of ages, for texts that are read later.
     """
-    situation = Situation(wanted, world)
-    way_back = kept_generation(world.prior)
+    situation = Situation(desired, world)
+    way_back = kept_generation(world.last_cutover)
     if situation.cutting or situation.changes_schema:
         view = _view(
-            wanted, world, plan, f"cut zone {wanted.zone} over", _cut_reason(situation, dated=dated)
+            desired,
+            world,
+            plan,
+            f"cut zone {desired.zone} over",
+            _cut_reason(situation, dated=dated),
         )
         way = next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
         warnings = () if situation.cutting else tuple(_cut_warnings(situation))
         return replace(
             view,
             strategy=f"cut-over, {WAYS[way]}",
-            warnings=(*warnings, *_driver_warnings(wanted, plan), *way_back),
+            warnings=(*warnings, *_driver_warnings(desired, plan), *way_back),
         )
     if len(plan):
         old, new = len(situation.old), len(situation.new)
         reason = (
             f"{old} of {old + new} servers are not on the wanted image"
             if old
-            else f"{new} of {wanted.size} servers are on the wanted image, and not all is done"
+            else f"{new} of {desired.size} servers are on the wanted image, and not all is done"
         )
     else:
         reason = "every server is on the wanted image, and nothing else is left"
-    view = _view(wanted, world, plan, f"roll zone {wanted.zone}", reason)
+    view = _view(desired, world, plan, f"roll zone {desired.zone}", reason)
     return replace(
         view,
         reason=f"{reason}{_rolled_in_clone(situation, dated=dated)}",
-        warnings=(*_swap_warnings(plan), *_driver_warnings(wanted, plan), *way_back),
+        warnings=(*_swap_warnings(plan), *_driver_warnings(desired, plan), *way_back),
     )
 
 
 def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:
     """How long the same roll took in a clone, if it was tried there."""
-    cut = situation.wanted.cut
+    cut = situation.desired.cut
     found = cut.rehearsal
     if found is None or found.measured_s is None:
         return ""
@@ -136,7 +142,7 @@ def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:
     )
 
 
-def _when(cut: CutWish, *, dated: bool) -> str:
+def _when(cut: CutoverOptions, *, dated: bool) -> str:
     """When the rehearsal was, as a date or an age."""
     if dated and cut.rehearsal is not None:
         return f"{datetime.fromtimestamp(cut.rehearsal.began_at, UTC):%Y-%m-%d %H:%M} UTC"
@@ -152,21 +158,21 @@ def _swap_warnings(plan: Plan) -> Iterator[str]:
         )
 
 
-def _driver_warnings(wanted: Wanted, plan: Plan) -> Iterator[str]:
-    if plan.steps and wanted.syncs_hypervisors:
+def _driver_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
+    if plan.steps and desired.syncs_hypervisors:
         yield "at its end, the drivers of the hypervisors are updated as well"
 
 
 def _cut_reason(situation: Situation, *, dated: bool) -> str:
     """Why a cut-over is needed, which migrators run, and the outage that a rehearsal forecasts."""
-    prior, image = situation.world.prior, situation.wanted.image
-    if prior is not None and situation.cutting:
+    last_cutover, image = situation.world.last_cutover, situation.desired.image
+    if last_cutover is not None and situation.cutting:
         return (
-            f"a cut-over from schema {prior.schema} to {image.schema} was begun on {prior.node}, "
-            "and goes on or is taken back"
+            f"a cut-over from schema {last_cutover.schema} to {image.schema} was begun on "
+            f"{last_cutover.node}, and goes on or is taken back"
         )
     text = f"the database schema changes from {situation.schema} to {image.schema}"
-    cut = situation.wanted.cut
+    cut = situation.desired.cut
     found = cut.rehearsal
     if found is None:
         return text
@@ -183,7 +189,7 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
 
 
 def _cut_warnings(situation: Situation) -> Iterator[str]:
-    cut = situation.wanted.cut
+    cut = situation.desired.cut
     found = cut.rehearsal
     if found is None:
         return
@@ -195,23 +201,27 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
     if cut.way == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"
         yield f"the plain way is taken, as the rehearsal did not prove the stand-by: {doubts}"
-    if situation.wanted.size > 1:
+    if situation.desired.size > 1:
         yield (
             "after the cut the zone is one server until the second has joined: it survives no "
             "failure meanwhile"
         )
 
 
-def _view(wanted: Wanted, world: World, plan: Plan, title: str, reason: str) -> PlanView:
-    leader, prior = world.leader, world.prior
+def _view(desired: DesiredState, world: World, plan: Plan, title: str, reason: str) -> PlanView:
+    leader, last_cutover = world.leader, world.last_cutover
     # During a cut-over no server may answer; its record tells which version the zone ran.
-    recorded = prior.version if prior is not None and prior.phase is PriorPhase.CUTTING else None
+    recorded = (
+        last_cutover.version
+        if last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
+        else None
+    )
     return PlanView(
         title=title,
-        strategy=wanted.strategy,
+        strategy=desired.strategy,
         reason=reason,
         from_version=leader.version if leader is not None else recorded,
-        to_version=wanted.image.version,
+        to_version=desired.image.version,
         steps=tuple(
             describe_step(number, transition) for number, transition in enumerate(plan, start=1)
         ),

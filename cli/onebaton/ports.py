@@ -15,7 +15,6 @@ from onebaton.model import (
     Batch,
     ConfigChange,
     FrontEndFacts,
-    Host,
     Hypervisor,
     Image,
     LogPosition,
@@ -27,11 +26,12 @@ from onebaton.model import (
     RaftStatus,
     Secret,
     Server,
+    SshTarget,
     StateIdentity,
     Transients,
     Unknown,
     VirtualMachine,
-    Written,
+    WritesSinceCut,
     Zone,
 )
 
@@ -104,10 +104,10 @@ class Platform(Protocol):
     def nodes(self) -> tuple[Node, ...]:
         """All nodes of this cluster, ordered by name: as they are now, not as recorded."""
 
-    def pending(self, wanted: Sequence[NodeSpec]) -> tuple[str, ...]:
+    def pending(self, desired: Sequence[NodeSpec]) -> tuple[str, ...]:
         """What :meth:`apply` would do, a line for each change; empty if nothing."""
 
-    def preview(self, wanted: Sequence[NodeSpec]) -> Preview:
+    def preview(self, desired: Sequence[NodeSpec]) -> Preview:
         """The same, with the change to each resource in Terraform's state. Changes nothing.
 
         :raises RefusedError: if it could not be applied.
@@ -116,8 +116,8 @@ class Platform(Protocol):
     def recorded(self) -> StateIdentity | None:
         """The version of Terraform's state; ``None`` before the first node."""
 
-    def apply(self, wanted: Sequence[NodeSpec]) -> None:
-        """Make the cluster's nodes exactly ``wanted``.
+    def apply(self, desired: Sequence[NodeSpec]) -> None:
+        """Make the cluster's nodes exactly ``desired``.
 
         Missing nodes are created, and surplus ones destroyed. Nodes that vanished or have another
         specification are replaced: the old machine goes first, because the new one gets its
@@ -223,32 +223,32 @@ class FrontEnds(Protocol):
     repeated after a crash.
     """
 
-    def facts(self, host: Host) -> FrontEndFacts:
+    def facts(self, host: SshTarget) -> FrontEndFacts:
         """All that a plan needs to know of a node, in one read-only round trip."""
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
+    def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         """Facts of several nodes at once, by name; for a node without facts, a text says why."""
 
-    def wait_ready(self, host: Host, *, timeout_s: float) -> None:
+    def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         """Wait until ssh answers, the boot is over and MariaDB runs.
 
         :raises RefusedError: if the machine has another host key than it should.
         """
 
-    def secret_digest(self, host: Host) -> str | None:
+    def secret_digest(self, host: SshTarget) -> str | None:
         """The digest of the node's secrets that its facts have too, at a fraction of their cost."""
 
-    def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
         """Give the targets the source's ``/var/lib/one/.one`` and ``/var/lib/one/.ssh``."""
 
-    def changed_configuration(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         """What an operator changed in the machine's configuration files.
 
         :param image: archive of an image's files, to see which of the changes fit them.
         """
 
     def inherit_configuration(
-        self, source: Host, targets: Sequence[Host], *, accepted: Collection[str]
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
     ) -> None:
         """Make what an operator changed in the source's configuration files on the targets too.
 
@@ -256,19 +256,24 @@ class FrontEnds(Protocol):
         :raises RefusedError: if a change of another file does not fit the targets' image.
         """
 
-    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         """Give the targets the carried files of the sources, and all that is declared.
 
         :param sources: if several have a file, the first one counts.
         """
 
-    def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         """Dump the source's database once, without locks, into every target at the same time."""
 
-    def log_position(self, host: Host) -> LogPosition: ...
+    def log_position(self, host: SshTarget) -> LogPosition: ...
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
+        self,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        up_to: int | None = None,
+        keep_list: bool = False,
     ) -> int:
         """Replay on the target the records that only the source has applied; says how many.
 
@@ -281,18 +286,20 @@ class FrontEnds(Protocol):
             the records in between.
         """
 
-    def stored_zone(self, host: Host) -> Zone:
+    def stored_zone(self, host: SshTarget) -> Zone:
         """The zone as the node's database has it, whether or not its ``oned`` answers."""
 
-    def table_checksums(self, host: Host) -> Checksums:
+    def table_checksums(self, host: SshTarget) -> Checksums:
         """Checksums of the tables that must be equal at this log position, in one snapshot."""
 
-    def checksums_at_equal_index(self, one: Host, other: Host) -> tuple[Checksums, Checksums]:
+    def checksums_at_equal_index(
+        self, one: SshTarget, other: SshTarget
+    ) -> tuple[Checksums, Checksums]:
         """The same of two nodes while they are written to; try again if the positions differ."""
 
     def configure(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server_id: int,
         election_timeout_ms: int,
@@ -303,30 +310,32 @@ class FrontEnds(Protocol):
         :param servers: the zone's servers, which ``oned`` reads at its next start.
         """
 
-    def create_database(self, host: Host) -> None:
+    def create_database(self, host: SshTarget) -> None:
         """Create a zone's first database, empty; RefusedError if there is one with tables in it."""
 
-    def set_password(self, host: Host, user: str, password: Secret) -> None:
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         """Write ``one_auth`` before the first start of a zone's first server.
 
         If oneadmin has no ssh key, it gets one: the zone needs it for its hypervisors.
         """
 
-    def unreached(self, source: Host, target: Host, ports: Sequence[int]) -> tuple[int, ...]:
+    def unreached(
+        self, source: SshTarget, target: SshTarget, ports: Sequence[int]
+    ) -> tuple[int, ...]:
         """Ports of the target that do not answer the source; a refused connection is an answer.
 
         The source announces its own address first, because its neighbours may still send to a
         machine that had this address before.
         """
 
-    def start(self, host: Host, *, timeout_s: float) -> None:
+    def start(self, host: SshTarget, *, timeout_s: float) -> None:
         """Unmask, enable and start ``opennebula.service``, and wait until its API listens.
 
         :raises StepFailedError: if ``oned`` ends instead, with what it said.
         """
 
     def start_waiting(
-        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
+        self, host: SshTarget, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
         """Begin to start a *waiting server*, which cannot disturb the zone however long it takes.
 
@@ -342,7 +351,7 @@ class FrontEnds(Protocol):
         """
 
     def wait_admissible(
-        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+        self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
         """Wait until a waiting server has started. If it does not, it is stopped and masked.
 
@@ -351,20 +360,20 @@ class FrontEnds(Protocol):
         :raises DeadlineError: if it takes too long.
         """
 
-    def admit(self, host: Host, *, term: int) -> None:
+    def admit(self, host: SshTarget, *, term: int) -> None:
         """Let other servers, and this tool, call a waiting server.
 
         :param term: the leader's; its future servers count as foreseen in this term.
         :raises StepFailedError: if it is not ready, or follows a leader already.
         """
 
-    def restart_alone(self, host: Host, server: Server) -> None:
+    def restart_alone(self, host: SshTarget, server: Server) -> None:
         """Kill a leader, make it the only server of its list, and start it, without waiting.
 
         It keeps every record of its log, and applies them when it leads again.
         """
 
-    def note_known(self, host: Host, servers: Sequence[Server]) -> None:
+    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
         """Note on a node which future servers its ``oned`` has known since its start.
 
         As long as its own server is not among them, it counts as knowing none.
@@ -373,7 +382,7 @@ class FrontEnds(Protocol):
             the servers that the zone does not list yet.
         """
 
-    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
+    def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         """Stop ``oned``, and remove its virtual IP and lock file.
 
         :param mask: stop it for good: the unit is masked, and ``oned`` killed after it answered the
@@ -382,10 +391,10 @@ class FrontEnds(Protocol):
         :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.
         """
 
-    def note_parked(self, host: Host, at: float | None) -> None:
+    def note_parked(self, host: SshTarget, at: float | None) -> None:
         """Note on the node when its server was parked; ``None`` if it is in service again."""
 
-    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+    def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         """Make a leader stop leading, at once and for good (``node/cut_off.sh``).
 
         New requests wait, and reach the next leader.
@@ -394,7 +403,7 @@ class FrontEnds(Protocol):
         :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.
         """
 
-    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
+    def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         """Stop a whole zone at once, so that nothing is acknowledged afterwards.
 
         The leader is stopped as by :meth:`cut_off_leader`. The others are masked at the same time,
@@ -410,7 +419,7 @@ class FrontEnds(Protocol):
 class Hypervisors(Protocol):
     """The zone's hypervisors, reached from its leader."""
 
-    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:
+    def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:
         """Those with drivers of another release than the leader's, by id.
 
         Hosts that an operator took offline are left out.
@@ -418,7 +427,7 @@ class Hypervisors(Protocol):
         :param every: all of them, because the database does not know which drivers they have.
         """
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
+    def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         """Copy the leader's drivers to these; whether all took them. The others stay outdated."""
 
 
@@ -433,7 +442,7 @@ class StandBy(Protocol):
     in the end. Every call may be repeated after a crash. Sources are only read.
     """
 
-    def begin(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         """Set the seeded database aside as the warm one, copy it, and migrate the whole copy.
 
         If an earlier call was interrupted, it begins anew.
@@ -445,7 +454,7 @@ class StandBy(Protocol):
         """
 
     def follow(
-        self, source: Host, host: Host, *, up_to: int | None = None, timeout_s: float
+        self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
         """Ship the log into the warm database, and bring the changes into the migrated one.
 
@@ -457,25 +466,27 @@ class StandBy(Protocol):
             record cannot be replayed.
         """
 
-    def prime(self, source: Host, host: Host, *, timeout_s: float) -> AbstractContextManager[None]:
+    def prime(
+        self, source: SshTarget, host: SshTarget, *, timeout_s: float
+    ) -> AbstractContextManager[None]:
         """Make the next :meth:`follow` in this block short: start its migrator, and ship the log.
 
         :param timeout_s: for the whole block.
         """
 
-    def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
+    def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
         """Tables in which rows that the last :meth:`follow` brought differ between both machines.
 
         Used after the old servers stopped. All other rows were compared before, so that this
         takes no longer in a large database.
         """
 
-    def warm_checksums(self, host: Host) -> Checksums:
+    def warm_checksums(self, host: SshTarget) -> Checksums:
         """``CHECKSUM TABLE`` of the warm database, as ``FrontEnds.table_checksums`` has it."""
 
     def hold(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server: Server,
         election_timeout_ms: int,
@@ -497,20 +508,20 @@ class StandBy(Protocol):
         :raises StepFailedError: if its fence leaks, or ``oned`` ends instead.
         """
 
-    def held_status(self, host: Host) -> RaftStatus | None:
+    def held_status(self, host: SshTarget) -> RaftStatus | None:
         """Raft's status of the held ``oned``, asked on its node; ``None`` if it does not answer.
 
         :raises UnavailableError: if the node itself is not reached.
         """
 
-    def heartbeat(self, host: Host, term: int) -> None:
+    def heartbeat(self, host: SshTarget, term: int) -> None:
         """Send the held ``oned`` one empty heartbeat.
 
         :raises UnavailableError: if it does not answer.
         :raises ZoneRefusal: if its own term is newer.
         """
 
-    def loosen(self, host: Host, *, server: Server) -> None:
+    def unfence(self, host: SshTarget, *, server: Server) -> None:
         """Remove the fence, and restore hooks and unit, while the last batch is brought over.
 
         The old servers are stopped by then. With its present server list, this one still cannot
@@ -520,8 +531,8 @@ class StandBy(Protocol):
         :raises StepFailedError: if no ``oned`` runs there, or another one than was held.
         """
 
-    def release(self, host: Host, *, server: Server) -> None:
-        """Do what :meth:`loosen` does, and give it its real server list: this server alone.
+    def release(self, host: SshTarget, *, server: Server) -> None:
+        """Do what :meth:`unfence` does, and give it its real server list: this server alone.
 
         From then on it can win its next election, even if this run dies.
 
@@ -529,7 +540,7 @@ class StandBy(Protocol):
         :raises StepFailedError: if no ``oned`` runs there, or another one than was held.
         """
 
-    def start(self, host: Host) -> None:
+    def start(self, host: SshTarget) -> None:
         """Start ``oned`` on its own database, which lists it alone, without waiting for it.
 
         Used by the plain cut-over, and for a released server that does not run any more.
@@ -540,30 +551,34 @@ class StandBy(Protocol):
     # If the run that cuts over dies, one generation serves again by itself. Which one is decided
     # on the new node: by `release` or `start`, or by an old server that asks there before them.
 
-    def open_decision(self, host: Host) -> str:
-        """Forget earlier decisions on this new node; its ssh host keys, for :meth:`safeguard`."""
+    def open_decision(self, host: SshTarget) -> str:
+        """Forget earlier decisions on this new node; returns its ssh host keys."""
 
-    def safeguard(self, old: Host, new: Host, *, host_keys: str, after_s: float) -> bool:
+    def arm_auto_restart(
+        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+    ) -> bool:
         """Have an old server start again after a time, unless the new one was released by then.
 
         :returns: whether the old server can ask the new node; if not, it will not start again.
         """
 
-    def relieve(self, old: Host) -> None:
-        """Undo :meth:`safeguard`: the old server will not start by itself."""
+    def cancel_auto_restart(self, old: SshTarget) -> None:
+        """Undo :meth:`arm_auto_restart`: the old server will not start by itself."""
 
-    def give_up(self, host: Host) -> None:
+    def give_up(self, host: SshTarget) -> None:
         """Decide that the old servers may start, because this node's server is stopped for good."""
 
-    def is_given_up(self, host: Host) -> bool:
+    def is_given_up(self, host: SshTarget) -> bool:
         """Whether the old servers were told to start again, in place of this node's server."""
 
     # The node's own database: the one with the configured name, migrated or not.
 
-    def list_alone(self, host: Host, *, server: Server) -> None:
+    def list_alone(self, host: SshTarget, *, server: Server) -> None:
         """Write a server list with this server alone, and the zone's state as enabled."""
 
-    def upgrade(self, host: Host, *, source: Host | None = None, timeout_s: float) -> OnedbRun:
+    def upgrade(
+        self, host: SshTarget, *, source: SshTarget | None = None, timeout_s: float
+    ) -> OnedbRun:
         """``onedb upgrade``, the plain way.
 
         :param source: a stopped server's machine with the same records: no table may have fewer
@@ -573,21 +588,21 @@ class StandBy(Protocol):
         :raises StepFailedError: if it fails, or loses rows.
         """
 
-    def written_since(self, host: Host, index: int) -> Written: ...
+    def written_since(self, host: SshTarget, index: int) -> WritesSinceCut: ...
 
-    def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
+    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
         """All virtual machines by id, except for those in the state DONE."""
 
-    def mark_complete(self, host: Host) -> None:
+    def mark_complete(self, host: SshTarget) -> None:
         """Mark the migrated copy as complete, so that the node counts as seeded."""
 
-    def settle(self, host: Host) -> None:
+    def settle(self, host: SshTarget) -> None:
         """Remove what only the cut-over needed: warm and batch databases, notes; if any.
 
         :raises RefusedError: if ``oned`` is held there still.
         """
 
-    def discard(self, host: Host) -> None:
+    def discard(self, host: SshTarget) -> None:
         """Stop and mask ``oned``, and remove fence, copies, notes and its database.
 
         :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.

@@ -25,9 +25,9 @@ from pathlib import Path
 import pytest
 from tests.e2e.conftest import remove_machines, wait_whole
 from tests.e2e.lab import ROOT, Lab
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.tool import AtOnce, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton import main as onebaton_main
 from onebaton import parallel
@@ -71,7 +71,7 @@ def calls_of(size: int) -> int:
     """Calls to the zone in one plan of a simulated zone."""
     with pytest.MonkeyPatch.context() as patch, tempfile.TemporaryDirectory() as folder:
         patch.setattr(parallel, "ThreadPoolExecutor", AtOnce)
-        cluster = running_zone(wanted(size), leader=1)
+        cluster = running_zone(desired(size), leader=1)
         cluster.api = counting = Counting(cluster.api)
         made = commands(Path(folder) / "zone", cluster, patch, None, size=size)
         words = ["plan", "--config", str(made.config), "--out", str(made.plan)]

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 from tests.e2e.running import PATIENCE_S
+from tests.fakes.desired import NEXT_SCHEMA
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.frontends import TRAFFIC
 from tests.fakes.simulated.machines import SCHEMA, FakeMachine
-from tests.fakes.wanted import NEXT_SCHEMA
 from tests.integration import frontend_lab
 from tests.integration.frontend_lab import endpoint, front_ends
 
@@ -25,7 +25,7 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import UnavailableError
-from onebaton.model import ConfigChange, Host, RaftState, Schema, Secret, Server
+from onebaton.model import ConfigChange, RaftState, Schema, Secret, Server, SshTarget
 from onebaton.node.configuration import OF_IMAGE
 from onebaton.ports import Clock, FrontEnds, StandBy, ZoneApi
 from onebaton.zone.api import OneZone
@@ -52,30 +52,30 @@ class NodeLab(ABC):
     standby: StandBy
     api: ZoneApi
     clock: Clock
-    hosts: list[Host]
-    gone: Host
-    impostor: Host
+    hosts: list[SshTarget]
+    gone: SshTarget
+    impostor: SshTarget
     vip: str
     password: Secret
 
     @abstractmethod
-    def write(self, leader: Host) -> None:
+    def write(self, leader: SshTarget) -> None:
         """Add a row to ``template_pool``, as a client."""
 
     @abstractmethod
-    def create_vm(self, leader: Host, name: str, *, is_done: bool = False) -> int:
+    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
         """Create a virtual machine in the state HOLD or DONE; returns its id."""
 
     @abstractmethod
-    def corrupt_rows(self, host: Host) -> None:
+    def corrupt_rows(self, host: SshTarget) -> None:
         """Change every row of ``template_pool`` without a log record."""
 
     @abstractmethod
-    def purge_log(self, host: Host, *, below: int) -> None:
+    def purge_log(self, host: SshTarget, *, below: int) -> None:
         """Delete old log records, as LOG_RETENTION does."""
 
     @abstractmethod
-    def add_file(self, host: Host, path: str, *, is_conflicting: bool) -> None:
+    def add_file(self, host: SshTarget, path: str, *, is_conflicting: bool) -> None:
         """Add a configuration file; a conflicting one differs from the second machine's image."""
 
     @abstractmethod
@@ -83,27 +83,27 @@ class NodeLab(ABC):
         """The archive of the second machine's configuration files."""
 
     @abstractmethod
-    def restart_oned(self, host: Host) -> None:
+    def restart_oned(self, host: SshTarget) -> None:
         """Kill ``oned`` and start it again, as an operator."""
 
     @abstractmethod
-    def broken_oned(self, host: Host) -> AbstractContextManager[None]:
+    def broken_oned(self, host: SshTarget) -> AbstractContextManager[None]:
         """``oned`` ends instead of starting."""
 
     @abstractmethod
-    def slow_oned(self, host: Host) -> AbstractContextManager[None]:
+    def slow_oned(self, host: SshTarget) -> AbstractContextManager[None]:
         """``oned`` needs ten minutes to start."""
 
     @abstractmethod
-    def broken_migrator(self, host: Host) -> AbstractContextManager[None]:
+    def broken_migrator(self, host: SshTarget) -> AbstractContextManager[None]:
         """``onedb`` fails."""
 
     @abstractmethod
-    def stuck(self, leader: Host) -> AbstractContextManager[None]:
+    def stuck(self, leader: SshTarget) -> AbstractContextManager[None]:
         """A leader keeps its virtual IP when it is stopped."""
 
     @abstractmethod
-    def closed_port(self, host: Host, port: int) -> AbstractContextManager[None]:
+    def closed_port(self, host: SshTarget, port: int) -> AbstractContextManager[None]:
         """A firewall drops the packets to a port."""
 
     def wait_for(self, is_done: Callable[[], bool], what: str) -> None:
@@ -116,7 +116,7 @@ class NodeLab(ABC):
             assert self.clock.monotonic() < deadline, f"timed out waiting for {what}"
             self.clock.sleep(0.3)
 
-    def wait_leading(self, host: Host) -> None:
+    def wait_leading(self, host: SshTarget) -> None:
         self.wait_for(
             lambda: (
                 self.api.raft_status(endpoint(host)).state is RaftState.LEADER
@@ -125,21 +125,21 @@ class NodeLab(ABC):
             f"{host.name} to lead",
         )
 
-    def wait_frozen(self, host: Host) -> None:
+    def wait_frozen(self, host: SshTarget) -> None:
         """A freeze returns before systemd has seen the end of ``oned``."""
         self.wait_for(lambda: self.read_unit(host) == {"masked"}, f"{host.name} to be inactive")
 
-    def server(self, host: Host) -> Server:
+    def server(self, host: SshTarget) -> Server:
         """The entry of a machine in the zone's server list."""
         return Server(self.hosts.index(host), host.name, endpoint(host))
 
-    def configure(self, host: Host, *servers: Server) -> None:
+    def configure(self, host: SshTarget, *servers: Server) -> None:
         """Configure a machine as its :meth:`server`."""
         self.frontends.configure(
             host, server_id=self.server(host).id, election_timeout_ms=ELECTION_MS, servers=servers
         )
 
-    def bootstrap(self, host: Host) -> None:
+    def bootstrap(self, host: SshTarget) -> None:
         """Make a machine the leader of a new zone."""
         frontends, server = self.frontends, self.server(host)
         frontends.create_database(host)
@@ -152,7 +152,7 @@ class NodeLab(ABC):
         frontends.start(host, timeout_s=TIMEOUT_S)
         self.wait_leading(host)
 
-    def read_unit(self, host: Host) -> set[str]:
+    def read_unit(self, host: SshTarget) -> set[str]:
         """Which of ``active``, ``enabled``, ``masked`` and ``vip`` a machine's facts report."""
         facts = self.frontends.facts(host)
         flags = {
@@ -181,58 +181,61 @@ class SimulatedLab(NodeLab):
         cluster.frontends.zone_name = ZONE_NAME
         self.frontends, self.standby = cluster.frontends, cluster.standby
         self.api, self.clock = cluster.api, cluster.clock
-        self.hosts = [Host("n1", "10.0.0.11"), Host("n2", "10.0.0.12")]
+        self.hosts = [SshTarget("n1", "10.0.0.11"), SshTarget("n2", "10.0.0.12")]
         for host, its in zip(self.hosts, ("6.10.0", version), strict=True):
             cluster.machines[host.name] = FakeMachine(package_version=its, requires=SCHEMAS[its])
             cluster.endpoints[endpoint(host)] = host.name
-        self.gone, self.impostor = Host("gone", "10.0.0.98"), Host("impostor", "10.0.0.97")
+        self.gone, self.impostor = (
+            SshTarget("gone", "10.0.0.98"),
+            SshTarget("impostor", "10.0.0.97"),
+        )
         cluster.machines[self.impostor.name] = FakeMachine(trusted=False)
         self.vip, self.password = simulated.VIP, Secret(simulated.PASSWORD)
 
-    def _insert(self, leader: Host, table: str, row: str) -> int:
+    def _insert(self, leader: SshTarget, table: str, row: str) -> int:
         oned = self._cluster.raft.oneds[leader.name]
         number = len(oned.database.tables.get(table, {}))
         self._cluster.commit(oned, self._cluster.raft.append(oned, (table, str(number), row)))
         return number
 
-    def write(self, leader: Host) -> None:
+    def write(self, leader: SshTarget) -> None:
         self._insert(leader, TRAFFIC, "written")
 
-    def create_vm(self, leader: Host, name: str, *, is_done: bool = False) -> int:
+    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
         return self._insert(leader, "vm_pool", f"{name} {'DONE' if is_done else 'HOLD'} ")
 
-    def corrupt_rows(self, host: Host) -> None:
+    def corrupt_rows(self, host: SshTarget) -> None:
         tables = self._cluster.database_of(host.name).tables
         tables[TRAFFIC] = {key: f"{row} " for key, row in tables[TRAFFIC].items()}
 
-    def purge_log(self, host: Host, *, below: int) -> None:
+    def purge_log(self, host: SshTarget, *, below: int) -> None:
         self._cluster.database_of(host.name).purge(below)
 
-    def add_file(self, host: Host, path: str, *, is_conflicting: bool) -> None:
+    def add_file(self, host: SshTarget, path: str, *, is_conflicting: bool) -> None:
         machine = self._cluster.machines[host.name]
-        misfit = "the image has another file of this name" if is_conflicting else ""
-        machine.changes += (ConfigChange(path, "added", misfit),)
+        conflict = "the image has another file of this name" if is_conflicting else ""
+        machine.changes += (ConfigChange(path, "added", conflict),)
 
     def read_image_files(self) -> bytes:
         return b""
 
-    def restart_oned(self, host: Host) -> None:
+    def restart_oned(self, host: SshTarget) -> None:
         self._cluster.kill(host.name)
         self._cluster.bring_back(host.name)
 
-    def broken_oned(self, host: Host) -> AbstractContextManager[None]:
+    def broken_oned(self, host: SshTarget) -> AbstractContextManager[None]:
         return _changed(self._cluster.machines[host.name], "requires", Schema("0.0.0", "0.0.0"))
 
-    def slow_oned(self, host: Host) -> AbstractContextManager[None]:  # noqa: ARG002 - applies to all
+    def slow_oned(self, host: SshTarget) -> AbstractContextManager[None]:  # noqa: ARG002 - applies to all
         return _changed(self._cluster, "start_s", lambda: 600.0)
 
-    def broken_migrator(self, host: Host) -> AbstractContextManager[None]:
+    def broken_migrator(self, host: SshTarget) -> AbstractContextManager[None]:
         return _changed(self._cluster.standby.faults, "migrator", {host.name})
 
-    def stuck(self, leader: Host) -> AbstractContextManager[None]:
+    def stuck(self, leader: SshTarget) -> AbstractContextManager[None]:
         return _changed(self._cluster.machines[leader.name], "stuck", value=True)
 
-    def closed_port(self, host: Host, port: int) -> AbstractContextManager[None]:
+    def closed_port(self, host: SshTarget, port: int) -> AbstractContextManager[None]:
         return _changed(self._cluster.machines[host.name], "closed_ports", frozenset({port}))
 
 
@@ -256,9 +259,9 @@ class ContainerLab(NodeLab):
         )
         self.api, self.clock = OneZone(session), SystemClock()
         first = self.hosts[0]
-        self.impostor = Host("impostor", first.address, "impostor")
+        self.impostor = SshTarget("impostor", first.address, "impostor")
         # A second address of the first machine: ssh fails at once there, not after a timeout.
-        self.gone = Host("gone", f"{first.address.rpartition('.')[0]}.98")
+        self.gone = SshTarget("gone", f"{first.address.rpartition('.')[0]}.98")
         lab.sh(
             first,
             f"ip address add {self.gone.address}/32 dev eth0; nft 'add table inet gone;"
@@ -270,45 +273,45 @@ class ContainerLab(NodeLab):
         for host in self.hosts:
             self._pack_image_files(host)
 
-    def _pack_image_files(self, host: Host) -> None:
+    def _pack_image_files(self, host: SshTarget) -> None:
         pack = f"tar -C / -czf {OF_IMAGE} etc/one var/lib/one/remotes"
         self._lab.sh(host, f"mkdir -p {Path(OF_IMAGE).parent}; {pack}")
 
-    def _call(self, host: Host, method: str, *args: object) -> int:
+    def _call(self, host: SshTarget, method: str, *args: object) -> int:
         answer = self._lab.call(host, method, *args)
         assert answer[0], answer
         return int(str(answer[1]))
 
-    def _sql(self, host: Host, statement: str) -> None:
+    def _sql(self, host: SshTarget, statement: str) -> None:
         self._lab.sh(host, f'mariadb opennebula -e "{statement}"')
 
     @contextmanager
-    def _fault(self, host: Host, begin: str, end: str) -> Iterator[None]:
+    def _fault(self, host: SshTarget, begin: str, end: str) -> Iterator[None]:
         self._lab.sh(host, begin)
         try:
             yield
         finally:
             self._lab.sh(host, end)
 
-    def _without(self, host: Host, tool: str) -> AbstractContextManager[None]:
+    def _without(self, host: SshTarget, tool: str) -> AbstractContextManager[None]:
         return self._fault(host, f"mv {tool} {tool}.away", f"mv {tool}.away {tool}")
 
-    def write(self, leader: Host) -> None:
+    def write(self, leader: SshTarget) -> None:
         self._call(leader, "one.template.allocate", f'NAME="t{self.clock.monotonic()}"')
 
-    def create_vm(self, leader: Host, name: str, *, is_done: bool = False) -> int:
+    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
         number = self._call(leader, "one.vm.allocate", f'NAME="{name}"\nCPU=1\nMEMORY=64', True)
         if is_done:
             self._call(leader, "one.vm.action", "terminate", number)
         return number
 
-    def corrupt_rows(self, host: Host) -> None:
+    def corrupt_rows(self, host: SshTarget) -> None:
         self._sql(host, "UPDATE template_pool SET body = CONCAT(body, ' ')")
 
-    def purge_log(self, host: Host, *, below: int) -> None:
+    def purge_log(self, host: SshTarget, *, below: int) -> None:
         self._sql(host, f"DELETE FROM logdb WHERE log_index < {below}")  # noqa: S608 - a number
 
-    def add_file(self, host: Host, path: str, *, is_conflicting: bool) -> None:
+    def add_file(self, host: SshTarget, path: str, *, is_conflicting: bool) -> None:
         self._lab.sh(host, f"echo operator > {path}")
         if is_conflicting:
             self._lab.sh(self.hosts[1], f"echo image > {path}")
@@ -317,26 +320,26 @@ class ContainerLab(NodeLab):
     def read_image_files(self) -> bytes:
         return base64.b64decode(self._lab.sh(self.hosts[1], f"base64 {OF_IMAGE}"))
 
-    def restart_oned(self, host: Host) -> None:
+    def restart_oned(self, host: SshTarget) -> None:
         self._lab.sh(host, "systemctl kill -s KILL opennebula; systemctl restart opennebula")
 
-    def broken_oned(self, host: Host) -> AbstractContextManager[None]:
+    def broken_oned(self, host: SshTarget) -> AbstractContextManager[None]:
         return self._without(host, "/usr/bin/oned")
 
-    def slow_oned(self, host: Host) -> AbstractContextManager[None]:
+    def slow_oned(self, host: SshTarget) -> AbstractContextManager[None]:
         edit = "sed -i 's/^START_DELAY_S=.*/START_DELAY_S={}/' /etc/one/standin.conf"
         return self._fault(host, edit.format(600), edit.format(1))
 
-    def broken_migrator(self, host: Host) -> AbstractContextManager[None]:
+    def broken_migrator(self, host: SshTarget) -> AbstractContextManager[None]:
         return self._without(host, "/usr/bin/onedb")
 
-    def stuck(self, leader: Host) -> AbstractContextManager[None]:
+    def stuck(self, leader: SshTarget) -> AbstractContextManager[None]:
         wrapper = "/usr/local/sbin/ip"
         script = '#!/bin/sh\n[ "$2" = del ] || exec /bin/ip "$@"\n'
         write = f"cat > {wrapper} <<'END'\n{script}END\nchmod +x {wrapper}"
         return self._fault(leader, write, f"rm {wrapper}")
 
-    def closed_port(self, host: Host, port: int) -> AbstractContextManager[None]:
+    def closed_port(self, host: SshTarget, port: int) -> AbstractContextManager[None]:
         rules = (
             "add table inet fault;"
             " add chain inet fault input { type filter hook input priority 0; };"

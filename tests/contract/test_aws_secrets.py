@@ -16,7 +16,7 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
 from onebaton.model import Secret
 from onebaton.state import aws_session
-from onebaton.state.aws_session import Patience
+from onebaton.state.aws_session import RetryPolicy
 from onebaton.state.secrets import resolve
 
 pytestmark = pytest.mark.contract
@@ -146,7 +146,7 @@ def test_a_mistake_is_told_with_its_place_in_the_file(kept, source, words, way_o
 )
 def test_a_refusal_is_told_with_the_way_out(kept, caplog, monkeypatch, refusal):
     status, code, words, way_out = refusal
-    monkeypatch.setattr(aws_session, "USUAL", Patience(attempts=1))
+    monkeypatch.setattr(aws_session, "USUAL", RetryPolicy(attempts=1))
     kept.faults = for_ever(refuses(status, code))
     with caplog.at_level(logging.INFO), pytest.raises(UnavailableError, match=words) as raised:
         fetch(kept, {"ssm": "plain"})
@@ -169,7 +169,7 @@ def test_a_service_that_hangs_is_given_up_in_time(kept):
 
 
 def test_a_closed_port_and_missing_settings_are_told(kept, monkeypatch):
-    monkeypatch.setattr(aws_session, "USUAL", Patience(attempts=1))
+    monkeypatch.setattr(aws_session, "USUAL", RetryPolicy(attempts=1))
     with pytest.raises(UnavailableError, match="cannot be reached"):
         fetch(kept, {"ssm": "plain"}, endpoint_url="http://127.0.0.1:9")
     with pytest.raises(UnavailableError, match="region is not known") as raised:

@@ -21,7 +21,7 @@ from tests.contract.node_lab import (
 from tests.integration.frontend_lab import endpoint
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import FrontEndFacts, Host, RaftState, Secret, Server, WaitingState
+from onebaton.model import FrontEndFacts, RaftState, Secret, Server, SshTarget, WaitingState
 from onebaton.ports import FrontEnds
 
 pytestmark = pytest.mark.contract
@@ -30,7 +30,7 @@ PORTS = (2633, 2634)
 ADDED, CONFLICTING = "/etc/one/added.conf", "/etc/one/conflicting.conf"
 ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
 #: A call of each method that passes on the errors of ssh.
-CALLS: dict[str, Callable[[FrontEnds, Host], object]] = {
+CALLS: dict[str, Callable[[FrontEnds, SshTarget], object]] = {
     "facts": lambda port, host: port.facts(host),
     "secret_digest": lambda port, host: port.secret_digest(host),
     "copy_secrets": lambda port, host: port.copy_secrets(host, [host]),
@@ -73,12 +73,12 @@ def port(lab: NodeLab) -> FrontEnds:
 
 
 @pytest.fixture
-def one(lab: NodeLab) -> Host:
+def one(lab: NodeLab) -> SshTarget:
     return lab.hosts[0]
 
 
 @pytest.fixture
-def two(lab: NodeLab) -> Host:
+def two(lab: NodeLab) -> SshTarget:
     return lab.hosts[1]
 
 
@@ -95,11 +95,11 @@ def start_outside(lab: NodeLab) -> None:
     lab.frontends.start_waiting(new, lab.server(new), term=1, future=future)
 
 
-def read_term(lab: NodeLab, host: Host) -> int:
+def read_term(lab: NodeLab, host: SshTarget) -> int:
     return lab.api.raft_status(endpoint(host)).term
 
 
-def wait_following(lab: NodeLab, host: Host) -> None:
+def wait_following(lab: NodeLab, host: SshTarget) -> None:
     lab.wait_for(lambda: lab.frontends.facts(host).waiting is None, f"{host.name} to follow")
 
 
@@ -133,7 +133,7 @@ def test_a_bare_machine_has_only_its_package(lab, port, one):
     assert facts.disk_free_bytes > 0
     assert (facts.database, facts.schema, facts.ahead) == (None, None, None)
     assert (facts.cluster, facts.parked_at, facts.waiting) == (None, None, None)
-    assert (facts.known_servers, facts.asks_nobody) == (frozenset(), False)
+    assert (facts.known_servers, facts.has_no_voting_peers) == (frozenset(), False)
     assert lab.read_unit(one) == set()
 
 
@@ -176,7 +176,7 @@ def test_setting_a_password_changes_the_digest_of_the_secrets_once(lab, port, on
 
 
 def test_a_conflicting_file_blocks_the_others_until_its_loss_is_accepted(lab, port, one, two):
-    def list_changes(host: Host) -> dict[str, bool]:
+    def list_changes(host: SshTarget) -> dict[str, bool]:
         changes = port.changed_configuration(host, lab.read_image_files())
         return {change.path: change.blocks(()) for change in changes}
 
@@ -341,7 +341,7 @@ def test_a_waiting_server_outside_of_the_zone_can_ask_for_no_vote(lab, port, one
     for _ in TWICE:
         port.wait_admissible(two, timeout_s=TIMEOUT_S)
     facts = port.facts(two)
-    assert (facts.waiting, facts.asks_nobody) == (WaitingState.READY, True)
+    assert (facts.waiting, facts.has_no_voting_peers) == (WaitingState.READY, True)
     assert facts.known_servers == {server.known_as for server in future}
     assert lab.read_unit(two) == {"active"}
     own, *others = port.stored_zone(two).servers
@@ -391,7 +391,7 @@ def test_a_listed_server_follows_without_an_election(lab, port, one, two):
     assert lab.api.add_server(endpoint(one), two.name, endpoint(two)) == 1
     wait_following(lab, two)
     lab.write(one)
-    lab.wait_for(lambda: not port.facts(two).asks_nobody, "the zone's server list")
+    lab.wait_for(lambda: not port.facts(two).has_no_voting_peers, "the zone's server list")
     assert port.stored_zone(two) == port.stored_zone(one)
     assert lab.read_unit(two) == {"active", "enabled"}
     assert [read_term(lab, host) for host in lab.hosts] == [term, term]
@@ -424,7 +424,7 @@ def test_a_member_waits_in_its_own_term_and_keeps_its_server_list(lab, port, one
     port.start_waiting(two, lab.server(two), term=1)
     port.wait_admissible(two, timeout_s=TIMEOUT_S)
     facts = port.facts(two)
-    assert (facts.waiting, facts.asks_nobody) == (WaitingState.READY, False)
+    assert (facts.waiting, facts.has_no_voting_peers) == (WaitingState.READY, False)
     assert facts.known_servers == {server.known_as for server in servers}
     assert port.stored_zone(two).servers == servers
     port.admit(two, term=term)

@@ -17,7 +17,7 @@ from onebaton.image.catalogue import Catalogue
 from onebaton.model import NodeState, Schema
 from onebaton.platform import disks
 from onebaton.platform.module import LOOK_AGAIN_S, RULES, describe_named, parse_machines
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
 ROOT = Path(__file__).parents[2]
@@ -165,7 +165,7 @@ def test_another_key_or_setting_changes_no_living_node(lab: ModuleLab):
 def test_disks_and_the_catalogue_may_have_the_same_folder(lab: ModuleLab):
     """By default ``local`` is the folder of the state."""
     lab.build_image()
-    catalogue = Catalogue(FolderStore(lab.state))
+    catalogue = Catalogue(DirectoryStore(lab.state))
     image = replace(lab.image(), built_at="2026-12-22T00:00:00Z")
     catalogue.add(image)
     assert catalogue.list() == (image,)

@@ -170,20 +170,20 @@ def test_nodes_come_vanish_stop_and_go_through_generations(lab: Lab):
     lab.lose(second.name)
     lab.stop(new[0].name)
     other = replace(new[1], generation="c")
-    wanted = [new[0], other]
+    desired = [new[0], other]
     assert states(lab) == {
         first: running,
         second: NodeState.VANISHED,
         new[0]: NodeState.STOPPED,
         new[1]: running,
     }
-    assert len(lab.platform.pending(wanted)) >= 3
-    lab.platform.apply(wanted)
+    assert len(lab.platform.pending(desired)) >= 3
+    lab.platform.apply(desired)
     assert states(lab) == {new[0]: NodeState.STOPPED, other: running}
     after = instances(lab)
     assert after[new[0]] == between[new[0]]
     assert after[other] != between[new[1]]
-    assert lab.platform.pending(wanted) == ()
+    assert lab.platform.pending(desired) == ()
 
     # An image goes only after the last node that was made from it.
     image = lab.image()

@@ -20,7 +20,7 @@ from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
 from onebaton.node import seed_s3
 from onebaton.node.seed_s3 import S3Passage, SignedRequest
-from onebaton.state.aws_session import Patience, S3Service
+from onebaton.state.aws_session import RetryPolicy, S3Service
 from onebaton.state.s3 import S3Store
 
 pytestmark = pytest.mark.contract
@@ -34,7 +34,9 @@ def config(objects: ObjectStore, **settings) -> S3Config:
 
 
 def passage(objects: ObjectStore, **settings) -> S3Passage:
-    return S3Passage(S3Service(PLACE, config(objects, **settings), patience=Patience(attempts=3)))
+    return S3Passage(
+        S3Service(PLACE, config(objects, **settings), patience=RetryPolicy(attempts=3))
+    )
 
 
 def send(request: SignedRequest, content: bytes = CONTENT) -> None:

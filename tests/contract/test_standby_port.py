@@ -26,14 +26,14 @@ from onebaton.errors import (
     ZoneRefusal,
 )
 from onebaton.model import (
-    Ahead,
-    AheadStage,
     Batch,
-    Host,
+    PremigratedCopy,
+    PremigrationStage,
     RaftState,
     Server,
+    SshTarget,
     VirtualMachine,
-    Written,
+    WritesSinceCut,
 )
 from onebaton.ports import StandBy
 
@@ -48,7 +48,7 @@ RETURN_S = 15
 TERMS_AHEAD = 1000
 ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
 #: A call of each method.
-CALLS: dict[str, Callable[[StandBy, Host], object]] = {
+CALLS: dict[str, Callable[[StandBy, SshTarget], object]] = {
     "begin": lambda port, host: port.begin(host, timeout_s=TIMEOUT_S),
     "follow": lambda port, host: port.follow(host, host, timeout_s=TIMEOUT_S),
     "prime": lambda port, host: port.prime(host, host, timeout_s=TIMEOUT_S).__enter__(),
@@ -59,12 +59,14 @@ CALLS: dict[str, Callable[[StandBy, Host], object]] = {
     ),
     "held_status": lambda port, host: port.held_status(host),
     "heartbeat": lambda port, host: port.heartbeat(host, 1),
-    "loosen": lambda port, host: port.loosen(host, server=ANY),
+    "unfence": lambda port, host: port.unfence(host, server=ANY),
     "release": lambda port, host: port.release(host, server=ANY),
     "start": lambda port, host: port.start(host),
     "open_decision": lambda port, host: port.open_decision(host),
-    "safeguard": lambda port, host: port.safeguard(host, host, host_keys="", after_s=600),
-    "relieve": lambda port, host: port.relieve(host),
+    "arm_auto_restart": lambda port, host: port.arm_auto_restart(
+        host, host, host_keys="", after_s=600
+    ),
+    "cancel_auto_restart": lambda port, host: port.cancel_auto_restart(host),
     "give_up": lambda port, host: port.give_up(host),
     "is_given_up": lambda port, host: port.is_given_up(host),
     "list_alone": lambda port, host: port.list_alone(host, server=ANY),
@@ -90,12 +92,12 @@ def port(lab: NodeLab) -> StandBy:
 
 
 @pytest.fixture
-def old(lab: NodeLab) -> Host:
+def old(lab: NodeLab) -> SshTarget:
     return lab.hosts[0]
 
 
 @pytest.fixture
-def new(lab: NodeLab) -> Host:
+def new(lab: NodeLab) -> SshTarget:
     return lab.hosts[1]
 
 
@@ -120,7 +122,7 @@ def hold(lab: NodeLab, *, election_ms: int = ELECTION_MS, timeout_s: float = TIM
     )
 
 
-def read_stage(lab: NodeLab) -> AheadStage | None:
+def read_stage(lab: NodeLab) -> PremigrationStage | None:
     ahead = lab.frontends.facts(lab.hosts[1]).ahead
     return ahead and ahead.stage
 
@@ -143,7 +145,7 @@ def send_heartbeat(lab: NodeLab) -> bool:
 
 def assert_nothing_is_released(lab: NodeLab, problem: str) -> None:
     new = lab.hosts[1]
-    for call in (lab.standby.loosen, lab.standby.release):
+    for call in (lab.standby.unfence, lab.standby.release):
         with pytest.raises(StepFailedError, match=problem):
             call(new, server=lab.server(new))
     assert not lab.frontends.facts(new).oned_enabled
@@ -175,7 +177,7 @@ def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, p
         ("warm_checksums", StepFailedError),
         ("hold", RefusedError),
         ("heartbeat", UnavailableError),
-        ("loosen", StepFailedError),
+        ("unfence", StepFailedError),
         ("release", StepFailedError),
         ("list_alone", StepFailedError),
         ("written_since", StepFailedError),
@@ -190,7 +192,7 @@ def test_a_call_that_needs_a_database_or_a_server_fails_without(lab, port, new, 
 
 def test_a_bare_machine_has_nothing_to_undo(lab, port, new):
     port.settle(new)
-    port.relieve(new)
+    port.cancel_auto_restart(new)
     assert port.held_status(new) is None
     assert not port.is_given_up(new)
     assert lab.read_unit(new) == set()
@@ -209,7 +211,7 @@ def test_virtual_machines_are_listed_unless_they_are_done(lab, port, old):
 
 def test_writes_since_an_index_are_counted_by_table(lab, port, old):
     index = lab.frontends.log_position(old).last_index
-    assert port.written_since(old, index) == Written(0, None, None, {})
+    assert port.written_since(old, index) == WritesSinceCut(0, None, None, {})
     for _ in range(3):
         lab.write(old)
     last = lab.frontends.log_position(old).last_index
@@ -328,7 +330,7 @@ def test_a_failed_migrator_leaves_a_warm_copy_on_which_nothing_is_held(lab, port
     seed(lab)
     with lab.broken_migrator(new), pytest.raises(StepFailedError):
         port.begin(new, timeout_s=TIMEOUT_S)
-    assert read_stage(lab) is AheadStage.WARM
+    assert read_stage(lab) is PremigrationStage.WARM
     with pytest.raises(RefusedError):
         hold(lab)
 
@@ -338,7 +340,7 @@ def test_a_migration_begins_again_from_the_warm_copy_or_a_newer_seed(lab, port, 
         assert port.begin(new, timeout_s=TIMEOUT_S).status == 0
         position, checksums = lab.frontends.table_checksums(old)
         facts = lab.frontends.facts(new)
-        assert facts.ahead == Ahead(AheadStage.MIGRATED, position)
+        assert facts.ahead == PremigratedCopy(PremigrationStage.MIGRATED, position)
         assert (facts.schema, facts.database) == (SCHEMAS[VERSION], position)
         assert port.warm_checksums(new) == (position, checksums)
 
@@ -415,7 +417,7 @@ def test_a_start_that_fails_or_takes_too_long_leaves_only_the_fence(lab, port, n
     with lab.slow_oned(new), pytest.raises(DeadlineError):
         hold(lab, timeout_s=1)
     assert lab.read_unit(new) == set()
-    assert read_stage(lab) is AheadStage.MIGRATED
+    assert read_stage(lab) is PremigrationStage.MIGRATED
     assert_nothing_is_released(lab, "does not run any more")
 
 
@@ -424,7 +426,7 @@ def test_a_held_server_answers_only_on_its_node(lab, port, old, new):
     assert port.held_status(new).server_id == lab.server(new).id
     assert not hold(lab)
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.asks_nobody) == (AheadStage.HELD, True)
+    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.read_unit(new) == {"active"}
     assert lab.frontends.unreached(old, new, [2633]) == (2633,)
@@ -471,9 +473,9 @@ def test_a_server_that_an_operator_restarted_is_not_released(lab, new):
 
 def test_an_unfenced_server_is_enabled_and_still_cannot_lead(lab, port, old, new):
     for _ in TWICE:
-        port.loosen(new, server=lab.server(new))
+        port.unfence(new, server=lab.server(new))
         facts = lab.frontends.facts(new)
-        assert (facts.ahead.stage, facts.asks_nobody) == (AheadStage.HELD, True)
+        assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
         assert facts.known_servers == frozenset()
         assert lab.read_unit(new) == {"active", "enabled"}
     assert lab.frontends.unreached(old, new, [2633]) == ()
@@ -490,20 +492,20 @@ def test_an_unfenced_server_is_restarted_to_be_held_again(lab, new):
 
 def test_an_old_server_that_cannot_ask_the_new_node_reports_it(lab, port, old, new):
     host_keys = port.open_decision(new)
-    assert not port.safeguard(old, lab.gone, host_keys=host_keys, after_s=600)
-    assert not port.safeguard(old, new, host_keys=port.open_decision(old), after_s=600)
+    assert not port.arm_auto_restart(old, lab.gone, host_keys=host_keys, after_s=600)
+    assert not port.arm_auto_restart(old, new, host_keys=port.open_decision(old), after_s=600)
 
 
 def test_an_old_server_starts_again_unless_that_was_cancelled(lab, port, old, new):
     host_keys = port.open_decision(new)
     lab.frontends.freeze(old, [], drain_s=0.0)
     for _ in TWICE:
-        assert port.safeguard(old, new, host_keys=host_keys, after_s=RETURN_S)
+        assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=RETURN_S)
     for _ in TWICE:
-        port.relieve(old)
+        port.cancel_auto_restart(old)
     lab.clock.sleep(RETURN_S + 2)
     assert (lab.read_unit(old), port.is_given_up(new)) == ({"masked"}, False)
-    assert port.safeguard(old, new, host_keys=host_keys, after_s=0)
+    assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=0)
     lab.wait_leading(old)
     assert lab.read_unit(old) == {"active", "enabled", "vip"}
     assert port.is_given_up(new)
@@ -513,23 +515,23 @@ def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new
     with pytest.raises(RefusedError, match="was given up"):
         port.release(new, server=lab.server(new))
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.asks_nobody) == (AheadStage.HELD, True)
+    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
 
 
 def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new):
     host_keys = port.open_decision(new)
     lab.frontends.freeze(old, [], drain_s=0.0)
     lab.wait_frozen(old)
-    port.loosen(new, server=lab.server(new))
+    port.unfence(new, server=lab.server(new))
     for _ in TWICE:
         port.release(new, server=lab.server(new))
-    assert port.safeguard(old, new, host_keys=host_keys, after_s=0)
+    assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=0)
     # A candidate reads its server list again only after it has been a follower.
     lab.wait_for(lambda: send_heartbeat(lab), "a heartbeat")
     lab.wait_leading(new)
     lab.write(new)
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.asks_nobody) == (AheadStage.RELEASED, False)
+    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.RELEASED, False)
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.frontends.stored_zone(new).servers == (lab.server(new),)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}

@@ -11,7 +11,7 @@ from tests.fakes.store import MemoryStore
 from onebaton.config.schema import S3Config
 from onebaton.ports import Store
 from onebaton.state.s3 import S3Store
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 pytestmark = pytest.mark.contract
 
@@ -24,7 +24,7 @@ def s3(objects: ObjectStore, prefix: str = "/zones/lab") -> Store:
 @pytest.fixture(params=["folder", "s3", "s3 without a prefix", "memory"])
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Store:
     makers: dict[str, Callable[[], Store]] = {
-        "folder": lambda: FolderStore(tmp_path / "not" / "yet" / "there"),
+        "folder": lambda: DirectoryStore(tmp_path / "not" / "yet" / "there"),
         "s3": lambda: s3(request.getfixturevalue("objects")),
         "s3 without a prefix": lambda: s3(request.getfixturevalue("objects"), ""),
         "memory": MemoryStore,

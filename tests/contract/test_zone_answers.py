@@ -104,15 +104,15 @@ def _types(raw: str) -> list[str]:
     return re.findall(r"</?(\w+)", re.sub(r"<string>.*?</string>", "<string/>", raw, flags=re.S))
 
 
-def _alike(wanted: ElementTree.Element, found: ElementTree.Element) -> bool:
+def _alike(desired: ElementTree.Element, found: ElementTree.Element) -> bool:
     """Whether both have the same elements in the same order, however often each is repeated.
 
     What was empty in the recorded zone may be filled in another one: pools, templates, quotas.
     """
-    if not len(wanted):
+    if not len(desired):
         return True
     ours = [child for child in found if child.tag not in _OPTIONAL]
-    theirs = [child for child in wanted if child.tag not in _OPTIONAL]
+    theirs = [child for child in desired if child.tag not in _OPTIONAL]
     return list(dict.fromkeys(one.tag for one in ours)) == list(
         dict.fromkeys(one.tag for one in theirs)
     ) and all(any(_alike(w, one) for w in theirs if w.tag == one.tag) for one in ours)
@@ -136,17 +136,17 @@ def _compare(recorded: Recorded, raw: str) -> None:
 
 
 def _compare_xml(expected: str, got: str) -> None:
-    wanted, found = _xml(expected), _xml(got)
-    assert found.tag == wanted.tag
-    if wanted.tag == "OPENNEBULA_CONFIGURATION":
+    desired, found = _xml(expected), _xml(got)
+    assert found.tag == desired.tag
+    if desired.tag == "OPENNEBULA_CONFIGURATION":
         for name in _READ_OF_CONFIG:
-            section, other = wanted.find(name), found.find(name)
+            section, other = desired.find(name), found.find(name)
             assert section is not None
             assert other is not None, name
             assert [leaf.tag for leaf in other] == [leaf.tag for leaf in section], name
         assert [one.tag for one in found] == sorted(one.tag for one in found)
         return
-    assert _alike(wanted, found), f"{got}\nis not built like\n{expected}"
+    assert _alike(desired, found), f"{got}\nis not built like\n{expected}"
 
 
 def _replay(recorded: Recorded, calls: list[Recorded], endpoint: str, secret: str) -> None:

@@ -111,9 +111,9 @@ class Churn(Clients):
     def unused(self) -> list[str]:
         """Pools in which not everything that can be done was done and acknowledged."""
         done = self.books.operations
-        wanted = [(pool, kind) for pool in (*POOLS, RULE) for kind in ("add", "delete")]
-        wanted += [(pool, "change") for pool in (*POOLS, ZONE)] + [("vm", "deploy")]
-        return [f"{pool}: {kind}" for pool, kind in wanted if not done[pool, kind]]
+        desired = [(pool, kind) for pool in (*POOLS, RULE) for kind in ("add", "delete")]
+        desired += [(pool, "change") for pool in (*POOLS, ZONE)] + [("vm", "deploy")]
+        return [f"{pool}: {kind}" for pool, kind in desired if not done[pool, kind]]
 
     def wrong(self, endpoint: str) -> list[str]:
         """What a server shows of the objects that it must not show; empty if nothing is lost."""

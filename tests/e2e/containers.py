@@ -16,7 +16,7 @@ def running_containers(cluster: str = "") -> dict[str, int]:
 
     :param cluster: only nodes of this cluster.
     """
-    wanted = re.compile(rf"{cluster}-[ab]\d+" if cluster else ".*")
+    desired = re.compile(rf"{cluster}-[ab]\d+" if cluster else ".*")
     found = {}
     for entry in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError, ValueError):
@@ -27,7 +27,7 @@ def running_containers(cluster: str = "") -> dict[str, int]:
                 words[words.index(option) + 1] for option in ("-c", "-u", "-p", "-n")
             )
             # A program that was started in a container later has a session of its own.
-            if container == session and wanted.fullmatch(name):
+            if container == session and desired.fullmatch(name):
                 found[name] = int(Path(pid_file).read_text())
     return dict(sorted(found.items()))
 

@@ -307,8 +307,8 @@ class Lab:
         """
         found: list[str] = []
         addresses = self.addresses(generation)
-        wanted = {self.endpoint(address) for address in addresses}
-        if set(self.servers().values()) != wanted:
+        desired = {self.endpoint(address) for address in addresses}
+        if set(self.servers().values()) != desired:
             found.append(f"servers of the zone: {self.servers()}")
         checksums = {}
         holders = {}

@@ -27,11 +27,11 @@ class Capture:
 
     def __enter__(self) -> "Capture":
         self._folder.mkdir(parents=True, exist_ok=True)
-        for name, wanted in self._filters.items():
+        for name, desired in self._filters.items():
             command = ["tcpdump", "-i", "any", "-n", "-U", "-Z", "root", "-w", self._file(name)]
             self._running.append(
                 subprocess.Popen(
-                    [*_inside(name), *command, *wanted],
+                    [*_inside(name), *command, *desired],
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
                 )

@@ -96,11 +96,11 @@ class Clients:
         members = self._members()
         return members[next(self._turn) % len(members)] if members else self._vip
 
-    def _pace(self, hz, endpoint, work, line, wanted=lambda: True) -> None:
+    def _pace(self, hz, endpoint, work, line, desired=lambda: True) -> None:
         """Call at a fixed rate; what a slow answer cost is not made up for by a burst."""
         proxies: dict[str, xmlrpc.client.ServerProxy] = {}
         due = time.monotonic()
-        while not self._stop.is_set() and wanted():
+        while not self._stop.is_set() and desired():
             target = endpoint()
             proxy = proxies.get(target) or xmlrpc.client.ServerProxy(
                 target, transport=DeadlineTransport(self.timeout_s)

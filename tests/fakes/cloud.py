@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings
-from onebaton.model import Host, World
-from onebaton.rollout.steps.step import Site
+from onebaton.model import SshTarget, World
+from onebaton.rollout.steps.step import StepContext
 
 
 @dataclass
@@ -28,13 +28,15 @@ class FakeCloud:
     meanwhile: Callable[[World], None] = lambda _world: None
 
     def compare(
-        self, _site: Site, world: World, nodes: Sequence[Host]
+        self, _site: StepContext, world: World, nodes: Sequence[SshTarget]
     ) -> tuple[Baseline, Findings]:
         self.compared.append(tuple(node.name for node in nodes))
         self.meanwhile(world)
         return self.baseline, self.before
 
-    def verify(self, _site: Site, world: World, baseline: Baseline, *, strict: bool) -> Findings:
+    def verify(
+        self, _site: StepContext, world: World, baseline: Baseline, *, strict: bool
+    ) -> Findings:
         self.verified.append((baseline, strict))
         self.meanwhile(world)
         return self.after

@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 
 from tests.fakes.examiner import VIP
 
-from onebaton.model import Host, Unknown, Vip
-from onebaton.node.facts import Configured
+from onebaton.model import SshTarget, Unknown, Vip
+from onebaton.node.facts import NodeConfiguration
 
 STATEMENTS = (("LOG", "d1"), ("VM_MAD", "d2"))
 FILES = (("/etc/one/cli", "f1"), ("/var/lib/one/remotes/hooks", "f2"))
@@ -21,9 +21,9 @@ def decided(server_id: int) -> dict[str, str]:
     }
 
 
-def as_written(server_id: int, *, vip: Vip = VIP) -> Configured:
+def as_written(server_id: int, *, vip: Vip = VIP) -> NodeConfiguration:
     """The files of a machine that nobody touched since."""
-    return Configured(
+    return NodeConfiguration(
         settings=(*decided(server_id).items(), ("DB/USER", "oneadmin")),
         statements=STATEMENTS,
         packaged=STATEMENTS,
@@ -38,11 +38,11 @@ class FakeConfigurations:
     :ivar calls: names of the hosts of each call.
     """
 
-    def __init__(self, machines: dict[str, Configured]) -> None:
+    def __init__(self, machines: dict[str, NodeConfiguration]) -> None:
         self.machines = machines
         self.calls: list[tuple[str, ...]] = []
 
-    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | Unknown]:
+    def read(self, hosts: Sequence[SshTarget]) -> dict[str, NodeConfiguration | Unknown]:
         self.calls.append(tuple(host.name for host in hosts))
         return {
             host.name: self.machines.get(

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from onebaton.model import Examination, Host, RaftHook, Unknown, Vip
+from onebaton.model import Examination, RaftHook, SshTarget, Unknown, Vip
 
 VIP = Vip("10.0.0.100", 24, "eth0")
 HOOK = RaftHook("leader", "raft/vip.sh", ("leader", "eth0", "10.0.0.100/24"))
@@ -41,7 +41,7 @@ class FakeExaminer:
         self.machines = machines
         self.calls: list[tuple[str, ...]] = []
 
-    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | Unknown]:
+    def examine(self, hosts: Sequence[SshTarget]) -> dict[str, Examination | Unknown]:
         self.calls.append(tuple(host.name for host in hosts))
         return {
             host.name: self.machines.get(

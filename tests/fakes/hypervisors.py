@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from onebaton.model import Host, Hypervisor
+from onebaton.model import Hypervisor, SshTarget
 
 
 @dataclass
@@ -23,10 +23,10 @@ class FakeHypervisors:
     waves: list[tuple[int, ...]] = field(default_factory=list)
     meanwhile: Callable[[], None] = lambda: None
 
-    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:  # noqa: ARG002 - part of the interface
+    def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:  # noqa: ARG002 - part of the interface
         return (*self.old, *(self.current if every else ()))
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:  # noqa: ARG002 - part of the interface
+    def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:  # noqa: ARG002 - part of the interface
         ids = tuple(one.id for one in chosen)
         self.waves.append(ids)
         self.meanwhile()

@@ -71,27 +71,27 @@ class FakePlatform:
     def nodes(self) -> tuple[Node, ...]:
         return tuple(self._nodes[name] for name in sorted(self._nodes))
 
-    def pending(self, wanted: Sequence[NodeSpec]) -> tuple[str, ...]:
-        create, leave = self._difference(wanted)
+    def pending(self, desired: Sequence[NodeSpec]) -> tuple[str, ...]:
+        create, leave = self._difference(desired)
         return (
             *(f"destroy node {node.spec.name}" for node in leave),
             *(f"create node {spec.name}" for spec in create),
         )
 
-    def preview(self, wanted: Sequence[NodeSpec]) -> Preview:
-        create, leave = self._difference(wanted)
+    def preview(self, desired: Sequence[NodeSpec]) -> Preview:
+        create, leave = self._difference(desired)
         changes = [(node.spec, "delete") for node in leave] + [(spec, "create") for spec in create]
         ordered = sorted(changes, key=lambda change: change[0].name)
         return Preview(
-            self.pending(wanted),
+            self.pending(desired),
             tuple(RecordedChange(s.name, (word,), s.image_digest) for s, word in ordered),
         )
 
     def recorded(self) -> StateIdentity | None:
         return StateIdentity("fake", self.written) if self.written else None
 
-    def apply(self, wanted: Sequence[NodeSpec]) -> None:
-        create, leave = self._difference(wanted)
+    def apply(self, desired: Sequence[NodeSpec]) -> None:
+        create, leave = self._difference(desired)
         self.written += bool(create or leave)
         for node in leave:
             self.before_change("destroy", node.spec)
@@ -139,16 +139,16 @@ class FakePlatform:
         """It is switched on again."""
         self._nodes[name] = replace(self._nodes[name], state=NodeState.RUNNING)
 
-    def _difference(self, wanted: Sequence[NodeSpec]) -> tuple[list[NodeSpec], list[Node]]:
+    def _difference(self, desired: Sequence[NodeSpec]) -> tuple[list[NodeSpec], list[Node]]:
         """What to create, and what goes before that; refuses what cannot be."""
-        if len({spec.address for spec in wanted}) != len(wanted):
+        if len({spec.address for spec in desired}) != len(desired):
             raise ConfigError("two nodes have the same address")
         kept = {
             node.spec
             for node in self._nodes.values()
-            if node.spec in wanted and node.state is not NodeState.VANISHED
+            if node.spec in desired and node.state is not NodeState.VANISHED
         }
-        create = [spec for spec in wanted if spec not in kept]
+        create = [spec for spec in desired if spec not in kept]
         for spec in create:
             if spec.address in self.taken:
                 raise RefusedError(f"the address {spec.address} of node {spec.name} is in use")

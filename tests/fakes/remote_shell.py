@@ -2,7 +2,7 @@
 
 import subprocess
 
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.process import Completed, ProgramError
 
 
@@ -13,7 +13,7 @@ class LocalShell:
     """
 
     def run(
-        self, host: Host, script: str, *, timeout_s: float, what: str, check: bool = True
+        self, host: SshTarget, script: str, *, timeout_s: float, what: str, check: bool = True
     ) -> Completed:
         booted = "systemctl() { echo running; }; systemd-run() { :; }"
         done = subprocess.run(

@@ -22,7 +22,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.cluster import SystemClock
 from onebaton.config.schema import SshConfig
-from onebaton.model import Host, Secret, Server, Vip
+from onebaton.model import Secret, Server, SshTarget, Vip
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.ssh import Ssh
@@ -58,29 +58,31 @@ class Lab:
     podman: Podman
     network: str
     folder: Path
-    hosts: list[Host]
+    hosts: list[SshTarget]
     vip: Vip
     reporter: ListReporter
     ssh: Ssh
     frontends: SshFrontEnds
 
-    def sh(self, host: Host, script: str, *, check: bool = True) -> str:
+    def sh(self, host: SshTarget, script: str, *, check: bool = True) -> str:
         """What a script prints on a machine, past ssh."""
         return run_in(host.name, script, timeout_s=60, check=check).stdout.strip()
 
-    def call(self, host: Host, method: str, *args: object, timeout_s: float = 10) -> list[object]:
+    def call(
+        self, host: SshTarget, method: str, *args: object, timeout_s: float = 10
+    ) -> list[object]:
         """Ask a machine's oned as its oneadmin."""
         proxy = xmlrpc.client.ServerProxy(endpoint(host), transport=DeadlineTransport(timeout_s))
         answer = getattr(proxy, method)(f"oneadmin:{PASSWORD}", *args)
         assert isinstance(answer, list)
         return answer
 
-    def raft(self, host: Host) -> dict[str, int]:
+    def raft(self, host: SshTarget) -> dict[str, int]:
         """What a machine's oned says of its part in Raft."""
         text = str(self.call(host, "one.zone.raftstatus")[1])
         return {name: int(value) for name, value in re.findall(r"<(\w+)>(-?\d+)</", text)}
 
-    def write(self, host: Host, name: str) -> int:
+    def write(self, host: SshTarget, name: str) -> int:
         """Allocate a document.
 
         :returns: its id.
@@ -99,7 +101,7 @@ class Lab:
         return Ssh(config, known_hosts=self.folder / "known_hosts", host_key=host_key)
 
 
-def endpoint(host: Host) -> str:
+def endpoint(host: SshTarget) -> str:
     """A machine's XML-RPC address."""
     return f"http://{host.address}:2633/RPC2"
 
@@ -125,23 +127,23 @@ def front_ends(
     :param subnet: the first three numbers of their network, e.g. ``10.214.7``.
     """
     podman = Podman(CACHE / "podman")
-    wanted = [*versions, *[VERSION] * (count - len(versions))]
-    images = {version: front_end_image(podman, version) for version in wanted}
+    desired = [*versions, *[VERSION] * (count - len(versions))]
+    images = {version: front_end_image(podman, version) for version in desired}
     name = f"onebaton-fe{os.getpid()}"
     subnet = subnet or f"10.214.{os.getpid() % 250}"
     subprocess.run(
         ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key"], check=True
     )
     key = (folder / "key.pub").read_text()
-    hosts: list[Host] = []
+    hosts: list[SshTarget] = []
     reporter = ListReporter()
     # None of these machines counts as made by onebaton: no host key is asked for.
     ssh = Ssh(SshConfig(key=folder / "key"), known_hosts=folder / "known_hosts", host_key=str)
     vip = Vip(f"{subnet}.100", 24, "eth0")
     try:
         podman.run(["network", "create", "--subnet", f"{subnet}.0/24", name], timeout_s=30)
-        for number, version in enumerate(wanted, start=1):
-            host = Host(f"{name}-n{number}", f"{subnet}.{10 + number}", "")
+        for number, version in enumerate(desired, start=1):
+            host = SshTarget(f"{name}-n{number}", f"{subnet}.{10 + number}", "")
             podman.run(
                 [
                     *("run", "--detach", "--name", host.name, "--hostname", f"n{number}"),
@@ -185,7 +187,7 @@ def front_ends(
         podman.run(["network", "rm", "--force", name], timeout_s=60, check=False)
 
 
-def found_zone(lab: Lab, host: Host) -> None:
+def found_zone(lab: Lab, host: SshTarget) -> None:
     """Make a machine the leader of a zone of its own."""
     lab.frontends.create_database(host)
     lab.frontends.set_password(host, "oneadmin", Secret(PASSWORD))

@@ -23,7 +23,7 @@ from onebaton.model import Image, Schema
 from onebaton.platform.aws_images import REMOVED_WITH, AwsBuild, AwsImages
 from onebaton.platform.podman_images import Podman
 from onebaton.state import aws_session
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 pytestmark = pytest.mark.integration
 
@@ -188,7 +188,7 @@ def test_the_life_of_images(yard: Yard, tmp_path: Path, capsys: pytest.CaptureFi
     for name in ("key", "key.pub"):
         (tmp_path / name).write_text("secret\n")
     (tmp_path / "cluster.yaml").write_text(HEAD.format(cluster=CLUSTER) + yard.section)
-    catalogue = Catalogue(FolderStore(tmp_path / "state"))
+    catalogue = Catalogue(DirectoryStore(tmp_path / "state"))
     a, b, c, d = (image(*yard.make(n), n, yard.kind) for n in (1, 2, 3, 4))
     for one in (a, b, c, d):
         catalogue.add(one)

@@ -55,17 +55,17 @@ def interface_of(lab: AwsLab, address: str) -> dict:
 
 
 def test_two_runs_at_once_and_only_one_has_the_state(lab: AwsLab):
-    wanted = [lab.spec(1), lab.spec(2, "b")]
+    desired = [lab.spec(1), lab.spec(2, "b")]
     failed: list[BaseException] = []
 
     def first() -> None:
         try:
-            lab.platform.apply(wanted)
+            lab.platform.apply(desired)
         except BaseException as error:  # noqa: BLE001 - told of below
             failed.append(error)
 
     other = lab.new_platform(folder="elsewhere")
-    assert len(other.pending(wanted)) == 2
+    assert len(other.pending(desired)) == 2
     thread = threading.Thread(target=first)
     thread.start()
     try:
@@ -76,13 +76,13 @@ def test_two_runs_at_once_and_only_one_has_the_state(lab: AwsLab):
             time.sleep(0.1)
         assert LOCK in keys(lab)
         with pytest.raises(LockedError) as caught:
-            other.apply(wanted)
+            other.apply(desired)
     finally:
         thread.join()
     assert not failed, [(error, getattr(error, "details", ())) for error in failed]
     assert any(line.startswith("ID:") for line in caught.value.details)
     assert "force-unlock" in (caught.value.resolution or "")
-    assert [node.spec for node in lab.platform.nodes()] == wanted
+    assert [node.spec for node in lab.platform.nodes()] == desired
     assert LOCK not in keys(lab)
 
 
@@ -186,10 +186,10 @@ def test_user_data_is_facts_and_no_script(lab: AwsLab):
 
 
 def test_a_lost_state_and_new_settings_cost_no_living_node(lab: AwsLab):
-    wanted = [lab.spec(1), lab.spec(2, "b")]
+    desired = [lab.spec(1), lab.spec(2, "b")]
     before = instances(lab)
     # The leader's interface holds the zone's address as well.
-    interface = interface_of(lab, wanted[0].address)["NetworkInterfaceId"]
+    interface = interface_of(lab, desired[0].address)["NetworkInterfaceId"]
     held = str(SUBNETS["a"].network_address + 100)
     lab.cloud.ec2.assign_private_ip_addresses(
         NetworkInterfaceId=interface, PrivateIpAddresses=[held]
@@ -203,11 +203,11 @@ def test_a_lost_state_and_new_settings_cost_no_living_node(lab: AwsLab):
     )
     lab.platform = lab.new_platform(settings, folder="new")
     assert instances(lab) == before
-    assert all("take over" in line for line in lab.platform.pending(wanted))
-    lab.platform.apply(wanted)
+    assert all("take over" in line for line in lab.platform.pending(desired))
+    lab.platform.apply(desired)
     assert instances(lab) == before
-    assert lab.platform.pending(wanted) == ()
-    addresses = interface_of(lab, wanted[0].address)["PrivateIpAddresses"]
+    assert lab.platform.pending(desired) == ()
+    addresses = interface_of(lab, desired[0].address)["PrivateIpAddresses"]
     assert held in [entry["PrivateIpAddress"] for entry in addresses]
     # What the nodes share follows the settings.
     assert lab.rights() == {"network-interface/*": "ec2:AssignPrivateIpAddresses"}

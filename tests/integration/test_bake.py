@@ -23,7 +23,7 @@ from onebaton.image.recipe import read_index
 from onebaton.model import Image, Schema
 from onebaton.platform.podman import PodmanPlatform
 from onebaton.platform.podman_images import Podman, PodmanBuild
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 pytestmark = pytest.mark.integration
 
@@ -50,7 +50,7 @@ class Bakery:
         self.reporter = ListReporter()
         self.podman = Podman(state / "podman")
         self.state = state
-        self.catalogue = Catalogue(FolderStore(state))
+        self.catalogue = Catalogue(DirectoryStore(state))
         self._repository = repository
         subnet = IPv4Network("10.213.250.0/24")
         self.cluster = f"bake{os.getpid()}"

@@ -14,7 +14,7 @@ from onebaton.cluster import SystemClock
 from onebaton.config import schema
 from onebaton.errors import UnavailableError
 from onebaton.image.bake import PackerBuilder
-from onebaton.model import Host, NodeSpec, NodeState
+from onebaton.model import NodeSpec, NodeState, SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.platform.disks import FOLDER, DiskBuild
 from onebaton.platform.kvm import KvmPlatform, as_module
@@ -36,7 +36,7 @@ cat /etc/resolv.conf
 """
 
 
-def wait_for(ssh: Ssh, node: Host) -> str:
+def wait_for(ssh: Ssh, node: SshTarget) -> str:
     """What a node says of itself once it has booted."""
     end = time.monotonic() + BOOT_S
     while True:

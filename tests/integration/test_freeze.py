@@ -13,7 +13,7 @@ import pytest
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.errors import UnavailableError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 
 pytestmark = pytest.mark.integration
 
@@ -47,7 +47,7 @@ def restart(lab: Lab) -> None:
     wait_for(lambda: lab.frontends.facts(lab.hosts[0]).holds_vip, "the virtual IP")
 
 
-def assert_stopped(lab: Lab, host: Host) -> None:
+def assert_stopped(lab: Lab, host: SshTarget) -> None:
     assert lab.sh(host, "pgrep -x oned", check=False) == ""
     facts = lab.frontends.facts(host)
     assert (facts.oned_active, facts.oned_masked, facts.holds_vip) == (False, True, False)
@@ -72,7 +72,7 @@ def test_what_was_acknowledged_is_in_the_leaders_database(lab):
     acknowledged: list[int] = []
     stop = threading.Event()
 
-    def hammer(through: Host) -> None:
+    def hammer(through: SshTarget) -> None:
         while not stop.is_set():
             try:
                 acknowledged.append(lab.write(through, "hammered"))
@@ -110,7 +110,7 @@ def test_one_that_is_not_reached_does_not_keep_the_others_running(lab):
     # Right after an election: the leader's hook is still at work.
     restart(lab)
     first, second, third = lab.hosts
-    gone = Host("gone", first.address.rsplit(".", 1)[0] + ".99")
+    gone = SshTarget("gone", first.address.rsplit(".", 1)[0] + ".99")
     with pytest.raises(UnavailableError, match="gone may still run") as caught:
         lab.frontends.freeze(first, [second, gone, third], drain_s=DRAIN_S)
     assert f"{second.name}: stopped" in caught.value.details
@@ -157,7 +157,7 @@ def test_clients_of_the_virtual_ip_wait_for_the_next_leader_without_an_error(lab
     def write() -> None:
         while not stop.is_set():
             try:
-                lab.write(Host("vip", lab.vip.address), "of a patient client")
+                lab.write(SshTarget("vip", lab.vip.address), "of a patient client")
             except OSError as error:
                 # A machine looks for an address for 3 s: longer, and its clients are told.
                 if error.errno != errno.EHOSTUNREACH or time.monotonic() < cut_at + 3:

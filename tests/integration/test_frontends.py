@@ -24,7 +24,7 @@ from tests.integration.frontend_lab import (
 )
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import Host, Schema, Secret, Server
+from onebaton.model import Schema, Secret, Server, SshTarget
 from onebaton.node.configuration import OF_IMAGE
 from onebaton.node.facts import facts_script
 from onebaton.node.hypervisors import find_strays
@@ -40,19 +40,19 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture
-def one(lab: Lab) -> Host:
+def one(lab: Lab) -> SshTarget:
     return lab.hosts[0]
 
 
 @pytest.fixture
-def two(lab: Lab) -> Host:
+def two(lab: Lab) -> SshTarget:
     return lab.hosts[1]
 
 
 def test_machines_become_ready_and_say_what_they_are(lab, one, two):
     for host in (one, two):
         lab.frontends.wait_ready(host, timeout_s=60)
-    gone = Host("gone", one.address.rsplit(".", 1)[0] + ".99")
+    gone = SshTarget("gone", one.address.rsplit(".", 1)[0] + ".99")
     facts = lab.frontends.facts_of([one, two, gone])
     assert facts[one.name].package_version.startswith(VERSION)
     assert facts[one.name].database is None
@@ -63,7 +63,7 @@ def test_machines_become_ready_and_say_what_they_are(lab, one, two):
     assert not facts[one.name].holds_vip
     assert facts[one.name].known_servers == frozenset()
     assert facts[one.name].disk_free_bytes > 1_000_000
-    assert "does not answer over ssh" in facts["gone"]
+    assert "does not answer over ssh" in facts["gone"].reason
 
 
 def test_a_new_zone_is_founded(lab, one):
@@ -239,7 +239,7 @@ def test_a_dump_that_breaks_off_is_not_accepted(lab, one, two, status):
 
 
 def test_one_lost_target_does_not_keep_the_other_from_being_seeded(lab, one, two):
-    gone = Host("gone", two.address.rsplit(".", 1)[0] + ".99")
+    gone = SshTarget("gone", two.address.rsplit(".", 1)[0] + ".99")
     with pytest.raises(UnavailableError, match="gone"):
         lab.frontends.seed(one, [gone, two], timeout_s=30)
     # Found out before anything was changed.
@@ -318,7 +318,7 @@ def test_stop_with_a_mask_lasts_and_start_takes_it_back(lab, two):
 
 def test_who_does_not_reach_whom_is_seen(lab, one, two):
     fe = lab.frontends
-    gone = Host("gone", one.address.rsplit(".", 1)[0] + ".99")
+    gone = SshTarget("gone", one.address.rsplit(".", 1)[0] + ".99")
     assert fe.unreached(one, gone, [2633, 2634]) == (2633, 2634)
     assert fe.unreached(one, two, [2633, 2634]) == ()
     lab.sh(
@@ -450,7 +450,7 @@ while True:
 """
 
 
-def knock(host: Host) -> str:
+def knock(host: SshTarget) -> str:
     """What a new client of the API meets."""
     try:
         socket.create_connection((host.address, 2633), timeout=0.5).close()
@@ -524,7 +524,9 @@ def test_a_machine_of_ours_has_to_show_the_host_key_that_its_platform_tells(lab,
     known = lab.folder / "known_hosts"
     before = known.read_text()
     told = {"first": key()}
-    first, stranger, second = (Host(two.name, two.address, i) for i in ("first", "other", "second"))
+    first, stranger, second = (
+        SshTarget(two.name, two.address, i) for i in ("first", "other", "second")
+    )
     with lab.as_user("root", told.__getitem__) as ssh:
         ssh.run(first, "true", timeout_s=20, what="meeting")
     lab.sh(two, "rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh")

@@ -18,7 +18,7 @@ from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.yaml_file import YamlFile
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.configuration import OF_IMAGE
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.oned_log import read_logs
@@ -39,7 +39,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture(scope="module")
-def old(lab: Lab) -> Host:
+def old(lab: Lab) -> SshTarget:
     host = lab.hosts[0]
     lab.ssh.run(host, KEEP_CONFIGURATION, timeout_s=60, what="keeping the files")
     run_script(lab, host, "customise.sh")
@@ -47,16 +47,16 @@ def old(lab: Lab) -> Host:
 
 
 @pytest.fixture(scope="module")
-def new(lab: Lab) -> Host:
+def new(lab: Lab) -> SshTarget:
     return lab.hosts[1]
 
 
 @pytest.fixture(scope="module")
-def inventory(lab: Lab, old: Host) -> Inventory:
+def inventory(lab: Lab, old: SshTarget) -> Inventory:
     return take(lab.ssh, [old])
 
 
-def run_script(lab: Lab, host: Host, name: str) -> None:
+def run_script(lab: Lab, host: SshTarget, name: str) -> None:
     lab.ssh.run(host, (SCRIPTS / name).read_text(), timeout_s=600, what=name)
 
 

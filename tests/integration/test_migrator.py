@@ -13,14 +13,14 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.migrator import start_migrator
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model import Host, OnedbRun
+from onebaton.model import OnedbRun, SshTarget
 
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.skipif(shutil.which("mariadbd") is None, reason="MariaDB's server is not here"),
 ]
 
-HOST = Host("node", "")
+HOST = SshTarget("node", "")
 LIMITS = {"what": "testing", "timeout_s": 30}
 
 
@@ -33,10 +33,10 @@ class Nodes(NewNodes):
     loading_s: float = 0.0
     found: list[list[tuple[str, ...]]] = field(default_factory=list)
 
-    def open_database(self, host: Host, name: str) -> LocalDatabase:
+    def open_database(self, host: SshTarget, name: str) -> LocalDatabase:
         return LocalDatabase(self.socket, name, host.name)
 
-    def upgrade(self, host: Host, database: str, **_options: object) -> OnedbRun:
+    def upgrade(self, host: SshTarget, database: str, **_options: object) -> OnedbRun:
         time.sleep(self.loading_s)
         there = self.open_database(host, database)
         if self.reads_version:

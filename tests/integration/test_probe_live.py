@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 from tests.standin.harness import SECRET, mariadb, wait_for, zone
 
-from onebaton.model import Health, Host, Secret, Unknown, World
+from onebaton.model import Health, Secret, SshTarget, Unknown, World
 from onebaton.zone.api import OneZone
 from onebaton.zone.observe import Observer
 from onebaton.zone.probe import PREFIX, VIP_TARGET, Probe
@@ -26,7 +26,7 @@ class RealClock:
 class NoMachines:
     """Neither ssh nor a platform: only what the API tells."""
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, Unknown]:
+    def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, Unknown]:
         return {host.name: Unknown("no ssh here") for host in hosts}
 
     def nodes(self) -> tuple[()]:

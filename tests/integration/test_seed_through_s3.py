@@ -18,7 +18,7 @@ from tests.integration.frontend_lab import ROOT, Lab, front_ends, wait_for
 
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node import raft_log, seed_s3
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.seed_s3 import S3Passage, SeedInParts
@@ -48,11 +48,11 @@ class Road:
 
     lab: Lab
     objects: ObjectStore
-    source: Host
-    targets: list[Host]
+    source: SshTarget
+    targets: list[SshTarget]
     reporter: ListReporter = field(default_factory=ListReporter)
 
-    def seed(self, *targets: Host, timeout_s: float = 60) -> None:
+    def seed(self, *targets: SshTarget, timeout_s: float = 60) -> None:
         config = S3Config(endpoint_url=self.objects.url, region="us-east-1")
         passage = S3Passage(S3Service(PLACE, config))
         way = SeedInParts(self.lab.ssh, self.reporter, passage, part_bytes=PART_BYTES)
@@ -62,7 +62,7 @@ class Road:
         listed = self.objects.client.list_objects_v2(Bucket=BUCKET)
         return [entry["Key"] for entry in listed.get("Contents", [])]
 
-    def checksums(self, host: Host) -> dict[str, int | None]:
+    def checksums(self, host: SshTarget) -> dict[str, int | None]:
         return raft_log.of_one(NodeDatabase(self.lab.ssh, host, "opennebula"))[1]
 
 
@@ -86,7 +86,7 @@ def _fair_weather(road: Road) -> None:
     road.reporter.warnings.clear()
 
 
-def require_nothing_left(road: Road, *unseeded: Host) -> None:
+def require_nothing_left(road: Road, *unseeded: SshTarget) -> None:
     """Nothing in the bucket, no work folder and no half a database on any machine."""
     assert road.left() == []
     assert road.reporter.warnings == []
@@ -143,8 +143,8 @@ def on(method: str, part: int, fault: Fault) -> Fault:
     """The fault befalls one part alone."""
 
     def chosen(app: App, environ: dict, start: Callable) -> Iterable[bytes]:
-        wanted = environ["PATH_INFO"].endswith(f"/{part:06d}")
-        hit = wanted and environ["REQUEST_METHOD"] == method
+        desired = environ["PATH_INFO"].endswith(f"/{part:06d}")
+        hit = desired and environ["REQUEST_METHOD"] == method
         return (fault if hit else plainly)(app, environ, start)
 
     return chosen

@@ -16,7 +16,7 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import AheadStage, Host, RaftState, Secret, Server, Unknown
+from onebaton.model import PremigrationStage, RaftState, Secret, Server, SshTarget, Unknown
 from onebaton.zone.api import session_of
 
 pytestmark = pytest.mark.integration
@@ -37,12 +37,12 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture
-def old(lab: Lab) -> Host:
+def old(lab: Lab) -> SshTarget:
     return lab.hosts[0]
 
 
 @pytest.fixture
-def new(lab: Lab) -> Host:
+def new(lab: Lab) -> SshTarget:
     return lab.hosts[1]
 
 
@@ -56,11 +56,11 @@ def standby(lab: Lab) -> SshStandBy:
     )
 
 
-def server(host: Host) -> Server:
+def server(host: SshTarget) -> Server:
     return Server(NEW_ID, host.name, endpoint(host))
 
 
-def configure(lab: Lab, new: Host) -> None:
+def configure(lab: Lab, new: SshTarget) -> None:
     lab.frontends.configure(
         new, server_id=NEW_ID, election_timeout_ms=TIMEOUT_MS, servers=[server(new)]
     )
@@ -77,25 +77,25 @@ def hold(standby: SshStandBy, lab: Lab) -> None:
     )
 
 
-def pid(lab: Lab, host: Host) -> str:
+def pid(lab: Lab, host: SshTarget) -> str:
     return lab.sh(host, "systemctl show -p MainPID --value opennebula")
 
 
-def connects(lab: Lab, source: Host, target: Host) -> bool:
+def connects(lab: Lab, source: SshTarget, target: SshTarget) -> bool:
     script = f"timeout 2 bash -c 'exec 3<>/dev/tcp/{target.address}/2633' 2>/dev/null"
     return lab.sh(source, f"{script} && echo yes || echo no") == "yes"
 
 
-def reached(lab: Lab, host: Host) -> bool:
+def reached(lab: Lab, host: SshTarget) -> bool:
     return not isinstance(lab.frontends.facts_of([host])[host.name], Unknown)
 
 
-def leads(standby: SshStandBy, host: Host) -> bool:
+def leads(standby: SshStandBy, host: SshTarget) -> bool:
     status = standby.held_status(host)
     return status is not None and status.state is RaftState.LEADER
 
 
-def servers_listed(lab: Lab, host: Host) -> list[str]:
+def servers_listed(lab: Lab, host: SshTarget) -> list[str]:
     text = lab.sh(host, "mariadb -N opennebula -e 'SELECT body FROM zone_pool'")
     pool = text.rpartition("<SERVER_POOL>")[2]
     return [part.split("]]>")[0] for part in pool.split("<ENDPOINT><![CDATA[")[1:]]
@@ -114,7 +114,7 @@ def test_a_zone_serves_and_a_copy_of_it_is_migrated(lab, standby, old, new):
         hold(standby, lab)
     standby.begin(new, timeout_s=120)
     ahead = lab.frontends.facts(new).ahead
-    assert ahead.stage is AheadStage.MIGRATED
+    assert ahead.stage is PremigrationStage.MIGRATED
     assert ahead.warm == lab.frontends.facts(new).database
     assert standby.held_status(new) is None
 
@@ -145,7 +145,7 @@ def test_it_is_held(lab, standby, old, new):
     hold(standby, lab)
     sys.stdout.write(f"held after {time.monotonic() - began:.1f} s\n")
     facts = lab.frontends.facts(new)
-    assert facts.ahead.stage is AheadStage.HELD
+    assert facts.ahead.stage is PremigrationStage.HELD
     assert facts.oned_active
     assert not facts.oned_enabled
     assert not facts.holds_vip
@@ -255,7 +255,7 @@ def test_it_stays_held_when_the_run_that_holds_it_dies(lab, standby, new):
     assert pid(lab, new) == before
     assert lab.sh(new, "nft list table inet onebaton_held") != ""
     wait_for(lambda: reached(lab, new), "the node over ssh")
-    assert lab.frontends.facts(new).ahead.stage is AheadStage.HELD
+    assert lab.frontends.facts(new).ahead.stage is PremigrationStage.HELD
 
 
 def test_its_database_follows_meanwhile(lab, standby, old, new):
@@ -299,7 +299,7 @@ def test_after_a_restart_of_the_machine_nothing_starts_it(lab, standby, new):
     facts = lab.frontends.facts(new)
     assert not facts.oned_active
     assert not facts.oned_enabled
-    assert facts.ahead.stage is AheadStage.HELD
+    assert facts.ahead.stage is PremigrationStage.HELD
     assert lab.sh(new, "nft list tables") == ""
     # Not by hand either: there is no fence.
     lab.sh(new, "systemctl start opennebula", check=False)
@@ -317,17 +317,19 @@ def test_a_heartbeat_is_refused_in_an_old_term_and_heard_in_a_new_one(standby, n
     assert standby.held_status(new).state is RaftState.FOLLOWER
 
 
-def safeguard(standby: SshStandBy, old: Host, new: Host, *, after_s: float = RETURN_S) -> None:
+def arm_auto_restart(
+    standby: SshStandBy, old: SshTarget, new: SshTarget, *, after_s: float = RETURN_S
+) -> None:
     """What is prepared before a cut-over stops the old server."""
     host_keys = standby.open_decision(new)
     # Of a machine that was just restarted the other one may know the old hardware address.
     wait_for(
-        lambda: standby.safeguard(old, new, host_keys=host_keys, after_s=after_s),
+        lambda: standby.arm_auto_restart(old, new, host_keys=host_keys, after_s=after_s),
         "the old server to reach the new one",
     )
 
 
-def has_to_ask(lab: Lab, old: Host) -> bool:
+def has_to_ask(lab: Lab, old: SshTarget) -> bool:
     return lab.sh(old, "pgrep -f /var/lib/onebaton/return", check=False) != ""
 
 
@@ -336,19 +338,19 @@ def test_an_old_server_is_prepared_anew_while_it_still_is(lab, standby, old, new
     host_keys = standby.open_decision(new)
 
     def prepare(after_s: float) -> bool:
-        return standby.safeguard(old, new, host_keys=host_keys, after_s=after_s)
+        return standby.arm_auto_restart(old, new, host_keys=host_keys, after_s=after_s)
 
     for _ in range(2):
         with ThreadPoolExecutor(5) as pool:
             assert len(list(pool.map(prepare, [0] * 5))) == 5
     assert prepare(600)
     assert has_to_ask(lab, old)
-    standby.relieve(old)
+    standby.cancel_auto_restart(old)
     assert not has_to_ask(lab, old)
 
 
 def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, standby, old, new):
-    safeguard(standby, old, new)
+    arm_auto_restart(standby, old, new)
     lab.frontends.freeze(old, [], drain_s=0.05)
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
     assert standby.is_given_up(new)
@@ -359,7 +361,7 @@ def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, stan
 
 
 def test_an_old_server_that_cannot_ask_the_new_one_stays_down(lab, standby, old, new):
-    safeguard(standby, old, new)
+    arm_auto_restart(standby, old, new)
     lab.sh(
         new, "systemctl stop ssh.socket ssh; sleep 1; (sleep 12; systemctl start ssh) >&- 2>&- &"
     )
@@ -372,8 +374,8 @@ def test_an_old_server_that_cannot_ask_the_new_one_stays_down(lab, standby, old,
 
 def test_let_go_it_leads_at_once(lab, standby, old, new):
     standby.follow(old, new, timeout_s=60)
-    safeguard(standby, old, new, after_s=600)
-    lab.write(Host("vip", lab.vip.address), "the last one before")
+    arm_auto_restart(standby, old, new, after_s=600)
+    lab.write(SshTarget("vip", lab.vip.address), "the last one before")
     # The vendor's unit starts it together with oned.
     lab.sh(new, "systemd-run --unit opennebula-hem sleep infinity")
     lab.frontends.facts_of([old, new])
@@ -381,7 +383,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     lab.frontends.freeze(old, [], drain_s=0.05)
     frozen = time.monotonic()
     # In a cut these two are done at the same time: the migrator must find no lock.
-    standby.loosen(new, server=server(new))
+    standby.unfence(new, server=server(new))
     assert standby.follow(old, new, timeout_s=60).migrator_s > 0
     followed = time.monotonic()
     wait_for(lambda: standby.held_status(new).state is RaftState.CANDIDATE, "a candidate")
@@ -396,7 +398,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
             standby.heartbeat(new, status.term + 1)
     leading = time.monotonic()
     wait_for(lambda: lab.frontends.facts(new).holds_vip, "the virtual IP")
-    number = lab.write(Host("vip", lab.vip.address), "after")
+    number = lab.write(SshTarget("vip", lab.vip.address), "after")
     written = time.monotonic()
     sys.stdout.write(
         f"freeze {frozen - began:.2f} s, last batch {followed - frozen:.2f} s, release "
@@ -405,7 +407,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     )
     assert number > 0
     facts = lab.frontends.facts(new)
-    assert facts.ahead.stage is AheadStage.RELEASED
+    assert facts.ahead.stage is PremigrationStage.RELEASED
     assert facts.oned_enabled
     assert facts.known_servers == {server(new).known_as}
     assert lab.sh(new, "systemctl is-active opennebula-hem", check=False) == "inactive"
@@ -469,6 +471,6 @@ def test_thrown_away_while_held_nothing_of_it_is_left(lab, standby, old, new):
 
 
 def test_a_machine_that_is_not_reached_is_said_to_be_unknown(standby, old):
-    gone = Host("gone", old.address.rsplit(".", 1)[0] + ".99")
+    gone = SshTarget("gone", old.address.rsplit(".", 1)[0] + ".99")
     with pytest.raises(UnavailableError, match="gone"):
         standby.held_status(gone)

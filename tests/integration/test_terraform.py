@@ -138,15 +138,15 @@ def test_terraform_killed_half_way_is_repaired_and_living_nodes_stay(lab: Podman
 
 
 def test_a_lost_state_costs_no_living_node(lab: PodmanLab):
-    wanted = [lab.spec(1), lab.spec(2)]
-    lab.platform.apply(wanted)
+    desired = [lab.spec(1), lab.spec(2)]
+    lab.platform.apply(desired)
     before = instances(lab)
     shutil.rmtree(lab.state / "terraform")
     assert instances(lab) == before
-    assert all("take over" in line for line in lab.platform.pending(wanted))
-    lab.platform.apply(wanted)
+    assert all("take over" in line for line in lab.platform.pending(desired))
+    lab.platform.apply(desired)
     assert instances(lab) == before
-    assert lab.platform.pending(wanted) == ()
+    assert lab.platform.pending(desired) == ()
 
 
 def test_a_lost_state_is_cleaned_up_after(lab: PodmanLab):

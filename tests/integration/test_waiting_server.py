@@ -9,7 +9,7 @@ import pytest
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model import Host, Secret, Server, WaitingState
+from onebaton.model import Secret, Server, SshTarget, WaitingState
 from onebaton.zone.api import OneZone
 
 pytestmark = pytest.mark.integration
@@ -34,12 +34,12 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture
-def leader(lab: Lab) -> Host:
+def leader(lab: Lab) -> SshTarget:
     return lab.hosts[0]
 
 
 @pytest.fixture
-def new(lab: Lab) -> Host:
+def new(lab: Lab) -> SshTarget:
     return lab.hosts[1]
 
 
@@ -58,21 +58,21 @@ def start(lab: Lab, *, start_s: int = 1, term: int = 0, timeout_s: float = 60) -
     lab.frontends.wait_admissible(new, timeout_s=timeout_s)
 
 
-def listed(lab: Lab, host: Host) -> list[str]:
+def listed(lab: Lab, host: SshTarget) -> list[str]:
     return [server.endpoint for server in lab.frontends.stored_zone(host).servers]
 
 
-def stored_term(lab: Lab, host: Host) -> int:
+def stored_term(lab: Lab, host: SshTarget) -> int:
     asked = "SELECT ExtractValue(body, '//TERM') FROM system_attributes WHERE name = 'RAFT_STATE'"
     return int(lab.sh(host, f'mariadb -N opennebula -e "{asked}"'))
 
 
-def assert_nothing_left(lab: Lab, host: Host) -> None:
+def assert_nothing_left(lab: Lab, host: SshTarget) -> None:
     assert "waiting" not in lab.sh(host, "nft list tables; ls /run")
     assert lab.sh(host, "mariadb -N -e 'SELECT @@GLOBAL.innodb_lock_wait_timeout'") == "50"
 
 
-def wait_released(lab: Lab, host: Host) -> None:
+def wait_released(lab: Lab, host: SshTarget) -> None:
     wait_for(lambda: lab.frontends.facts(host).waiting is None, "it to follow its leader")
 
 
@@ -85,7 +85,7 @@ def test_after_a_slow_start_it_waits_where_nobody_reaches_it(lab, leader, new):
     lab.frontends.seed(leader, [new], timeout_s=60)
     start(lab, start_s=SLOW_START_S)
     facts = lab.frontends.facts(new)
-    assert (facts.waiting, facts.asks_nobody) == (WaitingState.READY, True)
+    assert (facts.waiting, facts.has_no_voting_peers) == (WaitingState.READY, True)
     assert (facts.oned_active, facts.oned_enabled, facts.oned_masked) == (True, False, False)
     assert facts.known_servers == {server.known_as for server in zone_to_be(lab)}
     assert listed(lab, new) == [
@@ -126,7 +126,7 @@ def test_admitted_and_listed_it_follows_without_an_election(lab, leader, new):
 def test_a_member_that_starts_slowly_does_not_depose_its_leader(lab, leader, new):
     term = lab.raft(leader)["TERM"]
     start(lab, start_s=SLOW_START_S, term=term)
-    assert not lab.frontends.facts(new).asks_nobody
+    assert not lab.frontends.facts(new).has_no_voting_peers
     lab.frontends.admit(new, term=term)
     wait_released(lab, new)
     lab.write(leader, "with both again")

@@ -124,12 +124,12 @@ def leave_signals_to_the_parent() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
 
-def progress(total: Tally, wanted: int, seconds: float) -> str:
+def progress(total: Tally, desired: int, seconds: float) -> str:
     """How far it is, and when it will be through."""
-    left_s = seconds / total.played * (wanted - total.played)
+    left_s = seconds / total.played * (desired - total.played)
     end = time.strftime("%H:%M:%S", time.localtime(time.time() + left_s))
     return (
-        f"{total.played} of {wanted} schedules in {seconds:.0f} s, "
+        f"{total.played} of {desired} schedules in {seconds:.0f} s, "
         f"{len(total.failed)} violations; the end is expected at {end}"
     )
 

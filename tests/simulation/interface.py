@@ -14,7 +14,7 @@ import typer
 from pydantic import TypeAdapter
 
 from onebaton.backup import backup
-from onebaton.backup.restore import Restoring
+from onebaton.backup.restore import RestoreRecord
 from onebaton.clone.clone import Clone
 from onebaton.clone.scrub import _Rules
 from onebaton.config.load import schema as settings_schema
@@ -23,14 +23,14 @@ from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import AREAS, DriftView
 from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
 from onebaton.main import COMMANDS
-from onebaton.model import Image, Prior
+from onebaton.model import CutoverRecord, Image
 from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView
 from onebaton.review.artefact import Artefact
 from onebaton.rollout.notices import Notice
-from onebaton.rollout.progress import Goal
-from onebaton.rollout.situation import Condemned
+from onebaton.rollout.progress import RolloutRecord
+from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import Entry
 from onebaton.state.lock import Owner
@@ -61,15 +61,15 @@ INPUTS = {
     "file:image": Image,
     "file:channel": Channel,
     "file:revocation": Revocation,
-    "file:rollout": Goal,
+    "file:rollout": RolloutRecord,
     "file:stages": Progress,
-    "file:cutover": Prior,
-    "file:replace": Condemned,
+    "file:cutover": CutoverRecord,
+    "file:replace": Replacement,
     "file:clone": Clone,
     "file:lock": Owner,
     "file:journal": Entry,
-    "file:backup": backup.Latest,
-    "file:restore": Restoring,
+    "file:backup": backup.LatestBackup,
+    "file:restore": RestoreRecord,
 }
 #: Marks a key or an option that cannot be left out.
 REQUIRED = " required"

@@ -7,14 +7,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from tests.fakes.danger import DiedError, insist
+from tests.fakes.desired import desired
 from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 from tests.simulation.schedules import Fault, Schedule, draw_start_s
 
 from onebaton.errors import OnebatonError
 from onebaton.model import World, majority
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 
 #: How often the tool is run while faults fall, and at most after they were healed.
 RUNS, RUNS_HEALED = 6, 8
@@ -63,7 +63,7 @@ class Play:
         self._ahead: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
         self._pause_s = 0.0
-        self.goal: Wanted = wanted(schedule.size, schedule.strategy)
+        self.goal: DesiredState = desired(schedule.size, schedule.strategy)
         cluster = running_zone(
             self.goal,
             own=schedule.own,

@@ -10,15 +10,15 @@ import os
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
-from tests.fakes.wanted import wanted
 from tests.simulation.interface import read_interface
 from tests.simulation.test_plans import rehearse
 
 from onebaton import main
-from onebaton.rollout.progress import priors
+from onebaton.rollout.progress import cutover_note
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def release() -> Path:
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 
 def keep(zone: Commands, file: Path) -> None:
@@ -72,5 +72,5 @@ def test_cut_over(release: Path, zone: Commands):
     rehearse(zone)
     zone.planned("--accept-loss", "document_pool")
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
-    priors(zone.store).save(zone.cluster.priors.load())
+    cutover_note(zone.store).save(zone.cluster.cutover_note.load())
     keep(zone, release / "cut-over-done.json")

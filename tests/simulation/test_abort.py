@@ -4,16 +4,16 @@ import itertools
 
 import pytest
 from tests.fakes.danger import DiedError
+from tests.fakes.desired import desired
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, nobody_looks
 from tests.fakes.simulated.tool import Tool, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 
 
-def assert_old(cluster: SimulatedCluster, goal: Wanted) -> None:
+def assert_old(cluster: SimulatedCluster, goal: DesiredState) -> None:
     """The old generation serves, nothing new is there, and no acknowledged write is lost."""
     cluster.clock.sleep(1.0)
     cluster.traffic = False
@@ -31,7 +31,7 @@ def assert_old(cluster: SimulatedCluster, goal: Wanted) -> None:
 
 
 def test_a_roll_is_given_up_after_any_change_before_the_first_retirement() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     trunk = running_zone(goal)
     found: list[SimulatedCluster] = []
 
@@ -53,7 +53,7 @@ def test_a_roll_is_given_up_after_any_change_before_the_first_retirement() -> No
 
 
 def test_an_abort_may_die_at_each_change_and_goes_on() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     start = running_zone(goal)
     let_die(start, Tool(start, goal).roll, "before stop z-a2")
     assert len(start.servers) == 6
@@ -68,7 +68,7 @@ def test_an_abort_may_die_at_each_change_and_goes_on() -> None:
 
 
 def test_after_an_abort_the_same_roll_may_be_begun_again() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     let_die(cluster, Tool(cluster, goal).roll, "before stop z-a2")
     Tool(cluster, goal).abort()
@@ -77,7 +77,7 @@ def test_after_an_abort_the_same_roll_may_be_begun_again() -> None:
 
 
 def test_a_new_node_that_cannot_be_reached_goes_with_its_machine() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     let_die(cluster, Tool(cluster, goal).roll, "before stop z-a2")
     cluster.switch_off("z-b2")
@@ -87,7 +87,7 @@ def test_a_new_node_that_cannot_be_reached_goes_with_its_machine() -> None:
 
 
 def test_a_roll_whose_old_servers_are_retired_is_not_given_up() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     let_die(cluster, Tool(cluster, goal).roll, "before stop z-a3")
     before = len(cluster.servers)
@@ -118,7 +118,7 @@ def test_a_cut_over_that_was_carried_out_is_not_given_up() -> None:
 @pytest.mark.parametrize("own", [True, False])
 def test_an_abort_with_a_machine_that_is_off_may_die_at_each_change(own: bool) -> None:
     """Between the end of the machine and of its membership, only its place tells what it was."""
-    goal = wanted(3)
+    goal = desired(3)
     start = running_zone(goal, own=own)
     began = {server.name for server in start.servers.values()}
     last = "z-b2" if own else "z-a2"

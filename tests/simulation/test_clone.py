@@ -3,24 +3,24 @@
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired, image
 from tests.fakes.simulated.clone_nodes import FakeCloneNodes
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.machines import FakeDatabase
 from tests.fakes.simulated.tool import OLD, Tool
-from tests.fakes.wanted import image, wanted
 
-from onebaton.clone.clone import Making, identity_of
+from onebaton.clone.clone import CloneBuilder, identity_of
 from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Production
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Host, Schema, Secret
+from onebaton.model import Schema, Secret, SshTarget
 from onebaton.node.seed_pipes import Dump, DumpFile
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 
 PRODUCTION = ("192.0.2.11", "192.0.2.12")
 HYPERVISOR = "192.0.2.50"
-SOURCE = Host("cloud-a2", "192.0.2.12")
+SOURCE = SshTarget("cloud-a2", "192.0.2.12")
 NEXT = image("7.0.2", schema=Schema("7.0.0", "7.0.0"))
 VIP = "10.0.0.100"
 
@@ -28,8 +28,8 @@ VIP = "10.0.0.100"
 class Stage:
     """Production's database, machines for a clone of it, and a clone being made."""
 
-    def __init__(self, goal: Wanted | None = None) -> None:
-        self.goal = goal or wanted(1, of=OLD)
+    def __init__(self, goal: DesiredState | None = None) -> None:
+        self.goal = goal or desired(1, of=OLD)
         self.cluster = SimulatedCluster([OLD, self.goal.image])
         self.cluster.guarded = self.cluster.traffic = False
         copied = FakeDatabase(OLD.schema)
@@ -40,24 +40,24 @@ class Stage:
         copied.append(1, ("host_pool", HYPERVISOR, "kvm"))
         self.nodes = FakeCloneNodes(self.cluster.machines, copied)
 
-    def making(self) -> Making:
-        site = Tool(self.cluster, self.goal).site
-        return Making(
-            site=site,
+    def making(self) -> CloneBuilder:
+        ctx = Tool(self.cluster, self.goal).ctx
+        return CloneBuilder(
+            ctx=ctx,
             nodes=self.nodes,
-            wanted=self.goal,
+            desired=self.goal,
             identity=identity_of(
                 self.goal, zone_id=0, endpoint="http://v", user="oneadmin", password=Secret("new")
             ),
             rules=(),
             front_ends=PRODUCTION,
             ssh_port=22,
-            watch=Stopwatch(site),
+            watch=Stopwatch(ctx),
             began=0.0,
             again="onebaton clone create try",
         )
 
-    def make(self, source: Host | Dump = SOURCE) -> Production:
+    def make(self, source: SshTarget | Dump = SOURCE) -> Production:
         making = self.making()
         making.provision()
         before = making.copy(source)
@@ -117,7 +117,7 @@ def test_a_node_that_reaches_a_hypervisor_is_not_started():
 
 
 def test_every_node_of_a_clone_is_tried():
-    there = Stage(wanted(3, of=OLD))
+    there = Stage(desired(3, of=OLD))
     there.make()
     knocks = [call for call in there.nodes.calls if call.startswith("knock")]
     assert knocks == [f"knock from z-a{n}" for n in (1, 2, 3)] * 2
@@ -143,10 +143,10 @@ def test_a_copy_that_is_still_productions_is_not_started(table, problem):
 
 
 def test_a_copy_for_the_next_release_is_migrated_before_it_is_changed():
-    there = Stage(wanted(1, of=NEXT))
+    there = Stage(desired(1, of=NEXT))
     migrated: list[list[str]] = []
 
-    def upgrade(host: Host, *, timeout_s: float) -> None:
+    def upgrade(host: SshTarget, *, timeout_s: float) -> None:
         migrated.append(list(there.nodes.calls))
         database = there.cluster.machines[host.name].database
         assert database is not None
@@ -162,7 +162,7 @@ def test_a_clone_that_serves_is_proved_on_all_its_machines():
     before = there.make()
     making = there.making()
     making.prove(before, started=True)
-    assert making.is_there()
+    assert making.exists()
     there.nodes.network.add(Place(HYPERVISOR, 22))
     with pytest.raises(RefusedError, match="has no fence"):
         making.prove(before, started=True)
@@ -177,6 +177,6 @@ def test_nodes_that_are_gone_are_missed():
     making = there.making()
     making.provision()
     there.cluster.platform.apply([])
-    assert not making.is_there()
+    assert not making.exists()
     with pytest.raises(StepFailedError, match="are gone: z-a1"):
         making.copy(SOURCE)

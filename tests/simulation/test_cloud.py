@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.cloud import FakeCloud
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, make_folder, simulate, wired
 from tests.fakes.simulated.cutover import goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import wanted
 
 from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import Failure
@@ -32,7 +32,7 @@ def cloud() -> FakeCloud:
 @pytest.fixture
 def make_zone(tmp_path: Path, monkeypatch, capsys, cloud):
     def make(strategy: str = "surge", *, own: bool = True, **there: object) -> Commands:
-        cluster = running_zone(wanted(3, strategy), own=own)
+        cluster = running_zone(desired(3, strategy), own=own)
         made = commands(tmp_path, cluster, monkeypatch, capsys, strategy=strategy)
         monkeypatch.undo()
         simulate(monkeypatch, cluster, {"store": made.store, "cloud": cloud, **there})
@@ -66,7 +66,7 @@ def test_a_failure_before_stops_each_run_until_it_is_repaired(make_zone, cloud, 
     cloud.before, cloud.compared = Findings(), []
     assert zone.run("rollout") == 0, zone.err
     assert sorted(name for names in cloud.compared for name in names) == NEW
-    assert_rolled(zone.cluster, wanted(3, strategy))
+    assert_rolled(zone.cluster, desired(3, strategy))
 
 
 def test_a_swap_stops_after_its_first_machine(make_zone, cloud):

@@ -8,6 +8,7 @@ import sys
 from functools import partial
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import let_die, nobody_looks
@@ -17,7 +18,6 @@ from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 from tests.fakes.terminal import Terminal
-from tests.fakes.wanted import wanted
 
 from onebaton.commands import rollout
 from onebaton.errors import StepFailedError
@@ -39,7 +39,7 @@ def kept(store: MemoryStore) -> list[str]:
 
 def test_before_a_leader_is_replaced_it_is_told_what_its_hand_over_kills(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     Catalogue(store).add(NEW)
     with wired(cluster, store):
         assert main(["rollout", "-c", str(file)]) == 0
@@ -97,7 +97,7 @@ def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, sto
 
 def test_machines_of_somebody_else_are_stopped_named_and_left_alone(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal, own=False)
     old = {server.machine for server in cluster.raft.oneds.values()}
     with wired(cluster, store):
@@ -115,7 +115,7 @@ def test_machines_of_somebody_else_are_stopped_named_and_left_alone(tmp_path, st
 def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
     stages = "stages: {approve: [handed-over], soak_s: {joined: 60}}\n"
     file = make_folder(tmp_path / "z", more=stages)
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     words = ["-c", str(file)]
     with wired(cluster, store):
@@ -169,7 +169,7 @@ def answering(monkeypatch, answers: str) -> None:
 
 def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, capsys):
     words = ["rollout", "-c", str(make_folder(tmp_path / "z"))]
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     with wired(cluster, store):
         answering(monkeypatch, "n\n")
         assert main(words) == 130
@@ -194,7 +194,7 @@ def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, caps
         monkeypatch.setattr(rollout, "confirm", confirm)
         assert main(words) == 0
         assert len(asked) == 2
-    assert_rolled(cluster, wanted(3))
+    assert_rolled(cluster, desired(3))
 
 
 @pytest.mark.parametrize(
@@ -204,13 +204,13 @@ def test_an_interrupted_hand_over_is_seen_through_without_a_question(
     tmp_path, store, monkeypatch, capsys, *, moment, is_asked
 ):
     words = ["rollout", "-c", str(make_folder(tmp_path / "z"))]
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     with wired(cluster, store):
         assert let_die(cluster, partial(main, words), moment)
         answering(monkeypatch, "y\n")
         assert main(words) == 0
     assert ("Carry this plan out?" in capsys.readouterr().err) == is_asked
-    assert_rolled(cluster, wanted(3))
+    assert_rolled(cluster, desired(3))
 
 
 def test_a_run_tells_how_long_it_should_take_by_the_last_one(tmp_path, store, monkeypatch):
@@ -220,7 +220,7 @@ def test_a_run_tells_how_long_it_should_take_by_the_last_one(tmp_path, store, mo
     )
     words = ["-c", str(make_folder(tmp_path / "z"))]
     Catalogue(store).add(NEW)
-    with wired(running_zone(wanted(3)), store):
+    with wired(running_zone(desired(3)), store):
         assert main(["rollout", *words]) == 0
         assert {*expected} == {None}, "the first run knows nothing"
         expected.clear()
@@ -235,7 +235,7 @@ def test_a_run_tells_how_long_it_should_take_by_the_last_one(tmp_path, store, mo
 
 def test_a_rollout_that_fails_keeps_a_report_and_goes_on(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
 
     def fail(what: str) -> None:
@@ -272,7 +272,7 @@ def test_hypervisors_follow_in_waves_and_none_of_them_fails_a_rollout(tmp_path, 
     # ^C while the first wave is updated.
     hosts.meanwhile = lambda: signal.raise_signal(signal.SIGINT)
     words = ["rollout", "-c", str(file)]
-    with wired(running_zone(wanted(3)), store, hypervisors=hosts):
+    with wired(running_zone(desired(3)), store, hypervisors=hosts):
         file.write_text(file.read_text() + "  hypervisors: {sync: true, wave: 2}\n")
         assert main([*words, "--json"]) == 130
         said = capsys.readouterr()
@@ -317,7 +317,7 @@ def test_after_a_rollback_the_old_database_is_not_believed_about_drivers(
 
 def test_of_a_run_that_was_killed_its_journal_tells(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     words = ["-c", str(file)]
     with wired(cluster, store):
         assert let_die(cluster, partial(main, ["rollout", *words]), "after add_server z-b1")
@@ -336,7 +336,7 @@ def test_of_a_run_that_was_killed_its_journal_tells(tmp_path, store, capsys):
 
 def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     Catalogue(store).add(OLD)
     words = ["-c", str(file)]
     with wired(cluster, store):
@@ -356,7 +356,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
         assert half_done in told
         # Nobody is here to ask, and nothing is left to be destroyed.
         assert main(["replace", "z-a2", *words]) == 0
-        assert_rolled(cluster, wanted(3, of=OLD))
+        assert_rolled(cluster, desired(3, of=OLD))
         assert main(["status", *words]) == 0
         assert "half-done" not in capsys.readouterr().out
 
@@ -374,7 +374,7 @@ def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, sto
 
 def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     words = ["-c", str(file)]
     told = []
 
@@ -402,7 +402,7 @@ def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, caps
 
 def test_one_that_is_down_and_not_parked_is_not_back_in_service(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     words = ["z-a3", "-c", str(file)]
     with wired(cluster, store):
         assert main(["unpark", *words]) == 0
@@ -416,7 +416,7 @@ def test_one_that_is_down_and_not_parked_is_not_back_in_service(tmp_path, store,
 
 def test_a_plan_is_refused_that_the_platform_could_not_carry_out(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     cluster.platform.taken.add("10.0.0.22")
     with wired(cluster, store):
         for command in ("plan", "rollout"):
@@ -430,7 +430,7 @@ def test_a_plan_is_refused_that_the_platform_could_not_carry_out(tmp_path, store
 def test_nothing_is_asked_of_the_platform_while_nobody_leads(tmp_path, store, monkeypatch):
     """A run that died in the hand-over: the zone waits for the next one."""
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
 
     def pending(_wanted):
         assert cluster.leader is not None
@@ -442,12 +442,12 @@ def test_nothing_is_asked_of_the_platform_while_nobody_leads(tmp_path, store, mo
         assert cluster.leader is None
         monkeypatch.setattr(cluster.platform, "pending", pending)
         assert main(["rollout", "-c", str(file)]) == 0
-    assert_rolled(cluster, wanted(3))
+    assert_rolled(cluster, desired(3))
 
 
 def test_machines_of_another_cluster_are_left_alone_by_every_command(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3), own=False)
+    cluster = running_zone(desired(3), own=False)
     for machine in cluster.machines.values():
         machine.cluster = "prod"
     cluster.frontends.calls.clear()
@@ -466,7 +466,7 @@ def test_machines_of_another_cluster_are_left_alone_by_every_command(tmp_path, s
 
 def test_a_changed_host_key_is_told_as_such(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     cluster.machines["z-a3"].trusted = False
     with wired(cluster, store):
         for command, status in ((["status"], 0), (["park", "z-a3"], 4), (["plan"], 4)):
@@ -478,7 +478,7 @@ def test_a_changed_host_key_is_told_as_such(tmp_path, store, capsys):
 
 def test_no_report_is_kept_yet(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
-    with wired(running_zone(wanted(3)), store):
+    with wired(running_zone(desired(3)), store):
         assert main(["report", "-c", str(file)]) == 0
         assert capsys.readouterr().out.startswith("no report is kept yet")
         assert main(["report", "last", "-c", str(file)]) == 2
@@ -496,7 +496,7 @@ def test_what_an_abort_would_do_is_said_before_it_asks(
     tmp_path, store, capsys, *, strategy, moment, said
 ):
     words = ["-c", str(make_folder(tmp_path / "z", strategy=strategy))]
-    cluster = running_zone(wanted(3, strategy))
+    cluster = running_zone(desired(3, strategy))
     Catalogue(store).add(OLD)
     with wired(cluster, store):
         assert let_die(cluster, partial(main, ["rollout", *words]), f"after {moment}")
@@ -520,7 +520,7 @@ def test_a_cut_over_is_final_once_somebody_agreed(tmp_path, store, capsys):
 
 
 def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatch, capsys):
-    cluster = running_zone(wanted(3))
+    cluster = running_zone(desired(3))
     words = ["destroy", "-c", str(make_folder(tmp_path / "z"))]
     left = []
     monkeypatch.setattr(cluster.platform, "apply", left.append)
@@ -540,9 +540,9 @@ def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatc
 def test_drift_ends_with_its_own_status(tmp_path, monkeypatch, capsys, *, rows, status):
     row = Drift("vip", "10.0.0.100/24", "on n1", "on n2", "Take it off.")
     view = DriftView("lab", "6.10.5", 1.0, (row,) * rows, ("half-done",))
-    monkeypatch.setattr("onebaton.health.drift.look_closer", lambda sight, *_: sight)
+    monkeypatch.setattr("onebaton.health.drift.collect_drift_inputs", lambda sight, *_: sight)
     monkeypatch.setattr("onebaton.health.drift.drift_view", lambda *_: view)
-    with wired(running_zone(wanted(3)), MemoryStore()):
+    with wired(running_zone(desired(3)), MemoryStore()):
         assert main(["drift", "--json", "-c", str(make_folder(tmp_path / "z"))]) == status
     shown = json.loads(capsys.readouterr().out)
     assert [one["place"] for one in shown["rows"]] == ["10.0.0.100/24"] * rows

@@ -3,15 +3,15 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, image
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import running_zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main
 from onebaton.model import short_name
 from onebaton.report.kept import keep
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 from onebaton.views import ReportView
 
 RUN = "20261122T160000-rollout"
@@ -21,10 +21,10 @@ BAKED = "localhost/onebaton:6.10.5-20261122150000-0123456789ab-9f3a"
 @pytest.fixture
 def zone(tmp_path, monkeypatch, capsys) -> Commands:
     """A folder in which commands were run, on a zone that does not answer any more."""
-    made = commands(tmp_path, running_zone(wanted(3)), monkeypatch, capsys)
+    made = commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
     monkeypatch.chdir(tmp_path)
     assert made.run("status") == 0
-    store = FolderStore(tmp_path / ".onebaton")
+    store = DirectoryStore(tmp_path / ".onebaton")
     Catalogue(store).add(replace(image("6.10.5"), name=BAKED))
     keep(store, ReportView("rolled", (), run=RUN))
     (tmp_path / ".onebaton" / "clones" / "try").mkdir(parents=True)

@@ -7,6 +7,7 @@ the virtual IP is on two machines, and when a server leads that lacks an acknowl
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import SCHEMA
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.cluster import PASSWORD, TRAFFIC, USER, SimulatedCluster, let_happen
 from tests.fakes.simulated.cutover import (
@@ -26,11 +27,10 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
 from tests.fakes.simulated.tool import Tool
-from tests.fakes.wanted import SCHEMA
 
 from onebaton.errors import LockedError, OnebatonError
 from onebaton.model import RaftState, RaftStatus, Schema
-from onebaton.rollout.situation import CutWay, Wanted
+from onebaton.rollout.situation import CutWay, DesiredState
 from onebaton.rollout.steps.step import Step
 
 #: How long a cut-over may take, and what an old or new server needs to start and to lead.
@@ -139,7 +139,7 @@ def test_a_cut_over_may_die_before_and_after_each_change(way: CutWay) -> None:
     goal = goal_of(way)
     trunk = zone(goal)
     for number, (what, cluster) in enumerate(moments(trunk, Tool(trunk, goal).roll)):
-        if cluster.priors.record is None and number % 5:
+        if cluster.cutover_note.record is None and number % 5:
             continue
         cluster.clock.sleep(PAUSES_S[number % 2])
         said = go_on(cluster, goal)
@@ -174,7 +174,7 @@ def test_a_run_that_dies_in_a_cut_over_and_is_not_repeated(way: CutWay) -> None:
 # Something goes wrong on the way
 
 
-def assert_taken_back(cluster: SimulatedCluster, goal: Wanted, text: str) -> None:
+def assert_taken_back(cluster: SimulatedCluster, goal: DesiredState, text: str) -> None:
     """A run ends with an error that says so, and the old generation serves."""
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).roll()

@@ -2,31 +2,31 @@
 
 import pytest
 from tests.fakes.configurations import VIP, FakeConfigurations, as_written
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, running_zone
-from tests.fakes.wanted import wanted
 
-from onebaton.health.drift import DriftView, Sight, drift_view, look_closer
-from onebaton.rollout.progress import UnderWay, goal_of
-from onebaton.rollout.situation import Condemned, Wanted
+from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
+from onebaton.rollout.progress import PendingChanges, goal_of
+from onebaton.rollout.situation import DesiredState, Replacement
 
-REST, GOAL = wanted(3, of=OLD), wanted(3)
+REST, GOAL = desired(3, of=OLD), desired(3)
 
 
-def look(cluster: SimulatedCluster, goal: Wanted, *, is_rolling: bool = False) -> DriftView:
+def look(cluster: SimulatedCluster, goal: DesiredState, *, is_rolling: bool = False) -> DriftView:
     """What the command would tell."""
     before = list(cluster.frontends.calls)
     world = Tool(cluster, goal).observe()
     files = {m.host.name: as_written(m.server.id) for m in world.members}
-    seen = Sight(goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
-    sight = look_closer(seen, cluster.platform, FakeConfigurations(files), cluster.api)
+    seen = DriftInputs(goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
+    sight = collect_drift_inputs(seen, cluster.platform, FakeConfigurations(files), cluster.api)
     changed = [call for call in cluster.frontends.calls[len(before) :] if "facts" not in call]
     assert changed == []
-    under_way = UnderWay(goal_of(goal, 1.0) if is_rolling else None)
+    under_way = PendingChanges(goal_of(goal, 1.0) if is_rolling else None)
     return drift_view(sight, cluster.clock.now(), under_way)
 
 
-def told(cluster: SimulatedCluster, goal: Wanted = REST) -> set[tuple[str, str]]:
+def told(cluster: SimulatedCluster, goal: DesiredState = REST) -> set[tuple[str, str]]:
     return {(row.area, row.place) for row in look(cluster, goal).rows}
 
 
@@ -52,7 +52,7 @@ def test_a_machine_that_vanished_and_was_replaced() -> None:
     cluster.vanish("z-a2")
     # Terraform would make it anew, and says so.
     assert told(cluster) == {("nodes", "z-a2"), ("terraform", "nodes as they are")}
-    Tool(cluster, REST).replace(Condemned("z-a2", node.spec.address, "", OLD.digest))
+    Tool(cluster, REST).replace(Replacement("z-a2", node.spec.address, "", OLD.digest))
     cluster.clock.sleep(5.0)
     assert told(cluster) == set()
 

@@ -10,14 +10,14 @@ import re
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import wanted
 
-from onebaton.rollout.progress import priors
+from onebaton.rollout.progress import cutover_note
 from onebaton.state import journal
 
 RECORDED = Path(__file__).parent / "recorded"
@@ -42,7 +42,7 @@ PASSING = {"at", "duration_s", "log_index"} | {
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 
 def without_sentences(value: object, name: str = "") -> object:
@@ -104,7 +104,7 @@ def test_a_rollout_goes_on_from_the_state_and_plan_of_the_version_before(zone: C
     assert zone.run("status", "--json") == 0, zone.err
     require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> None:
@@ -122,19 +122,19 @@ def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> Non
     assert "expected_seed_s" not in zone.err
     zone.planned()
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_the_record_of_a_cut_over(zone: Commands) -> None:
     goal = goal_of()
     cluster = zone_to_cut(goal)
     Tool(cluster, goal).roll()
-    record, store = cluster.priors.load(), MemoryStore()
+    record, store = cluster.cutover_note.load(), MemoryStore()
     assert record is not None
-    priors(store).save(record)
+    cutover_note(store).save(record)
     require_recorded("prior.json", json.loads(store.content["cutover.json"]))
     written = json.loads((RECORDED / "prior.json").read_text())
     # Versions before did not write what was accepted.
     del written["prior"]["accepted"]
     store.content["cutover.json"] = json.dumps(written).encode()
-    assert priors(store).load() == record
+    assert cutover_note(store).load() == record

@@ -3,23 +3,23 @@
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die, let_happen
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 import onebaton
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import RaftState
 from onebaton.node.service import ADMIT_AFTER_S
-from onebaton.rollout.repair import condemn
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.repair import begin_replacement
+from onebaton.rollout.situation import DesiredState
 
 #: All new servers run now, and none is listed.
 STARTED = "after start_waiting z-b3"
 
 
-def interrupted(goal: Wanted, moment: str) -> SimulatedCluster:
+def interrupted(goal: DesiredState, moment: str) -> SimulatedCluster:
     """A zone that a roll was killed in."""
     cluster = running_zone(goal)
     assert let_die(cluster, Tool(cluster, goal).roll, moment)
@@ -38,7 +38,7 @@ def slow(cluster: SimulatedCluster, start_s: float) -> SimulatedCluster:
 @pytest.mark.parametrize("start_s", START_TIMES_S)
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
 def test_a_roll_has_one_election_however_slowly_servers_start(strategy, start_s) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = slow(running_zone(goal), start_s)
     term = cluster.leader.term
     tool = Tool(cluster, goal)
@@ -50,19 +50,19 @@ def test_a_roll_has_one_election_however_slowly_servers_start(strategy, start_s)
 
 @pytest.mark.parametrize("start_s", START_TIMES_S)
 def test_unpark_and_replace_cause_no_election_however_slow_the_start(start_s) -> None:
-    goal = wanted(3, of=OLD)
+    goal = desired(3, of=OLD)
     cluster = slow(running_zone(goal), start_s)
     term, tool = cluster.leader.term, Tool(cluster, goal)
     tool.park("z-a2")
     tool.unpark("z-a2")
-    tool.replace(condemn(tool.observe(), "z-a3", None))
+    tool.replace(begin_replacement(tool.observe(), "z-a3", None))
     assert_rolled(cluster, goal)
     assert (cluster.elections, cluster.leader.term) == ([], term)
 
 
 @pytest.mark.parametrize("start_s", START_TIMES_S)
 def test_a_bootstrap_has_one_election_however_slow_the_start(start_s) -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = slow(SimulatedCluster([goal.image]), start_s)
     cluster.guarded = cluster.traffic = False
     Tool(cluster, goal).bootstrap()
@@ -91,7 +91,7 @@ def lagging(cluster: SimulatedCluster, name: str, *, for_s: float) -> None:
 
 @pytest.mark.parametrize("name", ["z-a3", "z-b2"])
 def test_a_follower_that_lags_on_a_busy_machine_is_waited_for(name) -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     lagging(cluster, name, for_s=20.0)
     began = cluster.clock.now()
@@ -101,7 +101,7 @@ def test_a_follower_that_lags_on_a_busy_machine_is_waited_for(name) -> None:
 
 
 def test_a_follower_that_has_not_applied_a_retirement_yet_is_waited_for() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.write_every = 20  # it lags by fewer records than the gate allows
     sleep, began = cluster.clock.sleep, []
@@ -123,7 +123,7 @@ def test_a_follower_that_has_not_applied_a_retirement_yet_is_waited_for() -> Non
 
 
 def test_a_follower_that_stays_behind_stops_the_roll() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     lagging(cluster, "z-a3", for_s=3600.0)
     with pytest.raises(RefusedError) as refused:
@@ -132,7 +132,7 @@ def test_a_follower_that_stays_behind_stops_the_roll() -> None:
 
 
 def test_they_wait_for_an_hour_and_are_listed_without_another_start() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = interrupted(goal, STARTED)
     term = cluster.leader.term
     cluster.clock.sleep(3600.0)
@@ -146,7 +146,7 @@ def test_they_wait_for_an_hour_and_are_listed_without_another_start() -> None:
 
 
 def test_one_that_an_operator_starts_disturbs_nobody_and_is_started_again() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = interrupted(goal, STARTED)
     term = cluster.leader.term
     cluster.kill("z-b2")
@@ -159,7 +159,7 @@ def test_one_that_an_operator_starts_disturbs_nobody_and_is_started_again() -> N
 
 
 def test_a_member_that_waits_comes_back_by_itself_if_the_tool_is_killed() -> None:
-    goal = wanted(3, of=OLD)
+    goal = desired(3, of=OLD)
     cluster = slow(running_zone(goal), 30.0)
     Tool(cluster, goal).park("z-a2")
     assert let_die(cluster, lambda: Tool(cluster, goal).unpark("z-a2"), "after start_waiting")
@@ -170,7 +170,7 @@ def test_a_member_that_waits_comes_back_by_itself_if_the_tool_is_killed() -> Non
 
 def test_the_leader_dies_right_after_it_listed_one() -> None:
     """The next leader lists the new server, and does not speak to it: it is added once more."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = interrupted(goal, "after add_server z-b1")
     cluster.late_allowed = 2
     cluster.kill("z-a1")
@@ -184,7 +184,7 @@ def test_the_leader_dies_right_after_it_listed_one() -> None:
 
 def test_somebody_else_adds_a_server_meanwhile() -> None:
     """The id that was foreseen is taken: nobody joins under another one."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.late_allowed = 2
     leader, other = endpoint("10.0.0.11"), endpoint("10.0.0.99")
@@ -208,7 +208,7 @@ def test_somebody_else_adds_a_server_meanwhile() -> None:
     ids=["dead", "dead after it was admitted", "in a later term than the leader"],
 )
 def test_one_that_is_not_ready_at_that_moment_is_not_listed(moment, fault) -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     before = cluster.servers
     let_happen(cluster, moment, lambda: fault(cluster))
@@ -226,7 +226,7 @@ def test_only_the_checked_function_and_the_first_server_add_to_a_zone() -> None:
 
 
 def test_it_is_known_to_know_the_zone_only_once_that_was_seen() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = interrupted(goal, "after add_server z-b3")
     cluster.clock.sleep(2.0)
     assert cluster.machines["z-b3"].known_servers == frozenset()

@@ -4,14 +4,14 @@ import itertools
 from functools import partial
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError
 from onebaton.model import Health
 
-GOAL = wanted(3, of=OLD)
+GOAL = desired(3, of=OLD)
 
 
 def assert_whole(cluster: SimulatedCluster) -> None:
@@ -32,7 +32,7 @@ def test_there_and_back_while_clients_write() -> None:
     assert member.health is Health.UNHEALTHY
     assert (member.problem or "").startswith("parked since 1970-01-01 00:16:")
     with pytest.raises(OnebatonError, match="one thing stands in the way") as error:
-        Tool(cluster, wanted(3)).roll()
+        Tool(cluster, desired(3)).roll()
     assert "onebaton unpark z-a2" in error.value.details[0]
     assert Tool(cluster, GOAL).park("z-a2") == []
     assert Tool(cluster, GOAL).unpark("z-a2") == ["restart:z-a2"]

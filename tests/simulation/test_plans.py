@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.danger import DiedError
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import (
     PASSWORD,
     VIP_ENDPOINT,
@@ -18,10 +19,9 @@ from tests.fakes.simulated.cluster import (
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_of
 from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.cutover.rehearse import keep_rehearsal, key_of
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.views import RehearsalView, TableRow
 
 #: Plans may be begun with for a minute.
@@ -30,7 +30,7 @@ SHORT_LIVED = "plans:\n  max_age_hours: 0.0166\nrollout:\n"
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 
 def carry_out(zone: Commands) -> tuple[str, ...]:
@@ -65,7 +65,7 @@ def key_pair(folder: Path, name: str) -> tuple[Path, Path]:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
 def test_a_plan_is_carried_out_once(tmp_path, monkeypatch, capsys, strategy):
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     zone = commands(tmp_path, running_zone(goal, leader=1), monkeypatch, capsys, strategy=strategy)
     plan = zone.planned()
     assert zone.run(*carry_out(zone), "--json") == 0, zone.err
@@ -90,7 +90,7 @@ def test_the_life_of_a_plan(zone: Commands):
     assert list(zone.store.keys("plans/")) == []
     assert zone.planned()["plan"]["start"]["leader"] == now
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_a_plan_says_the_version_and_how_to_cut_over(zone: Commands):
@@ -99,7 +99,7 @@ def test_a_plan_says_the_version_and_how_to_cut_over(zone: Commands):
     assert zone.run(*carry_out(zone), "--version", "6.10.0") == 2
     assert "says something else than --version" in zone.err
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_a_plan_of_nothing_is_carried_out(zone: Commands):
@@ -115,7 +115,7 @@ def test_a_plan_of_nothing_is_carried_out(zone: Commands):
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
 def test_a_plan_is_gone_on_with_after_a_kill_anywhere(tmp_path, monkeypatch, capsys, strategy):
     """Killed before or after every ninth change; the same plan goes on each time."""
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     moments: list[str] = []
     for number in range(2, 200, 9):
         zone = commands(
@@ -153,12 +153,12 @@ def test_the_killed_run_of_a_plan_is_gone_on_with_when_it_has_expired(zone: Comm
     zone.killed(*carry_out(zone), at="after add_server z-b2")
     zone.cluster.clock.sleep(120.0)
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_a_cut_over_is_carried_out_as_planned_and_gone_on_with(tmp_path, monkeypatch, capsys):
     for moment in ("after load z-b2", "after freeze z-a3", "after heartbeat on z-b1", None):
-        cluster = running_zone(wanted(3), leader=1)
+        cluster = running_zone(desired(3), leader=1)
         zone = commands(tmp_path / str(moment), cluster, monkeypatch, capsys)
         zone.add_image(NEXT)
         zone.edit("version: 6.10.5", "version: 7.4.0")
@@ -236,7 +236,7 @@ def test_a_newer_image_has_no_part_in_a_plan(zone: Commands):
         replace(NEW, name="onebaton/z:newer", digest="sha256:n", built_at="2026-02-01T00:00:00Z")
     )
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_a_channel_that_moved(zone: Commands):
@@ -332,7 +332,7 @@ def test_a_leader_that_changes_between_two_joins(zone: Commands):
     # The rest is planned anew, and carried out.
     zone.planned()
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_an_image_that_is_revoked_between_two_stages(zone: Commands):
@@ -394,7 +394,7 @@ def test_only_signed_plans_where_the_configuration_says_so(zone: Commands, monke
     assert len(plan["signatures"]) == 1
     assert zone.run(*carry_out(zone)) == 0, zone.err
     assert f"signed by {plan['signatures'][0]['key']}" in zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 def test_a_wrong_signature_is_refused_also_where_none_is_needed(zone: Commands):
@@ -484,7 +484,7 @@ def test_a_leader_by_somebody_else_is_not_taken_for_progress(zone: Commands):
     let_happen(cluster, "after note_known z-b3", depose)
     zone.refused(*carry_out(zone), naming="leader: planned z-a2; now z-")
     zone.refused(*carry_out(zone), naming="leader: planned z-a2; now z-b1")
-    assert Host("z-b1", "").name == cluster.leader.machine
+    assert SshTarget("z-b1", "").name == cluster.leader.machine
 
 
 def test_a_plan_that_waits_for_an_approval_is_looked_at_again_when_it_goes_on(zone: Commands):
@@ -501,5 +501,5 @@ def test_a_plan_that_waits_for_an_approval_is_looked_at_again_when_it_goes_on(zo
     zone.refused(*words, naming="revoked: it leaks")
     zone.catalogue.reinstate(image)
     assert zone.run(*words) == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
     zone.refused(*carry_out(zone), naming="the plan is used")

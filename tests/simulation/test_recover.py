@@ -1,15 +1,15 @@
 """A new zone grows from one server to three, and its second server may fail at any moment."""
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import VIP, SimulatedCluster, let_die, let_happen
 from tests.fakes.simulated.cutover import WAYS, assert_served_by_the_new, go_on, goal_of, zone
 from tests.fakes.simulated.tool import Tool
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import Vip
 from onebaton.report.status import status_view
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 
 LISTED = "after add_server z-b2"
 FAULTS = {
@@ -25,7 +25,7 @@ def fail(cluster: SimulatedCluster, fault: str = "killed") -> None:
     FAULTS[fault](cluster, "z-b2")
 
 
-def stalled(goal: Wanted, fault: str = "killed") -> SimulatedCluster:
+def stalled(goal: DesiredState, fault: str = "killed") -> SimulatedCluster:
     """The tool and the second server died right after the listing; the leader hangs by now."""
     cluster = zone(goal)
     assert let_die(cluster, Tool(cluster, goal).roll, LISTED)
@@ -135,7 +135,7 @@ def test_a_zone_that_takes_writes_is_not_restarted_because_the_tool_misses_a_ser
 
 
 def test_a_bootstrap_recovers_too() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = SimulatedCluster([goal.image])
     cluster.guarded = cluster.traffic = False
     let_happen(cluster, "after add_server z-a2", lambda: cluster.kill("z-a2"))

@@ -5,17 +5,24 @@ from copy import deepcopy
 from dataclasses import dataclass, replace
 
 import pytest
+from tests.fakes.desired import desired, image
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
 from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
-from tests.fakes.wanted import image, wanted
 
 from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, forecast_plain
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import AheadStage, Host, NodeState, Prior, PriorPhase, Schema
-from onebaton.rollout.situation import CutWish, Wanted
+from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
+    NodeState,
+    PremigrationStage,
+    Schema,
+    SshTarget,
+)
+from onebaton.rollout.situation import CutoverOptions, DesiredState
 from onebaton.views import RehearsalView
 
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
@@ -28,12 +35,12 @@ class Stage:
 
     cluster: SimulatedCluster
     migrations: FakeMigrations
-    goal: Wanted
+    goal: DesiredState
 
     def rehearse(self, *accepted: str, keep: bool = False) -> RehearsalView:
-        site = Tool(self.cluster, self.goal).site
+        ctx = Tool(self.cluster, self.goal).ctx
         again = "onebaton rehearse --version 7.0.2"
-        rehearsal = Rehearsal(site, self.migrations, self.goal, again)
+        rehearsal = Rehearsal(ctx, self.migrations, self.goal, again)
         return rehearsal.run(accepted=accepted, keep=keep)
 
     def standing(self) -> tuple[object, ...]:
@@ -49,7 +56,7 @@ class Stage:
 
 
 def stage(migrator: FakeMigrator | None = None, *, of: str = "7.0.2", size: int = 3) -> Stage:
-    goal = wanted(size, of=NEXT if of == "7.0.2" else image(of))
+    goal = desired(size, of=NEXT if of == "7.0.2" else image(of))
     specs = replace(goal, size=size, image=OLD).specs("a")
     cluster = simulated.zone(
         [OLD, goal.image],
@@ -129,7 +136,7 @@ def test_a_migrator_that_cannot_do_without_a_row_leaves_the_plain_way():
 
 def test_a_way_that_is_asked_for_and_not_proved_is_none():
     there = stage(FakeMigrator(NEXT_SCHEMA, numbers=("user_pool",)))
-    there.goal = replace(there.goal, cut=CutWish(way="stand-by"))
+    there.goal = replace(there.goal, cut=CutoverOptions(way="stand-by"))
     view = there.rehearse()
     assert view.way is None
     assert "user_pool" in view.why_this_way
@@ -165,7 +172,7 @@ def test_a_node_kept_from_another_image_is_replaced_and_seeded_anew():
     before = there.cluster.machines["z-b1"]
     later = image("7.0.3", schema=NEXT_SCHEMA)
     there.cluster.take_in(later)
-    there.goal = wanted(3, of=later)
+    there.goal = desired(3, of=later)
 
     view = there.rehearse(keep=True)
 
@@ -173,7 +180,7 @@ def test_a_node_kept_from_another_image_is_replaced_and_seeded_anew():
     assert there.cluster.machines["z-b1"] is not before
 
 
-def prepare(there: Stage, number: int, stage: AheadStage) -> None:
+def prepare(there: Stage, number: int, stage: PremigrationStage) -> None:
     """A new node whose copy was migrated ahead, as a rollout that was stopped leaves it."""
     cluster = there.cluster
     specs = [node.spec for node in cluster.platform.nodes()]
@@ -188,25 +195,25 @@ def prepare(there: Stage, number: int, stage: AheadStage) -> None:
 
 def test_a_stand_by_where_the_rehearsal_takes_place_is_given_up_and_others_stay():
     there = stage()
-    prepare(there, 0, AheadStage.MIGRATED)
-    prepare(there, 1, AheadStage.MIGRATED)
+    prepare(there, 0, PremigrationStage.MIGRATED)
+    prepare(there, 1, PremigrationStage.MIGRATED)
 
     view = there.rehearse(keep=True)
 
     assert any(part.what.startswith("seed") for part in view.parts)
     assert there.cluster.machines["z-b1"].stage is None
-    assert there.cluster.machines["z-b2"].stage is AheadStage.MIGRATED
+    assert there.cluster.machines["z-b2"].stage is PremigrationStage.MIGRATED
 
 
 @pytest.mark.parametrize(
     ("phase", "way_out"),
-    [(PriorPhase.CUTTING, "onebaton rollout"), (PriorPhase.SERVED, "onebaton finalize")],
+    [(CutoverPhase.CUTTING, "onebaton rollout"), (CutoverPhase.SERVED, "onebaton finalize")],
 )
 def test_a_cut_over_that_is_not_final_has_the_addresses(phase, way_out):
     there = stage()
     zone = there.cluster.api.zone(endpoint("10.0.0.11"))
-    there.cluster.priors.save(
-        Prior(zone, 0, "z-b1", OLD.schema, OLD.version, NEXT.digest, "plain", phase, 1.0)
+    there.cluster.cutover_note.save(
+        CutoverRecord(zone, 0, "z-b1", OLD.schema, OLD.version, NEXT.digest, "plain", phase, 1.0)
     )
     before = there.standing()
     with pytest.raises(RefusedError) as caught:
@@ -273,8 +280,8 @@ def test_a_disk_too_small_is_refused_before_anything_is_copied():
     there = stage()
     appeared = there.cluster.platform.apply
 
-    def small(wanted):
-        appeared(wanted)
+    def small(desired):
+        appeared(desired)
         for name, machine in there.cluster.machines.items():
             if name.startswith("z-b"):
                 machine.disk_free_bytes = SPARE_BYTES
@@ -292,7 +299,7 @@ def test_the_database_of_a_kept_node_counts_as_free():
     there.rehearse(keep=True)
     there.cluster.traffic = False
     there.cluster.clock.sleep(2.0)
-    size, held = (there.migrations.database_bytes(Host(name, "")) for name in ("z-a2", "z-b1"))
+    size, held = (there.migrations.database_bytes(SshTarget(name, "")) for name in ("z-a2", "z-b1"))
     free = SPARE_BYTES + DATABASES_AT_ONCE * size - held
     there.cluster.machines["z-b1"].disk_free_bytes = free
     assert there.rehearse().verdict == "cut-over"

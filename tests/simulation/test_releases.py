@@ -8,20 +8,20 @@ import re
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import wanted
 from tests.simulation.interface import REQUIRED, read_interface
 
 from onebaton import main
 from onebaton.config.load import load
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import PriorPhase
+from onebaton.model import CutoverPhase
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
-from onebaton.rollout.progress import priors
+from onebaton.rollout.progress import cutover_note
 from onebaton.state import journal
 
 RELEASES = Path(__file__).parent / "releases"
@@ -47,7 +47,7 @@ def interface() -> set[str]:
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(wanted(3), leader=1), monkeypatch, capsys)
+    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 
 def recorded_interface(release: str) -> set[str]:
@@ -106,7 +106,7 @@ def test_its_interrupted_roll_is_resumed(release: str, zone: Commands):
     assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
     assert zone.run("status") == 0, zone.err
     assert zone.run("rollout") == 0, zone.err
-    assert_rolled(zone.cluster, wanted(3))
+    assert_rolled(zone.cluster, desired(3))
 
 
 @each_release
@@ -115,9 +115,9 @@ def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Pat
     put_back(release, "cut-over-done.json", store, plan)
     artefact = plan_file.read(plan).artefact
     assert (artefact.cut_way, artefact.asked.accepted) == ("stand-by", ("document_pool",))
-    record = priors(store).load()
+    record = cutover_note(store).load()
     assert record is not None
-    assert (record.phase, len(record.zone.servers)) == (PriorPhase.SERVED, 3)
+    assert (record.phase, len(record.zone.servers)) == (CutoverPhase.SERVED, 3)
     (image,) = (one for one in Catalogue(store).list() if one.digest == artefact.image.digest)
     rehearsal = newest_rehearsal(store, image)
     assert rehearsal is not None

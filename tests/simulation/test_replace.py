@@ -4,25 +4,25 @@ import itertools
 from functools import partial
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError, ZoneRefusal
 from onebaton.rollout.progress import goal_of
-from onebaton.rollout.repair import condemn
-from onebaton.rollout.situation import Condemned
+from onebaton.rollout.repair import begin_replacement
+from onebaton.rollout.situation import Replacement
 from onebaton.rollout.steps.retire import Retire
 from onebaton.rollout.steps.step import Step
 
-GOAL = wanted(3, of=OLD)
+GOAL = desired(3, of=OLD)
 
 
-def machine_called(cluster: SimulatedCluster, name: str) -> Condemned:
-    return condemn(Tool(cluster, GOAL).observe(), name, None)
+def machine_called(cluster: SimulatedCluster, name: str) -> Replacement:
+    return begin_replacement(Tool(cluster, GOAL).observe(), name, None)
 
 
-def assert_replaced(cluster: SimulatedCluster, one: Condemned) -> None:
+def assert_replaced(cluster: SimulatedCluster, one: Replacement) -> None:
     assert_rolled(cluster, GOAL)
     (node,) = (n for n in cluster.platform.nodes() if n.spec.name == one.name)
     assert node.instance != one.instance
@@ -73,7 +73,7 @@ def test_a_machine_that_nobody_reaches_and_that_votes_on() -> None:
 def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_roll_goes_on() -> (
     None
 ):
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
 
     def lose(action: Step) -> None:
@@ -86,7 +86,7 @@ def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_ro
     with pytest.raises(OnebatonError, match="one thing stands") as refused:
         Tool(cluster, goal).roll()
     assert "onebaton replace z-a3" in refused.value.details[0]
-    one = condemn(Tool(cluster, GOAL).observe(), "z-a3", goal_of(goal, 0.0))
+    one = begin_replacement(Tool(cluster, GOAL).observe(), "z-a3", goal_of(goal, 0.0))
     Tool(cluster, GOAL).replace(one)
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
@@ -96,7 +96,7 @@ def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_ro
 def test_another_node_that_vanished_is_not_made_again(is_off: bool) -> None:
     """Its image is gone too: an attempt would fail, and leave the zone with two servers."""
     cluster = running_zone(GOAL)
-    assert let_die(cluster, Tool(cluster, wanted(3)).roll, "after create z-b1")
+    assert let_die(cluster, Tool(cluster, desired(3)).roll, "after create z-b1")
     cluster.vanish("z-b1")
     del cluster.platform.images[NEW.name]
     one = machine_called(cluster, "z-a2")
@@ -130,12 +130,12 @@ def test_a_server_that_left_the_zone_a_moment_before_is_not_deleted_again() -> N
 
     def delete_first(step: Step) -> None:
         if isinstance(step, Retire):
-            step.apply(tool.site, tool.observe())
+            step.apply(tool.ctx, tool.observe())
 
     tool.before = delete_first
     tool.replace(one)
-    assert tool.chronicle is not None
-    assert [step.outcome for step in tool.chronicle.steps][:2] == ["skipped", "done"]
+    assert tool.recorder is not None
+    assert [step.outcome for step in tool.recorder.steps][:2] == ["skipped", "done"]
     assert_replaced(cluster, one)
 
 
@@ -151,8 +151,8 @@ def test_a_password_that_is_refused_ends_a_wait_at_once() -> None:
     tool = Tool(cluster, GOAL)
     with pytest.raises(ZoneRefusal, match="authenticated"):
         tool.replace(one)
-    assert tool.chronicle is not None
-    assert (tool.chronicle.steps[-1].duration_s or 0.0) < 10.0
+    assert tool.recorder is not None
+    assert (tool.recorder.steps[-1].duration_s or 0.0) < 10.0
 
 
 def test_with_another_server_down_nothing_is_begun() -> None:
@@ -169,7 +169,7 @@ def test_with_another_server_down_nothing_is_begun() -> None:
 def test_an_id_that_is_given_again_is_known_at_its_new_place() -> None:
     """The highest id is free again once its server is deleted: z-a2 becomes what z-a4 was."""
     cluster = running_zone(GOAL)
-    Tool(cluster, wanted(5, of=OLD)).roll()
+    Tool(cluster, desired(5, of=OLD)).roll()
     Tool(cluster, GOAL).roll()
     assert "3@10.0.0.14" in cluster.machines["z-a3"].known_servers
     one = machine_called(cluster, "z-a2")

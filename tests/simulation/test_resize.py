@@ -4,13 +4,13 @@ import itertools
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 
-THREE, FIVE = wanted(3, of=OLD), wanted(5, of=OLD)
+THREE, FIVE = desired(3, of=OLD), desired(5, of=OLD)
 
 
 @pytest.mark.parametrize("leader", [0, 2])
@@ -33,7 +33,7 @@ def test_a_leader_that_is_one_too_many_hands_over_first() -> None:
 
 
 @pytest.mark.parametrize(("before", "goal"), [(THREE, FIVE), (FIVE, THREE)])
-def test_a_change_of_size_may_die_at_each_change(before: Wanted, goal: Wanted) -> None:
+def test_a_change_of_size_may_die_at_each_change(before: DesiredState, goal: DesiredState) -> None:
     start = running_zone(before, leader=1)
     for number in itertools.count():
         cluster = start.copy()
@@ -50,7 +50,7 @@ def test_a_newer_image_of_the_same_version_is_rolled() -> None:
     newer = replace(OLD, name="onebaton/z:6.10.0-2", digest="sha256:6.10.0-2")
     cluster = running_zone(THREE)
     cluster.take_in(newer)
-    goal = wanted(3, of=newer)
+    goal = desired(3, of=newer)
     assert "hand-over:0:z-a1:z-b1" in Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
     assert len(cluster.elections) == 1

@@ -16,8 +16,8 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import PriorPhase
-from onebaton.rollout.repair import condemn
+from onebaton.model import CutoverPhase
+from onebaton.rollout.repair import begin_replacement
 
 
 def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:
@@ -107,7 +107,7 @@ def test_an_old_machine_that_vanished_is_not_made_again_and_does_not_block_final
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     cluster.vanish("z-a3")
-    Tool(cluster, goal).replace(condemn(Tool(cluster, goal).observe(), "z-b2", None))
+    Tool(cluster, goal).replace(begin_replacement(Tool(cluster, goal).observe(), "z-b2", None))
     assert Tool(cluster, goal).finalize() == ["give-up:0,1,2", "destroy:z-a1,z-a2"]
     assert not old_names(cluster)
 
@@ -117,8 +117,8 @@ def test_a_rollback_in_the_middle_of_a_cut_loses_nothing() -> None:
     trunk = zone(goal)
     taken_back = 0
     for what, cluster in moments(trunk, Tool(trunk, goal).roll):
-        record = cluster.priors.record
-        if record is None or record.phase is not PriorPhase.CUTTING or cluster.elections:
+        record = cluster.cutover_note.record
+        if record is None or record.phase is not CutoverPhase.CUTTING or cluster.elections:
             continue
         assert Tool(cluster, goal).rollback() == ["reinstate:0,1,2"], what
         assert_served_by_the_old(cluster)

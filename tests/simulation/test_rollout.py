@@ -5,15 +5,15 @@ from collections.abc import Callable, Iterator
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import USER, SimulatedCluster, let_die, let_happen, nobody_looks
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import Strategy, Wanted
+from onebaton.rollout.situation import DesiredState, Strategy
 from onebaton.rollout.steps.step import Step
 
 
@@ -21,7 +21,7 @@ from onebaton.rollout.steps.step import Step
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_roll_keeps_every_acknowledged_write(strategy: Strategy, size: int, own: bool) -> None:
-    goal = wanted(size, strategy)
+    goal = desired(size, strategy)
     cluster = running_zone(goal, own=own, leader=1)
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
@@ -31,7 +31,7 @@ def test_a_roll_keeps_every_acknowledged_write(strategy: Strategy, size: int, ow
     assert cluster.longest_gap_s < 2.0
 
 
-def assert_founded(cluster: SimulatedCluster, goal: Wanted) -> None:
+def assert_founded(cluster: SimulatedCluster, goal: DesiredState) -> None:
     """The zone is there, and could be rolled right away."""
     assert [s.name for s in cluster.servers.values()] == [f"z-a{i + 1}" for i in range(goal.size)]
     cluster.guarded = True
@@ -48,11 +48,11 @@ def assert_founded(cluster: SimulatedCluster, goal: Wanted) -> None:
 def test_a_zone_is_founded_and_then_rolled(size: int) -> None:
     cluster = SimulatedCluster([OLD, NEW])
     cluster.guarded = False
-    first = wanted(size, of=OLD)
+    first = desired(size, of=OLD)
     Tool(cluster, first).bootstrap()
     assert_founded(cluster, first)
     cluster.elections.clear()
-    goal = wanted(size)
+    goal = desired(size)
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
     assert len(cluster.elections) == 1
@@ -60,7 +60,7 @@ def test_a_zone_is_founded_and_then_rolled(size: int) -> None:
 
 def test_a_quiet_zone_is_rolled_as_well() -> None:
     """No client writes, so that nothing but heartbeats tells followers what was committed."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.traffic = False
     Tool(cluster, goal).roll()
@@ -104,7 +104,7 @@ def moments(
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_roll_may_die_before_and_after_each_change(strategy: Strategy) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     trunk = running_zone(goal)
     for cluster, pause_s in moments(trunk, Tool(trunk, goal).roll):
         cluster.clock.sleep(pause_s)
@@ -114,7 +114,7 @@ def test_a_roll_may_die_before_and_after_each_change(strategy: Strategy) -> None
 
 
 def test_a_bootstrap_may_die_before_and_after_each_change() -> None:
-    goal = wanted(3, of=OLD)
+    goal = desired(3, of=OLD)
     trunk = SimulatedCluster([OLD, NEW])
     trunk.guarded = False
     for cluster, pause_s in moments(trunk, Tool(trunk, goal).bootstrap):
@@ -134,7 +134,7 @@ def test_a_bootstrap_may_die_before_and_after_each_change() -> None:
     ),
 )
 def test_a_roll_may_die_again_and_again(size, strategy, own, leader, deaths):
-    goal = wanted(size, strategy)
+    goal = desired(size, strategy)
     cluster = running_zone(goal, own=own, leader=leader)
     for at, pause_s in deaths:
         let_die(cluster, Tool(cluster, goal).roll, at)
@@ -145,7 +145,7 @@ def test_a_roll_may_die_again_and_again(size, strategy, own, leader, deaths):
 
 
 def test_a_seed_that_fell_out_of_the_log_window_meanwhile_is_made_anew() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.log_retention = 1000
     let_die(cluster, Tool(cluster, goal).roll, "after load z-b3")
@@ -158,7 +158,7 @@ def test_a_seed_that_fell_out_of_the_log_window_meanwhile_is_made_anew() -> None
 # Something is wrong with the machines
 
 
-def assert_stops(cluster: SimulatedCluster, goal: Wanted, text: str) -> None:
+def assert_stops(cluster: SimulatedCluster, goal: DesiredState, text: str) -> None:
     """A run ends with an error that says so; whatever it did, the zone has objected to nothing."""
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).roll()
@@ -169,10 +169,10 @@ def assert_stops(cluster: SimulatedCluster, goal: Wanted, text: str) -> None:
 
 
 def test_a_node_outside_the_zone_that_vanished_does_not_stop_a_roll() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
-    Tool(cluster, wanted(5, of=OLD)).roll()
-    assert let_die(cluster, Tool(cluster, wanted(3, of=OLD)).roll, "before destroy z-a4")
+    Tool(cluster, desired(5, of=OLD)).roll()
+    assert let_die(cluster, Tool(cluster, desired(3, of=OLD)).roll, "before destroy z-a4")
     cluster.vanish("z-a5")
     assert Tool(cluster, goal).roll()[-1] == "destroy:z-a1,z-a2,z-a3,z-a4"
     assert_rolled(cluster, goal)
@@ -180,7 +180,7 @@ def test_a_node_outside_the_zone_that_vanished_does_not_stop_a_roll() -> None:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_node_that_never_boots(strategy: Strategy) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = running_zone(goal)
     cluster.faults.never_boots.add("z-b2")
     assert_stops(cluster, goal, "z-b2")
@@ -190,7 +190,7 @@ def test_a_node_that_never_boots(strategy: Strategy) -> None:
 
 
 def test_a_node_that_was_switched_off_is_replaced() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     let_die(cluster, Tool(cluster, goal).roll, "after add_server z-b1")
     cluster.switch_off("z-b3")
@@ -200,7 +200,7 @@ def test_a_node_that_was_switched_off_is_replaced() -> None:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_node_whose_secrets_are_others(strategy: Strategy) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = running_zone(goal)
     cluster.faults.other_secrets.add("z-b2")
     assert_stops(cluster, goal, "secrets")
@@ -211,7 +211,7 @@ def test_a_node_whose_secrets_are_others(strategy: Strategy) -> None:
 
 def test_secrets_that_change_at_the_last_moment() -> None:
     """A server with other secrets deposes the leader as soon as it is listed and runs."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
 
     def change(action: Step) -> None:
@@ -226,7 +226,7 @@ def test_secrets_that_change_at_the_last_moment() -> None:
 
 
 def test_a_node_that_was_seeded_wrongly() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.faults.bad_seed.add("z-b2")
     assert_stops(cluster, goal, "template_pool")
@@ -241,7 +241,7 @@ def test_a_node_that_was_seeded_wrongly() -> None:
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_node_that_differs_after_its_start(strategy: Strategy, name: str) -> None:
     """However often the command is run again, it goes no further than its join."""
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = running_zone(goal)
     cluster.faults.bad_apply.add(name)
     assert_stops(cluster, goal, "template_pool")
@@ -258,7 +258,7 @@ def test_a_node_that_differs_after_its_start(strategy: Strategy, name: str) -> N
 @pytest.mark.parametrize("name", ["z-b1", "z-b2", "z-b3"])
 def test_a_member_that_came_to_differ_is_in_no_new_zone(name: str) -> None:
     """A record whose SQL failed counts as applied all the same (source note)."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
 
     def fail_to_apply(action: Step) -> None:
@@ -277,7 +277,7 @@ def test_a_member_that_came_to_differ_is_in_no_new_zone(name: str) -> None:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_the_leader_dies_before_a_step(strategy: Strategy) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     steps = len(Tool(undisturbed := running_zone(goal), goal).roll())
     assert len(undisturbed.elections) == 1
     for number in range(steps):
@@ -307,7 +307,7 @@ def test_the_leader_dies_before_a_step(strategy: Strategy) -> None:
 
 def test_the_leader_dies_when_all_have_joined() -> None:
     """A new server is elected, and the old ones, started before it joined, do not know it."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.late_allowed = 2
 
@@ -328,7 +328,7 @@ def test_the_leader_dies_when_all_have_joined() -> None:
 
 def test_a_server_that_dies_in_the_hand_over_does_not_keep_the_zone_down() -> None:
     """Without the old leader two of four voters would be left."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
 
     def kill() -> None:
@@ -359,7 +359,7 @@ def test_a_server_that_dies_in_the_hand_over_does_not_keep_the_zone_down() -> No
 )
 def test_a_follower_that_stands_still(step: str, victim: str) -> None:
     """In state follower, in the right term, and its log grows no more (measured note)."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     cluster.late_allowed = 2  # the one that the step is busy with, and this one
 

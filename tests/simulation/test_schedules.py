@@ -8,10 +8,10 @@ import random
 
 import pytest
 from tests.fakes.danger import DangerError
+from tests.fakes.desired import desired
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.faults import StormyCluster
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
 
@@ -22,7 +22,7 @@ from onebaton.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.retire import Retire, Swap
-from onebaton.rollout.steps.step import Site, host_of, leader_of
+from onebaton.rollout.steps.step import StepContext, host_of, leader_of
 
 #: Schedules played here, in batches.
 PLAYED, BATCH = 120, 40
@@ -58,7 +58,7 @@ def test_a_schedule_can_be_played_again() -> None:
 @pytest.mark.parametrize("way", ["to it", "from it"])
 def test_a_new_server_that_the_leader_does_not_reach_is_not_started(way: str) -> None:
     """It would stand for election, and the healthy leader would step down."""
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal, made_by=lambda images: StormyCluster(images, random.Random(1)))
     assert isinstance(cluster, StormyCluster)
     leader, new = cluster.leader, "z-b2"
@@ -101,22 +101,22 @@ def test_a_leader_that_is_retired_before_the_hand_over_is_found_out(monkeypatch)
 def test_two_joins_at_once_are_found_out(monkeypatch) -> None:
     join_one = Join.apply
 
-    def join_all(step: Join, site: Site, world: World) -> None:
-        listed = {server.endpoint for server in site.observe().zone.servers}
-        for node in site.platform.nodes():
-            there = site.endpoint(node.spec.address)
+    def join_all(step: Join, ctx: StepContext, world: World) -> None:
+        listed = {server.endpoint for server in ctx.observe().zone.servers}
+        for node in ctx.platform.nodes():
+            there = ctx.endpoint(node.spec.address)
             if there not in listed and node.spec.name != step.node:
-                site.api.add_server(leader_of(world).server.endpoint, node.spec.name, there)
-        join_one(step, site, world)
+                ctx.api.add_server(leader_of(world).server.endpoint, node.spec.name, there)
+        join_one(step, ctx, world)
 
     monkeypatch.setattr(Join, "apply", join_all)
     assert found_out("more than one server is down by the tool's doing")
 
 
 def test_a_server_that_is_deleted_before_it_is_stopped_is_found_out(monkeypatch) -> None:
-    def delete_first(step: Retire, site: Site, world: World) -> None:
-        site.api.delete_server(leader_of(world).server.endpoint, step.server.id)
-        site.frontends.stop(host_of(world, step.server), mask=True, timeout_s=60.0)
+    def delete_first(step: Retire, ctx: StepContext, world: World) -> None:
+        ctx.api.delete_server(leader_of(world).server.endpoint, step.server.id)
+        ctx.frontends.stop(host_of(world, step.server), mask=True, timeout_s=60.0)
 
     monkeypatch.setattr(Retire, "apply", delete_first)
     assert found_out("is deleted and not stopped and masked")
@@ -135,7 +135,7 @@ def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
 
 def test_a_new_server_and_its_source_that_is_cut_off_elect_nobody(monkeypatch) -> None:
     """The source has not got the record that lists it: with that list two would be a majority."""
-    goal = wanted(3)
+    goal = desired(3)
     dice = random.Random(1)
     cluster = running_zone(goal, made_by=lambda images: StormyCluster(images, dice))
     assert isinstance(cluster, StormyCluster)

@@ -7,18 +7,18 @@ from functools import partial
 
 import pytest
 from tests.fakes.danger import DiedError
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die, nobody_looks
 from tests.fakes.simulated.cutover import assert_served_by_the_new, goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.stages import FakeHooks, Staging
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import wanted
 
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Transient
-from onebaton.rollout.runner import Chronicle
+from onebaton.rollout.runner import RunRecorder
 from onebaton.rollout.stage_progress import Approval, progress_of
 from onebaton.rollout.stages import CUT, ROLL
 
@@ -26,12 +26,12 @@ from onebaton.rollout.stages import CUT, ROLL
 SHUT = "Thu 01:00-05:00 UTC"
 
 
-def run(cluster: SimulatedCluster, goal, staging: Staging) -> tuple[list[str], Chronicle]:
+def run(cluster: SimulatedCluster, goal, staging: Staging) -> tuple[list[str], RunRecorder]:
     """One run; its steps, and what happened in it."""
     tool = Tool(cluster, goal, staging=staging)
     taken = tool.roll()
-    assert tool.chronicle is not None
-    return taken, tool.chronicle
+    assert tool.recorder is not None
+    return taken, tool.recorder
 
 
 def approve(staging: Staging, cluster: SimulatedCluster, by: str = "ada") -> None:
@@ -50,12 +50,12 @@ def approve(staging: Staging, cluster: SimulatedCluster, by: str = "ada") -> Non
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 @pytest.mark.parametrize("stage", ROLL[:-1])
 def test_a_roll_stops_after_a_stage_and_goes_on(strategy, stage: Stage) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = running_zone(goal)
     staging = Staging(until=stage)
-    taken, chronicle = run(cluster, goal, staging)
-    assert chronicle.ending == "stopped"
-    assert "survives" in " ".join(chronicle.said)
+    taken, recorder = run(cluster, goal, staging)
+    assert recorder.ending == "stopped"
+    assert "survives" in " ".join(recorder.said)
     handed_over = any(step.startswith("hand-over") for step in taken)
     assert handed_over == (stage == "handed-over")
     if stage == "joined":
@@ -82,11 +82,11 @@ def test_a_cut_over_stops_after_a_stage_and_goes_on(stage: Stage) -> None:
     goal = goal_of()
     cluster = zone_to_cut(goal)
     staging = Staging(until=stage)
-    taken, chronicle = run(cluster, goal, staging)
-    assert chronicle.ending == "stopped"
+    taken, recorder = run(cluster, goal, staging)
+    assert recorder.ending == "stopped"
     assert ("cut-over:z-b1" in taken) == (stage == "cut")
     if stage == "cut":
-        assert "go on at once" in chronicle.said[1]
+        assert "go on at once" in recorder.said[1]
     cluster.clock.sleep(900.0)
     staging.until = None
     run(cluster, goal, staging)
@@ -99,16 +99,16 @@ def test_a_cut_over_stops_after_a_stage_and_goes_on(stage: Stage) -> None:
 
 
 def test_it_waits_for_an_approval_and_for_no_other_than_of_what_is_left() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(approve=("handed-over",)))
-    taken, chronicle = run(cluster, goal, staging)
+    taken, recorder = run(cluster, goal, staging)
     assert taken[-1] == "join:z-b3"
-    assert (chronicle.ending, chronicle.go_on) == ("waiting", "onebaton continue")
+    assert (recorder.ending, recorder.go_on) == ("waiting", "onebaton continue")
     assert [n.event for n in staging.notices][-1] == "waiting"
     # Nobody approved it.
-    taken, chronicle = run(cluster, goal, staging)
-    assert (taken, chronicle.ending) == ([], "waiting")
+    taken, recorder = run(cluster, goal, staging)
+    assert (taken, recorder.ending) == ([], "waiting")
     # It was approved, and then another server leads: nothing is left to hand over, and what is
     # left was not approved.
     approve(staging, cluster)
@@ -116,23 +116,23 @@ def test_it_waits_for_an_approval_and_for_no_other_than_of_what_is_left() -> Non
     cluster.clock.sleep(10.0)
     cluster.bring_back("z-a1")
     cluster.clock.sleep(30.0)
-    taken, chronicle = run(cluster, goal, staging)
-    assert (taken, chronicle.ending) == ([], "waiting")
+    taken, recorder = run(cluster, goal, staging)
+    assert (taken, recorder.ending) == ([], "waiting")
     approve(staging, cluster, by="grace")
-    taken, chronicle = run(cluster, goal, staging)
-    assert any(row.text == "retired was approved by grace" for row in chronicle.stages)
+    taken, recorder = run(cluster, goal, staging)
+    assert any(row.text == "retired was approved by grace" for row in recorder.stages)
     assert_rolled(cluster, goal)
 
 
 def test_an_approval_is_used_up() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(approve=("joined", "retired")))
     assert run(cluster, goal, staging)[1].ending == "waiting"
     approve(staging, cluster)
-    taken, chronicle = run(cluster, goal, staging)
+    taken, recorder = run(cluster, goal, staging)
     assert "hand-over:0:z-a1:z-b1" in taken
-    assert chronicle.ending == "waiting"
+    assert recorder.ending == "waiting"
     assert cluster.leader is not None
     assert cluster.leader.machine == "z-b1"
     approve(staging, cluster)
@@ -141,7 +141,7 @@ def test_an_approval_is_used_up() -> None:
 
 
 def test_what_was_approved_and_begun_is_gone_on_with() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(approve=("handed-over",)))
     run(cluster, goal, staging)
@@ -152,26 +152,26 @@ def test_what_was_approved_and_begun_is_gone_on_with() -> None:
 
 
 def test_nobody_waits_while_the_old_leader_is_stopped_and_still_a_voter() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(approve=("retired",)))
     assert let_die(cluster, partial(run, cluster, goal, staging), "before delete_server 0")
     # Not even where what was noted is lost.
     staging.store.content.clear()
     staging.settings = StagesConfig(approve=("handed-over", "retired"), windows=(SHUT,))
-    taken, chronicle = run(cluster, goal, staging)
+    taken, recorder = run(cluster, goal, staging)
     assert taken == ["retire:0:z-a1"]
-    assert chronicle.ending == "waiting"
-    assert "2 of 3 needed, 3 healthy seen" in chronicle.said[1]
+    assert recorder.ending == "waiting"
+    assert "2 of 3 needed, 3 healthy seen" in recorder.said[1]
 
 
 def test_the_joins_after_a_cut_wait_for_nobody() -> None:
     goal = goal_of()
     cluster = zone_to_cut(goal)
     staging = Staging(StagesConfig(approve=("cut", "joined")))
-    taken, chronicle = run(cluster, goal, staging)
+    taken, recorder = run(cluster, goal, staging)
     assert taken[-1] == "hold:z-b1"
-    assert "stand-by is held" in chronicle.said[1]
+    assert "stand-by is held" in recorder.said[1]
     approve(staging, cluster)
     assert run(cluster, goal, staging)[1].ending == "finished"
     assert_served_by_the_new(cluster, goal)
@@ -187,7 +187,7 @@ def staged_zone(kind: str):
     if kind == "cut-over":
         goal = goal_of()
         return goal, zone_to_cut(goal), assert_served_by_the_new
-    goal = wanted(3)
+    goal = desired(3)
     return goal, running_zone(goal), assert_rolled
 
 
@@ -215,10 +215,10 @@ def test_it_asks_before_it_kills_operations_that_do_not_end(kind) -> None:
     assert run(cluster, goal, staging)[1].ending == "waiting"
     approve(staging, cluster)
     begin = cluster.clock.now()
-    _, chronicle = run(cluster, goal, staging)
+    _, recorder = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 600.0
-    assert (chronicle.ending, chronicle.go_on) == ("waiting", "onebaton continue")
-    assert "would kill what runs: VM 12 (web) MIGRATE" in chronicle.said[1]
+    assert (recorder.ending, recorder.go_on) == ("waiting", "onebaton continue")
+    assert "would kill what runs: VM 12 (web) MIGRATE" in recorder.said[1]
     assert cluster.elections == []
     approve(staging, cluster)
     begin = cluster.clock.now()
@@ -281,18 +281,18 @@ def test_a_cut_that_was_begun_waits_for_no_operation() -> None:
 
 
 def test_the_zone_is_watched_after_a_stage() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(soak_s={"joined": 600.0, "retired": 300.0}))
     begin = cluster.clock.now()
-    _, chronicle = run(cluster, goal, staging)
+    _, recorder = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 900.0
-    assert [row.stage for row in chronicle.stages if row.what == "soaked"] == ["joined", "retired"]
+    assert [row.stage for row in recorder.stages if row.what == "soaked"] == ["joined", "retired"]
     assert_rolled(cluster, goal)
 
 
 def test_one_unhealthy_sighting_stops_it_and_it_is_watched_anew() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(soak_s={"joined": 600.0}))
     broken = itertools.count()
@@ -320,7 +320,7 @@ def test_one_unhealthy_sighting_stops_it_and_it_is_watched_anew() -> None:
 
 
 def test_a_soak_that_was_killed_goes_on_unless_an_election_took_place() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(soak_s={"joined": 600.0}), until="joined")
     run(cluster, goal, staging)
@@ -371,7 +371,7 @@ def test_a_soak_that_was_killed_goes_on_unless_an_election_took_place() -> None:
 
 
 def test_leadership_changes_in_a_window_only() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(windows=(SHUT,)))
     with pytest.raises(RefusedError) as error:
@@ -393,7 +393,7 @@ def test_a_cut_that_was_begun_goes_on_outside_of_the_window_as_well() -> None:
     assert cluster.elections == []
     staging.settings = StagesConfig(windows=("Thu 00:00-01:00 UTC",))
     assert let_die(cluster, partial(run, cluster, goal, staging), "after freeze")
-    assert cluster.priors.record is not None
+    assert cluster.cutover_note.record is not None
     staging.settings = StagesConfig(windows=(SHUT,))
     with suppress(OnebatonError):
         run(cluster, goal, staging)
@@ -419,7 +419,7 @@ def moments_of(staging: Staging) -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_hooks_are_run_before_and_after_each_stage(strategy) -> None:
-    goal = wanted(3, strategy)
+    goal = desired(3, strategy)
     cluster = running_zone(goal)
     staging = hooked()
     run(cluster, goal, staging)
@@ -429,7 +429,7 @@ def test_hooks_are_run_before_and_after_each_stage(strategy) -> None:
 
 
 def test_a_hook_that_fails_stops_it_and_is_run_again() -> None:
-    goal = wanted(3)
+    goal = desired(3)
     cluster = running_zone(goal)
     staging = hooked(before_handed_over=7)
     with pytest.raises(RefusedError, match="before the stage handed-over ended with status 7"):
@@ -468,7 +468,7 @@ class DyingStore(MemoryStore):
 
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 def test_a_rollout_may_die_at_each_note_between_its_stages(after: bool) -> None:
-    goal = wanted(3)
+    goal = desired(3)
     trunk = running_zone(goal)
     for at in itertools.count():
         cluster = trunk.copy()

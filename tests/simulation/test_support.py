@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, make_folder, simulate
 from tests.fakes.simulated.tool import NEW, running_zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import wanted
 
 from onebaton import process
 from onebaton.image.catalogue import Catalogue
@@ -75,7 +75,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
     log = tmp_path / "oned.log"
     login = base64.b64encode(f"oneadmin:{SECRETS['oneadmin']}".encode()).decode()
     log.write_text(f"{LOG}{everything}\n{login}\n")
-    cluster, store = running_zone(wanted(3)), MemoryStore()
+    cluster, store = running_zone(desired(3)), MemoryStore()
     Catalogue(store).add(NEW)
     Catalogue(store).revoke(NEW, everything, 0.0)
     Journal(store, cluster.clock, RUN).write("failed", text=everything)

@@ -8,17 +8,17 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.danger import DangerError, DiedError
+from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import OnebatonError
 from onebaton.model import Server
 from onebaton.rollout.steps import retire
 from onebaton.rollout.steps.step import Step
 
-GOAL = wanted(3, "swap")
-BACK = replace(wanted(3, "swap", of=OLD), given_up=NEW.digest)
+GOAL = desired(3, "swap")
+BACK = replace(desired(3, "swap", of=OLD), given_up=NEW.digest)
 
 
 def assert_swapped(cluster: SimulatedCluster, before: dict[int, Server]) -> None:
@@ -29,7 +29,7 @@ def assert_swapped(cluster: SimulatedCluster, before: dict[int, Server]) -> None
 
 @pytest.mark.parametrize(("size", "leader"), [(3, 0), (3, 2), (5, 1)])
 def test_a_swap_while_clients_write(size: int, leader: int) -> None:
-    goal = wanted(size, "swap")
+    goal = desired(size, "swap")
     cluster = running_zone(goal, leader=leader)
     before = cluster.servers
     instances = {n.instance for n in cluster.platform.nodes()}
@@ -60,7 +60,7 @@ def test_it_may_die_at_each_change_and_goes_on() -> None:
 )
 @given(st.sampled_from([3, 5]), st.integers(0, 4), st.lists(st.integers(0, 60), max_size=5))
 def test_it_may_die_again_and_again(size: int, leader: int, deaths: list[int]) -> None:
-    goal = wanted(size, "swap")
+    goal = desired(size, "swap")
     cluster = running_zone(goal, leader=leader % size)
     before = cluster.servers
     for at in deaths:
@@ -108,7 +108,7 @@ def test_a_new_machine_that_never_boots_is_waited_for_and_swapped_back() -> None
 
 
 def test_a_machine_that_vanishes_meanwhile_is_made_of_the_new_image_when_its_turn_comes() -> None:
-    goal = wanted(5, "swap")
+    goal = desired(5, "swap")
     cluster = running_zone(goal)
     cluster.late_allowed, before, made = 2, cluster.servers, []
 

@@ -260,9 +260,9 @@ def build(outdir: Path) -> bool:
 
     :returns: False if it was up to date and nothing was done.
     """
-    wanted = fingerprint()
+    desired = fingerprint()
     mark = outdir / _MARK
-    if mark.exists() and mark.read_text(encoding="utf-8").strip() == wanted:
+    if mark.exists() and mark.read_text(encoding="utf-8").strip() == desired:
         return False
     outdir.mkdir(parents=True, exist_ok=True)
     mark.unlink(missing_ok=True)
@@ -276,7 +276,7 @@ def build(outdir: Path) -> bool:
     (outdir / "Packages").write_bytes(index)
     (outdir / "Packages.gz").write_bytes(gzip.compress(index, mtime=0))
     (outdir / "Release").write_text(_release(outdir), encoding="utf-8")
-    mark.write_text(wanted + "\n", encoding="utf-8")
+    mark.write_text(desired + "\n", encoding="utf-8")
     return True
 
 

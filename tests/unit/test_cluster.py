@@ -7,21 +7,21 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.cluster_config import write_first
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.reporter import ListReporter
-from tests.fakes.wanted import image, wanted
 
 from onebaton.cluster import Cluster, Options, list_candidates
 from onebaton.commands import rollout
 from onebaton.errors import RefusedError
-from onebaton.model import Image, NodeSpec, Prior, PriorPhase, Schema, Zone
+from onebaton.model import CutoverPhase, CutoverRecord, Image, NodeSpec, Schema, Zone
 from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.seed_s3 import SeedInParts
 from onebaton.planner import plan_roll
-from onebaton.rollout.progress import Goal, goal_of
+from onebaton.rollout.progress import RolloutRecord, goal_of
 from onebaton.state.s3 import S3Store
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 SCHEMA = Schema("7.0.0", "7.0.0")
 OLDER = Image(
@@ -34,7 +34,7 @@ NEWER = replace(
     recipe_digest="r2",
     built_at="2026-01-02T00:00:00Z",
 )
-PRIOR = Prior(
+PRIOR = CutoverRecord(
     zone=Zone(0, "z", enabled=True, servers=()),
     leader_id=0,
     node="z-b1",
@@ -42,7 +42,7 @@ PRIOR = Prior(
     version="6.10.5",
     image_digest=OLDER.digest,
     way="plain",
-    phase=PriorPhase.CUTTING,
+    phase=CutoverPhase.CUTTING,
     began_at=1.0,
 )
 
@@ -77,7 +77,7 @@ def test_what_the_file_says_of_a_cut_over_reaches_the_planner(folder):
         ("rehearsal_max_age_days: 7.0", "rehearsal_max_age_days: 0.5"),
     )
     with cluster(folder, *changes) as there:
-        cut = there.wanted_or_unbaked[0].cut
+        cut = there.desired_or_unbaked[0].cut
     assert (cut.way, cut.max_outage_s, cut.rehearsal_max_age_s) == ("stand-by", 4.0, 43200.0)
     assert (cut.rehearsal, cut.accepted) == (None, frozenset())
 
@@ -93,7 +93,7 @@ def test_the_state_in_s3_and_what_stays_here(folder):
         assert there.local == folder / ".onebaton"
         assert there.place("reports/1.json") == "s3://zones/lab/reports/1.json"
     with cluster(folder, state=str(folder / "mine")) as there:
-        assert isinstance(there.store, FolderStore)
+        assert isinstance(there.store, DirectoryStore)
         assert there.local == folder / "mine"
         assert there.place("reports/1.json") == str(folder / "mine" / "reports" / "1.json")
 
@@ -121,27 +121,27 @@ def test_seeds_take_the_way_that_the_file_says(folder):
 def test_the_command_line_counts_before_the_file(folder):
     said = {"cut": "plain", "accepted": ("document_pool", "vm_import")}
     with cluster(folder, ("cut: auto", "cut: stand-by"), **said) as there:
-        cut = there.wanted_or_unbaked[0].cut
+        cut = there.desired_or_unbaked[0].cut
     assert (cut.way, cut.accepted) == ("plain", {"document_pool", "vm_import"})
 
 
 @pytest.mark.parametrize(
-    ("prior", "first"),
+    ("last_cutover", "first"),
     [
         (None, NEWER),
         (PRIOR, OLDER),
         # Servers may still have to join it, and the old generation has the other addresses.
-        (replace(PRIOR, phase=PriorPhase.SERVED), OLDER),
-        (replace(PRIOR, phase=PriorPhase.FINAL), NEWER),
+        (replace(PRIOR, phase=CutoverPhase.SERVED), OLDER),
+        (replace(PRIOR, phase=CutoverPhase.FINAL), NEWER),
         (replace(PRIOR, image_digest="sha256:gone"), NEWER),
     ],
 )
-def test_until_it_is_final_a_cut_over_goes_on_with_its_own_image(folder, prior, first):
+def test_until_it_is_final_a_cut_over_goes_on_with_its_own_image(folder, last_cutover, first):
     with cluster(folder) as there:
         there.catalogue.add(OLDER)
         there.catalogue.add(NEWER)
-        if prior is not None:
-            there.priors.save(prior)
+        if last_cutover is not None:
+            there.cutover_note.save(last_cutover)
         found = list_candidates(there)
         said = [note for note in there.reporter.notes if "not final" in note]
     assert found[0] == first
@@ -182,23 +182,23 @@ def test_the_image_of_a_channel(folder):
 
 @pytest.mark.parametrize("there_is", [True, False])
 def test_a_swap_goes_back_to_the_image_that_it_began_with_if_that_is_there(folder, there_is):
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     for _ in range(4):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     former = image("6.10.0")
     with cluster(folder) as there:
         images = {former.name: former.digest} if there_is else {}
         there.__dict__["platform"] = FakePlatform(images)
         there.catalogue.add(former)
-        there.goals.save(goal_of(lab.wanted, 1.0))
+        there.rollout_note.save(goal_of(lab.desired, 1.0))
         assert rollout._begun(there, lab.observe()).strategy == "swap"
         if there_is:
-            plan = rollout._plan_abort(there, lab.wanted, lab.observe())
+            plan = rollout._plan_abort(there, lab.desired, lab.observe())
             assert plan.steps[0].id == "swap:2:z-a3"
             assert plan.steps[0].node.image == former.name
         else:
             with pytest.raises(RefusedError, match="is not there any more"):
-                rollout._plan_abort(there, lab.wanted, lab.observe())
+                rollout._plan_abort(there, lab.desired, lab.observe())
 
 
 @pytest.mark.parametrize(("made", "first"), [(True, OLDER), (False, NEWER)])
@@ -211,7 +211,7 @@ def test_a_rollout_that_was_begun_goes_on_with_its_own_image(folder, made, first
         there.__dict__["platform"] = platform
         there.catalogue.add(OLDER)
         there.catalogue.add(NEWER)
-        there.goals.save(Goal(OLDER.name, OLDER.digest, OLDER.version, 1.0))
+        there.rollout_note.save(RolloutRecord(OLDER.name, OLDER.digest, OLDER.version, 1.0))
         found = list_candidates(there)
         said = [note for note in there.reporter.notes if "did not come to its end" in note]
     assert found[0] == first
@@ -222,7 +222,7 @@ def test_the_zone_is_asked_for_where_its_servers_were_when_the_rollout_began(fol
     foreign = "http://192.0.2.7:2633/RPC2"
     with cluster(folder) as there:
         known = there.known_endpoints
-        there.goals.save(Goal("i", "sha256:1", "7.0.2", 1.0, (foreign,)))
+        there.rollout_note.save(RolloutRecord("i", "sha256:1", "7.0.2", 1.0, (foreign,)))
         assert there.known_endpoints == (*known, foreign)
         assert known[0] == there.vip_endpoint
         assert foreign not in known

@@ -2,19 +2,19 @@
 
 from dataclasses import replace
 
+from tests.fakes.desired import desired, lost, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import lost, next_release, wanted
 
 from onebaton.cutover.rollback import plan_finalize, plan_rollback
-from onebaton.model import PriorPhase
+from onebaton.model import CutoverPhase
 from onebaton.planner import PlanView, describe_roll, describe_step, plan_roll
 from onebaton.rollout.plan import Plan
 
 
 def test_a_surge_of_three_line_by_line():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     world = lab.observe()
-    view = describe_roll(lab.wanted, world, plan_roll(lab.wanted, world))
+    view = describe_roll(lab.desired, world, plan_roll(lab.desired, world))
     assert view.title == "roll zone z"
     assert view.reason == "3 of 3 servers are not on the wanted image"
     assert (view.from_version, view.to_version) == ("6.10.0", "6.10.5")
@@ -39,9 +39,9 @@ def test_a_surge_of_three_line_by_line():
 
 
 def test_a_swap_line_by_line():
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     world = lab.observe()
-    view = describe_roll(lab.wanted, world, plan_roll(lab.wanted, world))
+    view = describe_roll(lab.desired, world, plan_roll(lab.desired, world))
     assert view.strategy == "swap"
     assert [row.what for row in view.steps[:4]] == [
         "swap server 1 (z-a2): stop it, and make its machine anew from onebaton/z:6.10.5",
@@ -54,18 +54,18 @@ def test_a_swap_line_by_line():
 
 
 def test_nothing_to_do():
-    lab = zone(wanted(3), version="6.10.5")
+    lab = zone(desired(3), version="6.10.5")
     world = lab.observe()
-    plan = plan_roll(lab.wanted, world)
+    plan = plan_roll(lab.desired, world)
     assert plan == Plan()
-    view = describe_roll(lab.wanted, world, plan)
+    view = describe_roll(lab.desired, world, plan)
     assert view.steps == ()
     assert view.reason == "every server is on the wanted image, and nothing else is left"
 
 
 def view_of(lab: Lab) -> PlanView:
     world = lab.observe()
-    return describe_roll(lab.wanted, world, plan_roll(lab.wanted, world))
+    return describe_roll(lab.desired, world, plan_roll(lab.desired, world))
 
 
 def test_a_cut_over_with_the_held_stand_by_line_by_line():
@@ -121,18 +121,18 @@ def test_a_cut_over_says_why_it_is_the_plain_way_and_what_is_lost():
 
 def test_a_cut_over_that_was_begun_and_one_that_is_done():
     lab = zone(next_release(3))
-    while not (plan := plan_roll(lab.wanted, lab.observe()).steps)[0].id.startswith("cut-over"):
+    while not (plan := plan_roll(lab.desired, lab.observe()).steps)[0].id.startswith("cut-over"):
         lab.do(plan[0])
     for step in lab.steps(plan[0])[:4]:
         step()
-    lab.wanted = replace(lab.wanted, cut=replace(lab.wanted.cut, rehearsal=None))
+    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, rehearsal=None))
     view = view_of(lab)
     assert view.strategy == "cut-over, with the held stand-by"
     assert view.reason == (
         "a cut-over from schema 6.10.0 to 7.0.0 was begun on z-b1, and goes on or is taken back"
     )
     assert view.from_version == "6.10.0"
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     view = view_of(lab)
     assert (view.title, view.steps) == ("roll zone z", ())
@@ -150,5 +150,5 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
         "give the old generation up: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
     )
     lab.do(final.step)
-    assert lab.prior.phase is PriorPhase.FINAL
+    assert lab.last_cutover.phase is CutoverPhase.FINAL
     assert view_of(lab).warnings == ()

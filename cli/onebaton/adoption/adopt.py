@@ -12,7 +12,7 @@ from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
 from onebaton.errors import UsageError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
@@ -67,7 +67,7 @@ def _require_free(directory: Path, entries: list[str]) -> None:
         )
 
 
-def _copy_key(draft: Draft, ssh: Ssh, host: Host, folder: Path, *, force: bool) -> None:
+def _copy_key(draft: Draft, ssh: Ssh, host: SshTarget, folder: Path, *, force: bool) -> None:
     """Put the repository's key beside the file, unless there is one already."""
     if not draft.key or ((folder / "opennebula.asc").exists() and not force):
         return

@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from onebaton.adoption import proposal
-from onebaton.adoption.foreign import Foreign, Repository
+from onebaton.adoption.foreign import ForeignMachine, Repository
 from onebaton.adoption.item import Item
 from onebaton.adoption.network import bound_directory
 from onebaton.adoption.software import BROUGHT_ALONG
@@ -116,7 +116,7 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
         draft.guess("platform.volumes", "directories of this machine that the old servers share.")
 
 
-def platform_of(machine: Foreign) -> str:
+def platform_of(machine: ForeignMachine) -> str:
     """The platform that fits where a machine runs now."""
     return _PLATFORMS.get(machine.virtualisation, "module")
 
@@ -197,7 +197,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict
     return settings
 
 
-def _image(draft: Draft, machine: Foreign) -> dict[str, object]:
+def _image(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
     distribution, release, name = machine.system
     source = _choose(machine.repositories)
     settings: dict[str, object] = {"version": machine.version}
@@ -279,7 +279,7 @@ def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, objec
     }
 
 
-def _raft(machine: Foreign) -> Iterator[tuple[str, object]]:
+def _raft(machine: ForeignMachine) -> Iterator[tuple[str, object]]:
     """Settings of the section RAFT that are not the usual ones."""
     for name, setting in OnedConfig.model_fields.items():
         value = int(machine.settings.get(f"RAFT/{name.upper()}", setting.default))
@@ -287,7 +287,7 @@ def _raft(machine: Foreign) -> Iterator[tuple[str, object]]:
             yield name, value
 
 
-def _database_losses(machine: Foreign) -> Iterator[str]:
+def _database_losses(machine: ForeignMachine) -> Iterator[str]:
     server, charset = machine.database
     encoding = machine.settings.get("DB/ENCODING", "")
     if server and "mariadb" not in server.lower():

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
 from onebaton import shell
-from onebaton.model import Host, RaftHook
+from onebaton.model import RaftHook, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
@@ -34,7 +34,7 @@ class Repository:
 
 
 @dataclass(frozen=True, slots=True)
-class Foreign:
+class ForeignMachine:
     """One front-end.
 
     :param system: distribution, release and code name, e.g. ``("debian", "12", "bookworm")``.
@@ -68,18 +68,18 @@ class Foreign:
         return RaftHook(role, self.settings.get(f"{name}/COMMAND"), tuple(arguments))
 
 
-def read(ssh: Ssh, host: Host) -> Foreign:
+def read(ssh: Ssh, host: SshTarget) -> ForeignMachine:
     script = shell.script("adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED))
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking at the machine")
     return understand(host.name, lambda: parse(done.stdout))
 
 
-def parse(output: str) -> Foreign:
+def parse(output: str) -> ForeignMachine:
     """Read the output of ``foreign.sh``."""
     values = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     distribution, release, name = values["system"].split(" ")
     places = (word.split(",") for word in values["addresses"].split())
-    return Foreign(
+    return ForeignMachine(
         system=(distribution, release, name),
         virtualisation=values["virtualisation"],
         version=values["version"],
@@ -131,7 +131,7 @@ def parse_sources(text: str) -> Iterator[Repository]:
                 yield Repository(found[2], found[3], components, options.get("signed-by", ""))
 
 
-def read_key(ssh: Ssh, host: Host, path: str) -> bytes:
+def read_key(ssh: Ssh, host: SshTarget, path: str) -> bytes:
     """Read a repository's public key from a file on the machine."""
     script = f"base64 -w 0 {shlex.quote(path)}"
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="reading the repository's key")
@@ -139,15 +139,15 @@ def read_key(ssh: Ssh, host: Host, path: str) -> bytes:
 
 
 def find_taken(
-    ssh: Ssh, host: Host, addresses: Iterable[IPv4Address], *, database: str
+    ssh: Ssh, host: SshTarget, addresses: Iterable[IPv4Address], *, database: str
 ) -> frozenset[IPv4Address]:
     """Those of the addresses that a machine, a hypervisor or a virtual network of the zone has."""
-    wanted = tuple(addresses)
+    desired = tuple(addresses)
     script = shell.script(
-        "adoption/taken.sh", addresses=" ".join(map(str, wanted)), database=database
+        "adoption/taken.sh", addresses=" ".join(map(str, desired)), database=database
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking which addresses are free")
-    return understand(host.name, lambda: frozenset(_taken(done.stdout, wanted)))
+    return understand(host.name, lambda: frozenset(_taken(done.stdout, desired)))
 
 
 def _taken(output: str, addresses: Iterable[IPv4Address]) -> Iterator[IPv4Address]:

@@ -14,7 +14,7 @@ from onebaton.config.inventory import Fate
 from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.errors import ConfigError
 from onebaton.image import baked
-from onebaton.model import Host, Undecided, Unknown
+from onebaton.model import SshTarget, Undecided, Unknown
 from onebaton.node.configuration import File, has_digest, read_files
 from onebaton.node.facts import ask_each
 from onebaton.node.ssh import Ssh
@@ -34,7 +34,7 @@ class Inventory:
     unread: Mapping[str, str]
 
 
-def take(ssh: Ssh, hosts: Sequence[Host]) -> Inventory:
+def take(ssh: Ssh, hosts: Sequence[SshTarget]) -> Inventory:
     """Read all machines at once; changes nothing."""
     answers = ask_each(hosts, lambda host: scan(ssh, host))
     scans = {name: one for name, one in answers.items() if isinstance(one, Scan)}

@@ -13,7 +13,7 @@ from onebaton.adoption.item import Item
 from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
 from onebaton.config.starter import LINE, render_value
 from onebaton.errors import UsageError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.carried import read_paths
 from onebaton.node.ssh import Ssh
 
@@ -113,7 +113,11 @@ def _comment(text: str, indent: str) -> list[str]:
 
 
 def fetch_baked(
-    ssh: Ssh, hosts: Sequence[Host], items: Iterable[Item], entries: Sequence[str], directory: Path
+    ssh: Ssh,
+    hosts: Sequence[SshTarget],
+    items: Iterable[Item],
+    entries: Sequence[str],
+    directory: Path,
 ) -> list[str]:
     """Copy the plain files below these entries into the directory; returns their paths.
 

@@ -8,7 +8,7 @@ from functools import cached_property
 from onebaton import shell
 from onebaton.adoption import debian
 from onebaton.errors import StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 
@@ -77,7 +77,7 @@ class Scan:
         return self.by_path("owned")
 
 
-def scan(ssh: Ssh, host: Host) -> Scan:
+def scan(ssh: Ssh, host: SshTarget) -> Scan:
     script = shell.script(
         "adoption/scan.sh",
         roots="\n".join(debian.SEARCHED),

@@ -8,10 +8,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from onebaton.adoption import foreign
-from onebaton.adoption.foreign import Foreign
+from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.inventory import Inventory, take
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import FrontEndFacts, Host, RaftState, Server, Unknown, Zone
+from onebaton.model import FrontEndFacts, RaftState, Server, SshTarget, Unknown, Zone
 from onebaton.node.facts import ask_each, facts_script, parse_facts
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter, ZoneApi
@@ -52,21 +52,21 @@ class ForeignZone:
     access: Access
     zone: Zone
     leader: Server | None
-    machines: Mapping[str, Foreign]
+    machines: Mapping[str, ForeignMachine]
     unread: Mapping[str, str]
-    host: Host
+    host: SshTarget
     facts: FrontEndFacts | None
     free: tuple[IPv4Address, ...]
     inventory: Inventory
 
     @property
-    def hosts(self) -> list[Host]:
+    def hosts(self) -> list[SshTarget]:
         """The machines that were read; the one that the configuration is taken from comes first."""
-        hosts = (Host(server.name, server.address) for server in self.zone.servers)
+        hosts = (SshTarget(server.name, server.address) for server in self.zone.servers)
         return sorted((one for one in hosts if one.name in self.machines), key=self.host.__ne__)
 
     @property
-    def machine(self) -> Foreign:
+    def machine(self) -> ForeignMachine:
         return self.machines[self.host.name]
 
     @property
@@ -85,7 +85,7 @@ def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZ
         zone = Zone(zone.id, zone.name, zone.enabled, (Server(-1, address, access.endpoint),))
     leader = next((server for server in zone.servers if _leads(api, server)), None)
     reporter.progress("reading the machines")
-    hosts = [Host(server.name, server.address) for server in zone.servers]
+    hosts = [SshTarget(server.name, server.address) for server in zone.servers]
     answers = ask_each(hosts, lambda host: foreign.read(ssh, host))
     machines = {name: one for name, one in answers.items() if not isinstance(one, Unknown)}
     unread = {name: one.reason for name, one in answers.items() if isinstance(one, Unknown)}
@@ -132,20 +132,20 @@ def _leads(api: ZoneApi, server: Server) -> bool:
     return False
 
 
-def _address(host: Host) -> IPv4Address | None:
+def _address(host: SshTarget) -> IPv4Address | None:
     """A server's IPv4 address; ``None`` if the zone lists it by a host name."""
     with contextlib.suppress(ValueError):
         return IPv4Address(host.address)
     return None
 
 
-def vips_of(machine: Foreign) -> list[tuple[str, IPv4Interface]]:
+def vips_of(machine: ForeignMachine) -> list[tuple[str, IPv4Interface]]:
     """Interface and address of each virtual IP that a machine's hook moves; IPv6 is left out."""
     pairs = machine.hook("leader").vips
     return [(interface, IPv4Interface(vip)) for interface, vip in pairs if ":" not in vip]
 
 
-def own_address(machine: Foreign, address: str) -> IPv4Interface:
+def own_address(machine: ForeignMachine, address: str) -> IPv4Interface:
     """The address of a machine in the zone's subnet."""
     vips = [vip for _, vip in vips_of(machine)]
     own = [one for _, one in machine.addresses if one.ip not in {vip.ip for vip in vips}]

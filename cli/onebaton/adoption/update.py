@@ -9,7 +9,7 @@ from onebaton.adoption import proposal
 from onebaton.adoption.inventory import take, without_fate
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import UnavailableError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
 
@@ -23,7 +23,7 @@ class Update:
 
 
 def update_section(
-    ssh: Ssh, hosts: Sequence[Host], config: ClusterConfig, folder: Path, *, fetch: bool
+    ssh: Ssh, hosts: Sequence[SshTarget], config: ClusterConfig, folder: Path, *, fetch: bool
 ) -> Update:
     """Add a proposal for each item without a fate to the entries that the configuration has.
 

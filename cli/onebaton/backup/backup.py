@@ -22,7 +22,7 @@ from onebaton.config.schema import (
     PodmanConfig,
 )
 from onebaton.errors import UnavailableError
-from onebaton.model import EMPTY_LOG_INDEX, Host, Member, World
+from onebaton.model import EMPTY_LOG_INDEX, Member, SshTarget, World
 from onebaton.node.configuration import File, pack_files
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.mariadb import NodeDatabase
@@ -30,7 +30,7 @@ from onebaton.node.seed import dump_script
 from onebaton.ports import Store
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.proof import write_once
-from onebaton.rollout.steps.step import Site, carriers
+from onebaton.rollout.steps.step import StepContext, carriers
 from onebaton.state.lock import machine_digest
 from onebaton.state.store import Note
 from onebaton.waiting import Pending
@@ -146,7 +146,7 @@ def _continuous(parts: Iterable[LogPart]) -> Iterator[LogPart]:
 
 
 @dataclass(frozen=True, slots=True)
-class Latest:
+class LatestBackup:
     """The state's note of the newest backup, so that `status` need not open the repository.
 
     :param name: of the backup.
@@ -163,10 +163,10 @@ class Latest:
     own: str = ""
 
 
-def latest(store: Store) -> Note[Latest]:
+def latest(store: Store) -> Note[LatestBackup]:
     return Note(
         store,
-        Latest,
+        LatestBackup,
         key="backup.json",
         about="the note of the last backup",
         resolution="Remove it: the next backup writes it anew.",
@@ -180,7 +180,7 @@ class BackupTaker:
     :param pace_mib_s: how fast the database is read at most, in MiB a second.
     """
 
-    site: Site
+    ctx: StepContext
     frontends: SshFrontEnds
     restic: Restic
     pace_mib_s: float
@@ -196,9 +196,9 @@ class BackupTaker:
         :param place: the result of :func:`place_of`.
         """
         member = choose_source(world)
-        source, begin = member.host, self.site.clock.now()
+        source, begin = member.host, self.ctx.clock.now()
         name = datetime.fromtimestamp(begin, UTC).strftime("%Y%m%dT%H%M%S")
-        self.site.reporter.progress(f"reading the files of {source.name}")
+        self.ctx.reporter.progress(f"reading the files of {source.name}")
         files = self.frontends.read_files(source, carriers(world, [source]))
         archive = {
             SECRETS_FILE: File(files.secrets),
@@ -232,44 +232,44 @@ class BackupTaker:
     def _read(self, name: str) -> Backup:
         return next(one for one in read_backups(self.restic.snapshots()) if one.name == name)
 
-    def _store_log(self, world: World, source: Host, name: str, first: int) -> None:
+    def _store_log(self, world: World, source: SshTarget, name: str, first: int) -> None:
         """Store the log from a record on, with every write that was acknowledged before now."""
-        at = self.site.clock.now()
+        at = self.ctx.clock.now()
         last = self._reach_leader(world, source)
         script = shell.script("node/dump_log.sh", database=self._database, first=first, last=last)
         tags = {NAME: name, TERM: str(self._term(source, last))}
         path = LOG.format(first=first, last=last)
         self.restic.save(path, self._dump(source, script), at=at, tags=tags)
 
-    def _dump(self, source: Host, script: str) -> Source:
+    def _dump(self, source: SshTarget, script: str) -> Source:
         return lambda: self.frontends.ssh.pipe(
             source, script, stdin=False, timeout_s=DUMP_TIMEOUT_S
         )
 
-    def _reach_leader(self, world: World, source: Host) -> int:
+    def _reach_leader(self, world: World, source: SshTarget) -> int:
         """Wait until a follower has applied what the leader has now; returns its log index."""
-        site, leader, before = self.site, world.leader, EMPTY_LOG_INDEX
+        ctx, leader, before = self.ctx, world.leader, EMPTY_LOG_INDEX
         if leader is None:
             raise UnavailableError(
                 "the zone has no leader", resolution="Look at it with 'onebaton status'."
             )
-        wanted = site.api.raft_status(leader.server.endpoint).log_index
+        desired = ctx.api.raft_status(leader.server.endpoint).log_index
 
         def poll() -> int | Pending:
             nonlocal before
             reached = self.frontends.log_position(source).last_applied
-            if reached >= wanted:
+            if reached >= desired:
                 return reached
             if reached == before:
                 # In a quiet zone, a follower moves on only with the next write.
-                write_once(site, site.vip_endpoint)
+                write_once(ctx, ctx.vip_endpoint)
             before = reached
-            return Pending(f"{source.name} at {reached} of {wanted}")
+            return Pending(f"{source.name} at {reached} of {desired}")
 
         what = f"{source.name} to have all records"
-        return site.wait_for(what, poll, timeout_s=site.timeouts.catch_up_s)
+        return ctx.wait_for(what, poll, timeout_s=ctx.timeouts.catch_up_s)
 
-    def _term(self, host: Host, index: int) -> int | None:
+    def _term(self, host: SshTarget, index: int) -> int | None:
         """Term of a log record; ``None`` if the machine does not have it (any more)."""
         rows = NodeDatabase(self.frontends.ssh, host, self._database).rows(
             f"SELECT term FROM logdb WHERE log_index = {index} AND applied = 1",  # noqa: S608 - a number

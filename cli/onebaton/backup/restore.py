@@ -12,7 +12,7 @@ from onebaton import shell
 from onebaton.backup.backup import CARRIED_FILE, CONFIGURATION_FILE, SECRETS_FILE, Backup
 from onebaton.backup.restic import Restic
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Host, Node, NodeSpec, NodeState, Server, grpc_endpoint
+from onebaton.model import Node, NodeSpec, NodeState, Server, SshTarget, grpc_endpoint
 from onebaton.node import raft_log
 from onebaton.node.configuration import read_files
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
@@ -21,7 +21,7 @@ from onebaton.node.mariadb import NodeDatabase, derive_name
 from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.parallel import on_each
 from onebaton.ports import Store
-from onebaton.rollout.steps.step import Site
+from onebaton.rollout.steps.step import StepContext
 from onebaton.state.store import Note
 
 #: ``SERVER_ID`` of a zone's first server.
@@ -36,7 +36,7 @@ SKIP_IDS_SQL = (
 
 
 @dataclass(frozen=True, slots=True)
-class Restoring:
+class RestoreRecord:
     """A restore that is under way.
 
     :param backup: its name.
@@ -62,10 +62,10 @@ class Restoring:
         return self.phase == "loading" and self.owns(nodes)
 
 
-def restorings(store: Store) -> Note[Restoring]:
+def restore_note(store: Store) -> Note[RestoreRecord]:
     return Note(
         store,
-        Restoring,
+        RestoreRecord,
         key="restore.json",
         about="the note of a restore that is under way",
         resolution="Destroy the new nodes (`onebaton destroy`), remove the note, and begin anew.",
@@ -80,7 +80,7 @@ def find_unused(
     A machine that does not answer in time is left out, because it may have been in one.
     """
 
-    def look(host: Host) -> bool:
+    def look(host: SshTarget) -> bool:
         frontends.wait_ready(host, timeout_s=timeout_s)
         facts = frontends.facts(host)
         return facts.cluster is None and facts.database is None
@@ -100,7 +100,7 @@ class StoredDatabase(Dump):
     def __str__(self) -> str:
         return f"the backup {self.backup.name}"
 
-    def load(self, way: SeedByPipes, database: str, target: Host, *, timeout_s: float) -> None:
+    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
         name = self.backup.name
         dump = self.restic.read(self.backup.database)
         way.load(database, name, dump, target, timeout_s=timeout_s)
@@ -157,7 +157,7 @@ def require_gone(zone: str, nodes: Sequence[Node], unseen: Sequence[str], *, is_
 
 
 def fill(
-    site: Site, frontends: SshFrontEnds, source: StoredDatabase, spec: NodeSpec
+    ctx: StepContext, frontends: SshFrontEnds, source: StoredDatabase, spec: NodeSpec
 ) -> tuple[str, ...]:
     """Make a new node the zone's first server, with everything that a backup has.
 
@@ -167,17 +167,17 @@ def fill(
         the server starts: it marks those that it does not find as switched off.
     """
     ssh, name = frontends.ssh, frontends.config.database.name
-    host = next(node.host for node in site.platform.nodes() if node.spec == spec)
-    source.load(SeedByPipes(ssh, site.reporter), name, host, timeout_s=site.timeouts.seed_s)
+    host = next(node.host for node in ctx.platform.nodes() if node.spec == spec)
+    source.load(SeedByPipes(ssh, ctx.reporter), name, host, timeout_s=ctx.timeouts.seed_s)
     database = NodeDatabase(ssh, host, name)
     database.change(SKIP_IDS_SQL, what="passing over lost ids", timeout_s=30)
     files = read_files(source.restic.read_whole(source.backup.files))
     carried = files[CARRIED_FILE].content if CARRIED_FILE in files else b""
     own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content, carried)
-    frontends.write_files(own, host, accepted=site.accepted)
-    endpoint, version = site.endpoint(host.address), source.backup.version
+    frontends.write_files(own, host, accepted=ctx.accepted)
+    endpoint, version = ctx.endpoint(host.address), source.backup.version
     server = Server(FIRST_ID, spec.name, endpoint, grpc_endpoint(endpoint, version))
-    site.configure(host, FIRST_ID, (server,))
-    site.standby.list_alone(host, server=server)
-    site.reporter.progress("asking the hypervisors which virtual machines run")
+    ctx.configure(host, FIRST_ID, (server,))
+    ctx.standby.list_alone(host, server=server)
+    ctx.reporter.progress("asking the hypervisors which virtual machines run")
     return find_strays(ssh, host, name)

@@ -23,20 +23,20 @@ from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import (
     ClonePhase,
-    Host,
     NodeSpec,
     NodeState,
     Schema,
     Secret,
     Server,
+    SshTarget,
     World,
     grpc_endpoint,
 )
 from onebaton.node.seed_pipes import Dump
 from onebaton.ports import Store
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import Site, Stopwatch
+from onebaton.rollout.steps.step import StepContext, Stopwatch
 from onebaton.state.store import Note
 
 # Files in a clone's local folder: its configuration, its password, and facts about production.
@@ -230,19 +230,19 @@ def remembered(path: Path) -> Production:
 
 
 @dataclass(frozen=True, slots=True)
-class Making:
+class CloneBuilder:
     """A clone being made or proved.
 
-    :param site: the clone's own.
+    :param ctx: the clone's own.
     :param front_ends: addresses of production's servers and machines, and its virtual IP.
     :param ssh_port: of production's machines.
     :param began: on the monotonic clock.
     :param again: the command line to repeat, for messages.
     """
 
-    site: Site
+    ctx: StepContext
     nodes: CloneNodes
-    wanted: Wanted
+    desired: DesiredState
     identity: Identity
     rules: tuple[ScrubRule, ...]
     front_ends: tuple[str, ...]
@@ -254,46 +254,46 @@ class Making:
     @property
     def specs(self) -> tuple[NodeSpec, ...]:
         """Its nodes, the one with the copy first."""
-        return self.wanted.specs(GENERATION)
+        return self.desired.specs(GENERATION)
 
     def provision(self) -> None:
         """Make the nodes, and check the fence around them before any data are copied."""
-        site = self.site
-        begin = site.clock.monotonic()
+        ctx = self.ctx
+        begin = ctx.clock.monotonic()
         step, nowhere = Provision(self.specs), World.without_zone()
-        if step.check(site, nowhere):
-            step.apply(site, nowhere)
-        step.verify(site, nowhere)
+        if step.check(ctx, nowhere):
+            step.apply(ctx, nowhere)
+        step.verify(ctx, nowhere)
         names = ", ".join(spec.name for spec in self.specs)
-        self.watch.since(begin, f"{names} made from {self.wanted.image.short}")
+        self.watch.since(begin, f"{names} made from {self.desired.image.short}")
         self.require_fence()
 
-    def copy(self, source: Host | Dump) -> Production:
+    def copy(self, source: SshTarget | Dump) -> Production:
         """Copy production, or a dump of it, to the first node, and migrate the copy if needed."""
-        site, host = self.site, self.first
-        begin = site.clock.monotonic()
-        self.nodes.seed(source, host, timeout_s=site.timeouts.seed_s)
+        ctx, host = self.ctx, self.first
+        begin = ctx.clock.monotonic()
+        self.nodes.seed(source, host, timeout_s=ctx.timeouts.seed_s)
         self.watch.since(begin, f"copied from {describe_source(source)}, without locks")
-        site.configure(host, FIRST_ID, (self.identity.server,))
-        self._migrate(site.frontends.facts(host).schema)
+        ctx.configure(host, FIRST_ID, (self.identity.server,))
+        self._migrate(ctx.frontends.facts(host).schema)
         return self.nodes.read_production(host, source)
 
     def _migrate(self, schema: Schema | None) -> None:
-        required = self.wanted.image.schema
+        required = self.desired.image.schema
         if schema is None:
             raise StepFailedError(
                 f"{self.first.name} holds no OpenNebula database after it was copied",
                 resolution=f"Run it again: {self.again}",
             )
         if schema != required:
-            begin = self.site.clock.monotonic()
-            self.site.standby.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
+            begin = self.ctx.clock.monotonic()
+            self.ctx.standby.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 
     def change(self) -> Mapping[str, int]:
         """Make the copy harmless, and count the changed rows by table."""
-        begin = self.site.clock.monotonic()
-        self.site.reporter.progress(f"changing the copy on {self.first.name}")
+        begin = self.ctx.clock.monotonic()
+        self.ctx.reporter.progress(f"changing the copy on {self.first.name}")
         counts = self.nodes.change(self.first, self.identity, self.rules)
         self.watch.since(begin, f"copy changed ({sum(counts.values())} rows)")
         return counts
@@ -304,11 +304,11 @@ class Making:
         :param started: the clone serves already, so that each of its nodes has a copy.
         :raises RefusedError: if it holds or reaches something of production.
         """
-        begin = self.site.clock.monotonic()
-        off = [n for n in self.site.platform.nodes() if n.state is not NodeState.RUNNING]
+        begin = self.ctx.clock.monotonic()
+        off = [n for n in self.ctx.platform.nodes() if n.state is not NodeState.RUNNING]
         if started and (off or not self.running()):
             raise RefusedError(
-                f"the clone {self.wanted.zone} cannot be proved: not all of its machines run",
+                f"the clone {self.desired.zone} cannot be proved: not all of its machines run",
                 details=[f"{node.spec.name}: {node.state.value}" for node in off],
                 resolution="Make it anew (`onebaton clone refresh`), or give it up (`onebaton "
                 "clone destroy`).",
@@ -323,7 +323,7 @@ class Making:
         if problems:
             then = "" if started else ", so it is not started"
             raise RefusedError(
-                f"the clone {self.wanted.zone} has something of production{then}",
+                f"the clone {self.desired.zone} has something of production{then}",
                 details=problems,
                 resolution="Make it anew (`onebaton clone refresh`), or give it up (`onebaton "
                 "clone destroy`).",
@@ -337,10 +337,10 @@ class Making:
         :param endpoints: addresses in the copy's server list, besides those that are known.
         :param hosts: production's hypervisors.
         """
-        begin = self.site.clock.monotonic()
+        begin = self.ctx.clock.monotonic()
         front_ends = (*self.front_ends, *endpoints)
-        tried = list_places(front_ends, hosts, port=self.site.port, ssh_port=self.ssh_port)
-        self.site.reporter.progress(f"trying to reach {len(tried)} places of production")
+        tried = list_places(front_ends, hosts, port=self.ctx.port, ssh_port=self.ssh_port)
+        self.ctx.reporter.progress(f"trying to reach {len(tried)} places of production")
         reached = {
             host.name: found
             for host in self.running()
@@ -348,7 +348,7 @@ class Making:
         }
         if reached:
             raise RefusedError(
-                f"the clone {self.wanted.zone} has no fence: production answers",
+                f"the clone {self.desired.zone} has no fence: production answers",
                 details=[f"{name} reaches {_listed(found)}" for name, found in reached.items()],
                 resolution="Keep its subnet apart from production's servers and hosts "
                 "(clones.fence: platform does), then make it anew (`onebaton clone refresh`), or "
@@ -356,19 +356,19 @@ class Making:
             )
         self.watch.since(begin, f"fence proved ({len(tried)} places of production tried)")
 
-    def is_there(self) -> bool:
+    def exists(self) -> bool:
         """Whether all nodes run that the clone was made with."""
-        there = {n.spec for n in self.site.platform.nodes() if n.state is NodeState.RUNNING}
+        there = {n.spec for n in self.ctx.platform.nodes() if n.state is NodeState.RUNNING}
         return there.issuperset(self.specs)
 
-    def running(self) -> tuple[Host, ...]:
-        nodes = self.site.platform.nodes()
+    def running(self) -> tuple[SshTarget, ...]:
+        nodes = self.ctx.platform.nodes()
         return tuple(node.host for node in nodes if node.state is NodeState.RUNNING)
 
     @property
-    def first(self) -> Host:
+    def first(self) -> SshTarget:
         """The node with the copy; StepFailedError if a node of the clone is gone."""
-        there = {node.spec: node.host for node in self.site.platform.nodes()}
+        there = {node.spec: node.host for node in self.ctx.platform.nodes()}
         missing = [spec.name for spec in self.specs if spec not in there]
         if missing:
             raise StepFailedError(
@@ -378,18 +378,18 @@ class Making:
         return there[self.specs[0]]
 
 
-def describe_source(source: Host | Dump) -> str:
-    return source.name if isinstance(source, Host) else str(source)
+def describe_source(source: SshTarget | Dump) -> str:
+    return source.name if isinstance(source, SshTarget) else str(source)
 
 
 def identity_of(
-    wanted: Wanted, *, zone_id: int, endpoint: str, user: str, password: Secret
+    desired: DesiredState, *, zone_id: int, endpoint: str, user: str, password: Secret
 ) -> Identity:
     """What a clone's copy becomes: a zone of one server, on the clone's first node."""
-    spec = wanted.specs(GENERATION)[0]
-    own = wanted.endpoint(spec.address)
-    server = Server(FIRST_ID, spec.name, own, grpc_endpoint(own, wanted.image.version))
-    return Identity(zone_id, wanted.zone, server, endpoint, user, password)
+    spec = desired.specs(GENERATION)[0]
+    own = desired.endpoint(spec.address)
+    server = Server(FIRST_ID, spec.name, own, grpc_endpoint(own, desired.image.version))
+    return Identity(zone_id, desired.zone, server, endpoint, user, password)
 
 
 def _listed(found: Sequence[Place]) -> str:

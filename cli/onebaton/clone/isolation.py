@@ -23,7 +23,7 @@ from onebaton.clone.scrub import (
     ScrubRule,
     TableChange,
 )
-from onebaton.model import GRPC_PORT, Host
+from onebaton.model import GRPC_PORT, SshTarget
 from onebaton.node.mariadb import Database, NodeDatabase
 from onebaton.node.reachability import find_answering
 from onebaton.node.secrets import write_auth
@@ -117,15 +117,15 @@ def _documents(copy: Copy, rules: Sequence[ScrubRule]) -> Iterator[str]:
             yield f"document {oid} (type {kind}) holds what production wrote"
 
 
-def _left(copy: Copy, wanted: TableChange) -> Iterator[str]:
+def _left(copy: Copy, desired: TableChange) -> Iterator[str]:
     """Objects that the change should have altered, and did not."""
-    for oid, body in copy.bodies(wanted.table, where=wanted.where):
-        if wanted.body(oid, body) != body:
-            yield f"{wanted.table}: object {oid} is not switched off, or holds keys of production"
-    for column, value in wanted.columns.items():
-        if column in copy.columns[wanted.table]:
-            where = f"{wanted.where} AND NOT (`{column}` <=> {value})"
-            yield from _rows_left(copy, wanted.table, where, f"has another {column}")
+    for oid, body in copy.bodies(desired.table, where=desired.where):
+        if desired.body(oid, body) != body:
+            yield f"{desired.table}: object {oid} is not switched off, or holds keys of production"
+    for column, value in desired.columns.items():
+        if column in copy.columns[desired.table]:
+            where = f"{desired.where} AND NOT (`{column}` <=> {value})"
+            yield from _rows_left(copy, desired.table, where, f"has another {column}")
 
 
 def _rows_left(copy: Copy, table: str, where: str, what: str) -> Iterator[str]:
@@ -195,7 +195,7 @@ class CloneNodes:
     pace_mib_s: float | None
     reporter: Reporter
 
-    def seed(self, source: Host | Dump, target: Host, *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget | Dump, target: SshTarget, *, timeout_s: float) -> None:
         """Load production's database into a fresh one on the target.
 
         The bytes pass through this machine: the nodes need no way to each other. Secrets outside
@@ -209,16 +209,16 @@ class CloneNodes:
             source_ssh=self.production,
             pace_mib_s=self.pace_mib_s,
         )
-        if isinstance(source, Host):
+        if isinstance(source, SshTarget):
             way.seed(self.database, source, [target], timeout_s=timeout_s)
         else:
             source.load(way, self.database, target, timeout_s=timeout_s)
 
-    def read_production(self, target: Host, source: Host | Dump) -> Production:
+    def read_production(self, target: SshTarget, source: SshTarget | Dump) -> Production:
         """What the unchanged copy says of production, and the secrets in a server's files."""
         key = secrets.token_hex(32)
         said = scrub.read_production(self._db(target), key)
-        if not isinstance(source, Host):
+        if not isinstance(source, SshTarget):
             return said
         files = _secrets_in(self._files(self.production, source))
         digests = said.digests | {scrub.digest(key, secret) for secret in files}
@@ -235,7 +235,7 @@ class CloneNodes:
         return replace(said, digests=digests, hosts=hosts)
 
     def change(
-        self, target: Host, identity: Identity, rules: Sequence[ScrubRule]
+        self, target: SshTarget, identity: Identity, rules: Sequence[ScrubRule]
     ) -> Mapping[str, int]:
         """Make the copy harmless, give the node new secrets, and count changed rows by table."""
         service = secrets.token_hex(32)
@@ -261,7 +261,7 @@ class CloneNodes:
 
     def prove(
         self,
-        target: Host,
+        target: SshTarget,
         identity: Identity,
         rules: Sequence[ScrubRule],
         production: Production,
@@ -278,14 +278,14 @@ class CloneNodes:
                 problems.append(f"/var/lib/one/{name} holds a secret of production")
         return tuple(problems)
 
-    def answering(self, node: Host, places: Sequence[Place]) -> tuple[Place, ...]:
+    def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
         """The places that answer a node, even if only by a refusal."""
         answering = find_answering(
             self.ssh, node, places, patience_s=KNOCK_S, timeout_s=KNOCK_TIMEOUT_S
         )
         return tuple(sorted(Place(*place) for place in answering))
 
-    def _files(self, ssh: Ssh, host: Host) -> list[tuple[str, bytes]]:
+    def _files(self, ssh: Ssh, host: SshTarget) -> list[tuple[str, bytes]]:
         """Names and contents of files below ``/var/lib/one`` that may hold secrets."""
         # Through a pipe, because the output of a run may get into a message.
         what = "reading the node's secrets"
@@ -302,7 +302,7 @@ class CloneNodes:
             for name, content in pairs
         ]
 
-    def _db(self, host: Host) -> NodeDatabase:
+    def _db(self, host: SshTarget) -> NodeDatabase:
         return NodeDatabase(self.ssh, host, self.database)
 
 

@@ -551,8 +551,8 @@ def change(
         key = secrets.token_hex(32)
         for table, body in scrubbing(rules, key, identity.user).items():
             # oned writes the JSON anew with the next change of the object.
-            wanted = TableChange(table, body, {"body_json": "'{}'"}, renames=True)
-            counts[table] += _change_table(copy, wanted)
+            desired = TableChange(table, body, {"body_json": "'{}'"}, renames=True)
+            counts[table] += _change_table(copy, desired)
     return {table: count for table, count in sorted(counts.items()) if count}
 
 
@@ -590,13 +590,13 @@ def _change_zone(copy: Copy, identity: Identity) -> int:
     )
 
 
-def _change_table(copy: Copy, wanted: TableChange) -> int:
-    table, where, known = wanted.table, wanted.where, copy.columns[wanted.table]
-    renames = wanted.renames and "name" in known
-    done = copy.rewrite(table, "body", wanted.body, where=where, renames=renames)
+def _change_table(copy: Copy, desired: TableChange) -> int:
+    table, where, known = desired.table, desired.where, copy.columns[desired.table]
+    renames = desired.renames and "name" in known
+    done = copy.rewrite(table, "body", desired.body, where=where, renames=renames)
     if "short_body" in known:
-        copy.rewrite(table, "short_body", wanted.body, where=where)
-    settings = ", ".join(f"`{c}` = {v}" for c, v in wanted.columns.items() if c in known)
+        copy.rewrite(table, "short_body", desired.body, where=where)
+    settings = ", ".join(f"`{c}` = {v}" for c, v in desired.columns.items() if c in known)
     if settings:
         copy.change(f"UPDATE {table} SET {settings} WHERE {where}")  # noqa: S608 - constants, or a table that the copy has
     return done

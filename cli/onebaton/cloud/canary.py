@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.rollout.steps.step import Site
+from onebaton.rollout.steps.step import StepContext
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone, name_state, name_step
 
@@ -27,7 +27,7 @@ class Canary:
     :param timeout_s: for each state.
     """
 
-    site: Site
+    ctx: StepContext
     api: OneZone
     template: str
     timeout_s: float
@@ -54,7 +54,7 @@ class Canary:
 
     def _remove_leftovers(self) -> None:
         """Remove the canary of a killed run. A younger one may be another run's."""
-        oldest = self.site.clock.now() - (1 + len(_LIFE)) * self.timeout_s
+        oldest = self.ctx.clock.now() - (1 + len(_LIFE)) * self.timeout_s
         for vm in self._read("vmpool.info", *_OWN, -1):
             if vm.findtext("NAME") == NAME and int(vm.findtext("STIME", "0")) < oldest:
                 self._remove(int(vm.findtext("ID", "")))
@@ -63,9 +63,9 @@ class Canary:
         try:
             self._call("vm.recover", vm, _DELETE)
         except OnebatonError as error:
-            self.site.reporter.warn(f"the canary, VM {vm}, was not removed: {error.message}")
+            self.ctx.reporter.warn(f"the canary, VM {vm}, was not removed: {error.message}")
 
-    def _wait(self, vm: int, action: str, wanted: tuple[int, int]) -> None:
+    def _wait(self, vm: int, action: str, desired: tuple[int, int]) -> None:
         last = ""
 
         def poll() -> bool | Pending:
@@ -76,11 +76,11 @@ class Canary:
                 raise StepFailedError(f"{action} of VM {vm}: {' '.join(error.split())[:300]}")
             reason = info.findtext("USER_TEMPLATE/SCHED_MESSAGE", "")
             last = f"{name_step(state[1]) if state[1] else name_state(state[0])} {reason}".strip()
-            return True if state == wanted else Pending(last)
+            return True if state == desired else Pending(last)
 
         try:
             what = f"{action} of the canary VM {vm}"
-            self.site.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=1.0)
+            self.ctx.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=1.0)
         except DeadlineError:
             message = f"{action} of VM {vm} did not end within {self.timeout_s:g} s: {last}"
             raise StepFailedError(message) from None
@@ -89,4 +89,4 @@ class Canary:
         return ElementTree.fromstring(str(self._call(method, *parameters)))  # noqa: S314 - of our own oned
 
     def _call(self, method: str, *parameters: object) -> str | int:
-        return self.api.request(self.site.vip_endpoint, method, *parameters)
+        return self.api.request(self.ctx.vip_endpoint, method, *parameters)

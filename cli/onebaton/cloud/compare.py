@@ -13,10 +13,10 @@ from onebaton.cloud.guard import Cloud, Findings
 from onebaton.cloud.probe import ITSELF, Probe, Services, Targets, choose_way_back
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model import Host, World
+from onebaton.model import SshTarget, World
 from onebaton.node.listening import is_operators, is_stable
 from onebaton.parallel import map_limited, on_all
-from onebaton.rollout.steps.step import Site, carriers, leader_of
+from onebaton.rollout.steps.step import StepContext, carriers, leader_of
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone
 
@@ -31,8 +31,8 @@ class Seen:
     """The results of all machines, and what runs on them."""
 
     targets: Targets
-    results: Mapping[Host, Results]
-    services: Mapping[Host, Services]
+    results: Mapping[SshTarget, Results]
+    services: Mapping[SshTarget, Services]
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,9 @@ class SshCloud(Cloud):
     api: OneZone
     accepted: Collection[str]
 
-    def compare(self, site: Site, world: World, nodes: Sequence[Host]) -> tuple[Baseline, Findings]:
+    def compare(
+        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
+    ) -> tuple[Baseline, Findings]:
         leader, *followers = carriers(world, nodes) or [leader_of(world).host]
         follower = self.probe.read_services(followers[0]) if followers else None
 
@@ -64,11 +66,13 @@ class SshCloud(Cloud):
                 )
             ]
 
-        seen, failures = self._check_twice(site, world, leader, nodes, judge)
+        seen, failures = self._check_twice(ctx, world, leader, nodes, judge)
         baseline = self._record(seen, leader, seen.services[nodes[0]])
         return baseline, self._sort(failures, checked=_count(seen.results[nodes[0]]))
 
-    def verify(self, site: Site, world: World, baseline: Baseline, *, strict: bool) -> Findings:
+    def verify(
+        self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
+    ) -> Findings:
         leader, *followers = carriers(world) or [leader_of(world).host]
 
         def judge(seen: Seen) -> list[Failure]:
@@ -78,10 +82,10 @@ class SshCloud(Cloud):
                 for failure in find_failures(host.name, results, baseline.passed, strict=strict)
             ]
 
-        seen, failures = self._check_twice(site, world, leader, followers, judge)
+        seen, failures = self._check_twice(ctx, world, leader, followers, judge)
         own = passed(seen.results[leader])
         ports = [
-            *dict.fromkeys((site.port, *self.probe.config.fates.declared.ports, *baseline.ports))
+            *dict.fromkeys((ctx.port, *self.probe.config.fates.declared.ports, *baseline.ports))
         ]
         ports = [port for port in ports if self._counts(f"port:{port}")]
         hosts = [
@@ -89,45 +93,45 @@ class SshCloud(Cloud):
             for name in (seen.targets.hypervisors if strict else baseline.monitored)
             if (f"hypervisor:{name}", "") in own and self._counts(f"monitoring:{name}")
         ]
-        silent = partial(self._silent_ports, site, leader, ports, baseline.answered, strict=strict)
-        failures += self._wait(site, "the ports of the virtual IP", silent)
-        failures += self._wait(site, "the monitoring", partial(self._unmonitored, leader, hosts))
+        silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
+        failures += self._wait(ctx, "the ports of the virtual IP", silent)
+        failures += self._wait(ctx, "the monitoring", partial(self._unmonitored, leader, hosts))
         checked = [_plural(len(ports), "port answers", "ports answer")]
         checked += (
             [_plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
         )
         findings = self._sort(failures, checked=checked)
-        return findings if findings.failures else self._run_canary(site, leader, findings)
+        return findings if findings.failures else self._run_canary(ctx, leader, findings)
 
     # Checks on the machines
 
     def _check_twice(
         self,
-        site: Site,
+        ctx: StepContext,
         world: World,
-        leader: Host,
-        others: Sequence[Host],
+        leader: SshTarget,
+        others: Sequence[SshTarget],
         judge: Callable[[Seen], list[Failure]],
     ) -> tuple[Seen, list[Failure]]:
         """Check all machines. What fails is checked again, and counts only if it fails again."""
         targets, servers = self.probe.read_targets(leader), [s.address for s in world.zone.servers]
-        seen = self._check(site, leader, others, targets, servers)
+        seen = self._check(ctx, leader, others, targets, servers)
         failures = [one for one in judge(seen) if self._counts(one.item)]
         settled = [one for one in failures if one.item.startswith("drivers:")]
         if doubtful := [one for one in failures if not one.item.startswith("drivers:")]:
-            site.clock.sleep(PAUSE_S)
+            ctx.clock.sleep(PAUSE_S)
             names = {one.item.partition(":")[2] for one in doubtful}
             back = _way_back_of(seen, leader)
             targets = _narrow(self.probe.read_targets(leader), names, back)
-            again = self._check(site, leader, others, targets, servers, back=back)
+            again = self._check(ctx, leader, others, targets, servers, back=back)
             doubtful = confirmed(doubtful, judge(again))
         return seen, [*doubtful, *settled]
 
     def _check(
         self,
-        site: Site,
-        leader: Host,
-        others: Sequence[Host],
+        ctx: StepContext,
+        leader: SshTarget,
+        others: Sequence[SshTarget],
         targets: Targets,
         servers: Sequence[str],
         *,
@@ -139,7 +143,7 @@ class SshCloud(Cloud):
         """
         probe, hosts = self.probe, [leader, *others]
         names = ", ".join(host.name for host in hosts)
-        site.reporter.progress(
+        ctx.reporter.progress(
             f"logging in to the hypervisors ({len(targets.hypervisors)}) from {names}"
         )
         services = on_all(hosts, probe.read_services)
@@ -148,9 +152,9 @@ class SshCloud(Cloud):
         back = back or choose_way_back(
             targets, (name for name in targets.hypervisors if (f"hypervisor:{name}", "") in reached)
         )
-        site.reporter.progress(f"checking the way back, datastores and hooks on {names}")
+        ctx.reporter.progress(f"checking the way back, datastores and hooks on {names}")
 
-        def rest(host: Host) -> Results:
+        def rest(host: SshTarget) -> Results:
             logged_in = passed(logins[host])
             own = [name for name in back if (f"hypervisor:{name}", "") in logged_in]
             way_back = probe.check_way_back(host, own, services[host])
@@ -158,7 +162,7 @@ class SshCloud(Cloud):
 
         return Seen(targets, on_all(hosts, rest), services)
 
-    def _record(self, seen: Seen, leader: Host, new: Services) -> Baseline:
+    def _record(self, seen: Seen, leader: SshTarget, new: Services) -> Baseline:
         # A service of OpenNebula that the new image lacks was left out of image.packages.
         gone = seen.services[leader].units - new.units
         ports = sorted(
@@ -202,7 +206,9 @@ class SshCloud(Cloud):
     def _settings(self) -> VerifyConfig:
         return self.probe.config.verify or VerifyConfig()
 
-    def _wait(self, site: Site, what: str, find: Callable[[], list[Failure]]) -> list[Failure]:
+    def _wait(
+        self, ctx: StepContext, what: str, find: Callable[[], list[Failure]]
+    ) -> list[Failure]:
         """The failures that remain until the deadline."""
         left: list[Failure] | None = None
 
@@ -212,7 +218,7 @@ class SshCloud(Cloud):
             return Pending(f"{len(left)} missing, e.g. {left[0].item}") if left else True
 
         try:
-            site.wait_for(what, poll, timeout_s=self._settings.timeout_s, interval_s=2.0)
+            ctx.wait_for(what, poll, timeout_s=self._settings.timeout_s, interval_s=2.0)
         except DeadlineError:
             if not left:
                 raise
@@ -237,8 +243,8 @@ class SshCloud(Cloud):
 
     def _silent_ports(
         self,
-        site: Site,
-        leader: Host,
+        ctx: StepContext,
+        leader: SshTarget,
         ports: Sequence[int],
         answered: Collection[int],
         *,
@@ -246,7 +252,7 @@ class SshCloud(Cloud):
     ) -> list[Failure]:
         services = self.probe.read_services(leader)
         listening = {port for port, _ in self._at_vip(services)}
-        outside = [port for port in ports if port in listening and port in (*answered, site.port)]
+        outside = [port for port in ports if port in listening and port in (*answered, ctx.port)]
         reasons = dict.fromkeys(sorted({*ports} - listening), "nothing listens at the virtual IP")
         blocked = {*outside} - {*self._answering(outside)}
         reasons |= dict.fromkeys(sorted(blocked), "it listens, but this machine gets no connection")
@@ -256,7 +262,7 @@ class SshCloud(Cloud):
             *(Failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
         ]
 
-    def _unmonitored(self, leader: Host, hosts: Sequence[str]) -> list[Failure]:
+    def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Failure]:
         if not hosts:
             return []
         timeout_s = self._settings.timeout_s
@@ -266,12 +272,12 @@ class SshCloud(Cloud):
             Failure(f"monitoring:{name}", leader.name, why) for name in hosts if name not in fresh
         ]
 
-    def _run_canary(self, site: Site, leader: Host, findings: Findings) -> Findings:
+    def _run_canary(self, ctx: StepContext, leader: SshTarget, findings: Findings) -> Findings:
         template = self._settings.template
         if template is None or not self._counts(f"canary:{template}"):
             return findings
         try:
-            Canary(site, self.api, template, self._settings.timeout_s).run()
+            Canary(ctx, self.api, template, self._settings.timeout_s).run()
         except (StepFailedError, RefusedError) as error:
             failure = Failure(f"canary:{template}", leader.name, error.message)
             return replace(findings, failures=(failure,))
@@ -288,7 +294,7 @@ def _listens(services: Services, ports: Iterable[int]) -> dict[Key, Result]:
     return {(f"port:{port}", ""): Result("ok") if port in own else silent for port in ports}
 
 
-def _way_back_of(seen: Seen, leader: Host) -> list[str]:
+def _way_back_of(seen: Seen, leader: SshTarget) -> list[str]:
     names = (
         item.removeprefix("way-back:") for item, _ in seen.results[leader] if "way-back:" in item
     )

@@ -12,12 +12,12 @@ from typing import Protocol
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remedies
 from onebaton.errors import InterruptedRunError, RefusedError
-from onebaton.model import AheadStage, Host, World
-from onebaton.rollout.runner import Chronicle
-from onebaton.rollout.situation import Situation, Wanted
+from onebaton.model import PremigrationStage, SshTarget, World
+from onebaton.rollout.runner import RunRecorder
+from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import Site, carriers
+from onebaton.rollout.steps.step import StepContext, carriers
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 
@@ -42,13 +42,17 @@ class Findings:
 class Cloud(Protocol):
     """What the cloud depends on besides its database, as the front-ends see it."""
 
-    def compare(self, site: Site, world: World, nodes: Sequence[Host]) -> tuple[Baseline, Findings]:
+    def compare(
+        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
+    ) -> tuple[Baseline, Findings]:
         """Find what the leader can do and these seeded nodes cannot.
 
         The hypervisors get the ssh host keys of the nodes.
         """
 
-    def verify(self, site: Site, world: World, baseline: Baseline, *, strict: bool) -> Findings:
+    def verify(
+        self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
+    ) -> Findings:
         """Check all servers, the ports of the virtual IP, the monitoring, and the canary.
 
         :param strict: everything has to work; otherwise only what the baseline has.
@@ -64,14 +68,14 @@ class CloudGuard:
     """
 
     cloud: Cloud
-    site: Site
+    ctx: StepContext
     note: Note[Baseline]
     again: str
     warnings: list[str] = field(default_factory=list)
-    _compared: set[Host] = field(default_factory=set)
+    _compared: set[SshTarget] = field(default_factory=set)
 
     def between_steps(
-        self, wanted: Wanted, chronicle: Chronicle, stop: threading.Event
+        self, desired: DesiredState, recorder: RunRecorder, stop: threading.Event
     ) -> Callable[[Itinerary], bool]:
         """What a rollout calls before each step that may wait; it says whether time has passed."""
 
@@ -81,18 +85,18 @@ class CloudGuard:
                 raise InterruptedRunError(message, resolution=f"To go on: {self.again}")
 
         def check(way: Itinerary) -> bool:
-            if nodes := self._list_new(Situation(wanted, way.world), way):
-                self._require_like_leader(wanted, way.world, nodes)
+            if nodes := self._list_new(Situation(desired, way.world), way):
+                self._require_like_leader(desired, way.world, nodes)
                 return True
             # A cut-over destroys nothing, and is verified at its very end.
             is_due = self.is_due(way.world) and not way.world.kept_servers
             if is_due:
-                self.verify(way.world, chronicle, site=replace(self.site, watch=watch))
+                self.verify(way.world, recorder, ctx=replace(self.ctx, watch=watch))
             return is_due
 
         return check
 
-    def _list_new(self, situation: Situation, way: Itinerary) -> list[Host]:
+    def _list_new(self, situation: Situation, way: Itinerary) -> list[SshTarget]:
         """The seeded nodes that this run has not compared with the leader, and can compare now."""
         steps, world = way.plan.steps, way.world
         if not steps or isinstance(steps[0], Provision | Seed | Destroy):
@@ -105,14 +109,16 @@ class CloudGuard:
             if node is None or facts is None or not (facts.database or facts.ahead):
                 continue
             # A held stand-by is fenced. It was compared before it was held.
-            if facts.ahead is None or facts.ahead.stage is not AheadStage.HELD:
+            if facts.ahead is None or facts.ahead.stage is not PremigrationStage.HELD:
                 hosts.append(node.host)
         return [host for host in hosts if host not in self._compared]
 
-    def _require_like_leader(self, wanted: Wanted, world: World, nodes: Sequence[Host]) -> None:
+    def _require_like_leader(
+        self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]
+    ) -> None:
         # The configuration may have been corrected since the nodes were seeded.
-        self.site.frontends.apply_inventory(carriers(world, nodes), nodes)
-        baseline, findings = self.cloud.compare(self.site, world, nodes)
+        self.ctx.frontends.apply_inventory(carriers(world, nodes), nodes)
+        baseline, findings = self.cloud.compare(self.ctx, world, nodes)
         self._warn(findings)
         names = ", ".join(node.name for node in nodes)
         if findings.failures:
@@ -123,9 +129,9 @@ class CloudGuard:
                 f"image, run `onebaton abort` before the bake. {ACCEPT}",
             )
         if findings.checked:
-            self.site.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
-        if Situation(wanted, world).old_leads:
-            self.note.save(self._with_owed(replace(baseline, digest=wanted.image.digest), world))
+            self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
+        if Situation(desired, world).old_leads:
+            self.note.save(self._with_owed(replace(baseline, digest=desired.image.digest), world))
         self._compared |= {*nodes}
 
     def _with_owed(self, baseline: Baseline, world: World) -> Baseline:
@@ -147,24 +153,27 @@ class CloudGuard:
         return baseline is not None and baseline.is_due(world)
 
     def verify(
-        self, world: World, chronicle: Chronicle, *, strict: bool = False, site: Site | None = None
+        self,
+        world: World,
+        recorder: RunRecorder,
+        *,
+        strict: bool = False,
+        ctx: StepContext | None = None,
     ) -> None:
         """Verify the cloud, and add that to the steps of the report.
 
         :param strict: see :meth:`Cloud.verify`.
         :raises CloudError: if it does not work.
         """
-        clock, baseline = self.site.clock, self.note.load()
+        clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
-        findings = self.cloud.verify(
-            site or self.site, world, baseline or Baseline(), strict=strict
-        )
+        findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
         self._warn(findings)
         if findings.failures or findings.checked:
             proved = "" if findings.failures else ", ".join(findings.checked)
             row = StepRow("verify:cloud", "verify the cloud", started_at, None, "done", proved)
             outcome = "failed" if findings.failures else row.outcome
-            chronicle.steps.append(
+            recorder.steps.append(
                 replace(row, duration_s=clock.monotonic() - begin, outcome=outcome)
             )
         is_due = baseline is not None and baseline.is_due(world)
@@ -183,11 +192,11 @@ class CloudGuard:
         # A new leader's keys are given to the hypervisors in the same way as those of the others.
         nodes = [host for host in carriers(world, [leader.host]) if host.identity]
         if nodes:
-            _, findings = self.cloud.compare(self.site, world, nodes)
+            _, findings = self.cloud.compare(self.ctx, world, nodes)
             self._warn(replace(findings, warnings=(*list_failures(findings.failures),)))
 
     def _warn(self, findings: Findings) -> None:
         for warning in findings.warnings:
             if warning not in self.warnings:
                 self.warnings.append(warning)
-                self.site.reporter.warn(warning)
+                self.ctx.reporter.warn(warning)

@@ -11,7 +11,7 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.config.schema import ClusterConfig
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.oned_conf import choose_hostname
 from onebaton.node.ssh import Ssh
@@ -113,12 +113,12 @@ class Probe:
     ssh: Ssh
     config: ClusterConfig
 
-    def read_targets(self, host: Host) -> Targets:
+    def read_targets(self, host: SshTarget) -> Targets:
         script = shell.script("cloud/targets.sh", database=self.config.database.name)
         output = self._run(host, script, "listing hypervisors, datastores and hooks")
         return understand(host.name, lambda: parse_targets(output))
 
-    def read_services(self, host: Host) -> Services:
+    def read_services(self, host: SshTarget) -> Services:
         output = self._run(host, shell.script("cloud/services.sh"), "listing services")
         rows = [line.split("\t") for line in output.splitlines()]
 
@@ -129,13 +129,13 @@ class Probe:
         machine, library = "".join(of("machine")), "".join(of("library"))
         return Services(machine, ports, frozenset(of("unit")), tuple(of("down")), library)
 
-    def read_monitored(self, leader: Host, *, window_s: float) -> frozenset[str]:
+    def read_monitored(self, leader: SshTarget, *, window_s: float) -> frozenset[str]:
         script = shell.script(
             "cloud/monitored.sh", database=self.config.database.name, window_s=ceil(window_s)
         )
         return frozenset(self._run(leader, script, "reading the monitoring").splitlines())
 
-    def check_local(self, host: Host, targets: Targets, servers: Iterable[str]) -> Results:
+    def check_local(self, host: SshTarget, targets: Targets, servers: Iterable[str]) -> Results:
         """Datastores, hooks, LDAP, baked units, interfaces, and the names of these servers."""
         fates = self.config.fates
         rows = [
@@ -158,7 +158,7 @@ class Probe:
             results |= {key: Result("fail") for key in keys if key not in results}
         return results
 
-    def check_logins(self, host: Host, targets: Targets, services: Services) -> Results:
+    def check_logins(self, host: SshTarget, targets: Targets, services: Services) -> Results:
         """Log in to all hypervisors and bridges; give them the host keys of a node of ours."""
         remote = self._publishing(host)
         if services.library:
@@ -176,7 +176,9 @@ class Probe:
                     results[f"drivers:{name}", ""] = _judge(status == 0, lacking)
         return results
 
-    def check_way_back(self, host: Host, hypervisors: Sequence[str], services: Services) -> Results:
+    def check_way_back(
+        self, host: SshTarget, hypervisors: Sequence[str], services: Services
+    ) -> Results:
         """Have hypervisors log in to the machine by the name that its ``oned`` gives them."""
         if not hypervisors:
             return {}
@@ -205,7 +207,7 @@ class Probe:
     def _is_vip(self, name: str) -> bool:
         return name in {vip.address for vip in self.config.zone.vips}
 
-    def _identity(self, host: Host) -> tuple[str, list[str]]:
+    def _identity(self, host: SshTarget) -> tuple[str, list[str]]:
         """The name that the machine's ``oned`` gives or will give to its drivers, and its keys."""
         output = self._run(host, shell.script("cloud/identity.sh"), "reading its host name")
         first, *keys = output.splitlines()
@@ -214,7 +216,7 @@ class Probe:
             name = choose_hostname(name, host.address, self.config)
         return name, keys
 
-    def _publishing(self, host: Host) -> str:
+    def _publishing(self, host: SshTarget) -> str:
         """The script that makes a node's host keys known; empty for a machine of somebody else."""
         if not host.identity:
             return ""
@@ -224,7 +226,13 @@ class Probe:
         return shell.script("cloud/publish_keys.sh", lines=lines, mark=mark)
 
     def _log_in(
-        self, host: Host, names: Sequence[str], remote: str, *, at_once: int, forward: bool = False
+        self,
+        host: SshTarget,
+        names: Sequence[str],
+        remote: str,
+        *,
+        at_once: int,
+        forward: bool = False,
     ) -> dict[str, tuple[int, str]]:
         """The exit status of the script on each machine, and its last line."""
         if not names:
@@ -248,7 +256,13 @@ class Probe:
         return {name: answers.get(name, (1, "it was not tried")) for name in names}
 
     def _run(
-        self, host: Host, script: str, what: str, *, stdin: str = "", timeout_s: float = TIMEOUT_S
+        self,
+        host: SshTarget,
+        script: str,
+        what: str,
+        *,
+        stdin: str = "",
+        timeout_s: float = TIMEOUT_S,
     ) -> str:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what).stdout
 

@@ -18,15 +18,15 @@ from onebaton.errors import (
     UnavailableError,
     UsageError,
 )
-from onebaton.model import NodeState, PriorPhase
+from onebaton.model import CutoverPhase, NodeState
 from onebaton.operation import begin_change, open_cluster
 from onebaton.templates import moment
 from onebaton.views import BackupRow, ReportView
 
 if TYPE_CHECKING:
     from onebaton.backup.backup import Backup
-    from onebaton.backup.restore import Restoring
-    from onebaton.clone.clone import Making
+    from onebaton.backup.restore import RestoreRecord
+    from onebaton.clone.clone import CloneBuilder
     from onebaton.cluster import Cluster, Options
     from onebaton.model import World
     from onebaton.operation import Change
@@ -71,7 +71,7 @@ def create(
         restic, world = cluster.backups, cluster.look()
         restic.prepare()
         pace = cluster.backup_settings.copy_mib_s
-        taker, backup = BackupTaker(cluster.site, cluster.frontends, restic, pace), None
+        taker, backup = BackupTaker(cluster.ctx, cluster.frontends, restic, pace), None
         if log and (known := read_backups(restic.snapshots())):
             noted = latest(cluster.store).load()
             # Another run may have made the newest one just now.
@@ -155,10 +155,10 @@ def _note(cluster: Cluster, backup: Backup, *, own: str = "", drill: str = "") -
 
     :param own: name of the backup, if the zone has just made it.
     """
-    from onebaton.backup.backup import Latest, latest
+    from onebaton.backup.backup import LatestBackup, latest
 
     note = latest(cluster.store)
-    before = note.load() or Latest(backup.name, 0.0)
+    before = note.load() or LatestBackup(backup.name, 0.0)
     now = cluster.clock.now()
     known = replace(before, name=backup.name, holds_until=backup.holds_until, own=own or before.own)
     note.save(replace(known, drill=drill, drilled_at=now) if drill else known)
@@ -217,16 +217,16 @@ def restore(
 
 
 def _fill_first_server(
-    change: Change, backup: Backup, gone: str | None, known: Restoring | None
-) -> Restoring:
+    change: Change, backup: Backup, gone: str | None, known: RestoreRecord | None
+) -> RestoreRecord:
     """Make the machines, and put everything of the backup on the first one.
 
     :param known: the restore that is under way, if there is one.
     """
-    from onebaton.backup.restore import Restoring, restorings
+    from onebaton.backup.restore import RestoreRecord, restore_note
 
     cluster = change.cluster
-    note = restorings(cluster.store)
+    note = restore_note(cluster.store)
     _require_fit(cluster, backup)
     _require_silence(cluster)
     _require_whole(cluster, backup)
@@ -237,7 +237,7 @@ def _fill_first_server(
     change.require_lock()
     machines = _make_machines(cluster, anew=known is None)
     change.require_lock()
-    begun = Restoring(backup.name, machines, cluster.image.digest)
+    begun = RestoreRecord(backup.name, machines, cluster.image.digest)
     note.save(begun)
     strays = _load(cluster, backup)
     change.require_lock()
@@ -246,11 +246,11 @@ def _fill_first_server(
     return begun
 
 
-def _choose(cluster: Cluster, name: str | None) -> tuple[Restoring | None, Backup]:
+def _choose(cluster: Cluster, name: str | None) -> tuple[RestoreRecord | None, Backup]:
     """The restore that is under way, if there is one, and the backup to restore."""
-    from onebaton.backup.restore import restorings
+    from onebaton.backup.restore import restore_note
 
-    known = restorings(cluster.store).load()
+    known = restore_note(cluster.store).load()
     if known is None or not known.owns(cluster.platform.nodes()):
         return None, choose_backup(cluster, name)
     if known.phase == "founding" and name not in (None, known.backup):
@@ -279,8 +279,8 @@ def _require_silence(cluster: Cluster) -> None:
         world = cluster.look()
     except UnavailableError:
         return
-    prior = cluster.priors.load()
-    is_cutting = prior is not None and prior.phase is PriorPhase.CUTTING
+    last_cutover = cluster.cutover_note.load()
+    is_cutting = last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
     if is_cutting and not any(member.raft for member in world.members):
         # The servers are only known from the note of that cut-over.
         return
@@ -317,7 +317,7 @@ def _require_gone(cluster: Cluster, backup: Backup, gone: str | None) -> None:
             if not (is_node and sees_all and is_here)
         ]
     nodes = cluster.platform.nodes()
-    unused = find_unused(cluster.frontends, nodes, timeout_s=cluster.site.timeouts.boot_s)
+    unused = find_unused(cluster.frontends, nodes, timeout_s=cluster.ctx.timeouts.boot_s)
     used = [node for node in nodes if node.spec.name not in unused]
     require_gone(name, used, unseen, is_sure=gone == name)
 
@@ -339,7 +339,7 @@ def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
     from onebaton.rollout.steps.provision import Provision
     from onebaton.rollout.steps.step import nodes_wanted
 
-    step, nowhere = Provision(cluster.wanted.specs("a")), World.without_zone()
+    step, nowhere = Provision(cluster.desired.specs("a")), World.without_zone()
     nodes = cluster.platform.nodes()
     if anew or {node.spec for node in nodes} != set(step.nodes):
         # The old machines go in two steps. With the last node the platform would also remove what
@@ -350,10 +350,10 @@ def _make_machines(cluster: Cluster, *, anew: bool) -> tuple[str, ...]:
         # What was under way in the old zone ended with it.
         cluster.forget_changes()
         latest(cluster.store).forget()
-    if step.check(cluster.site, nowhere):
+    if step.check(cluster.ctx, nowhere):
         cluster.reporter.note(str(step))
-        step.apply(cluster.site, nowhere)
-    step.verify(cluster.site, nowhere)
+        step.apply(cluster.ctx, nowhere)
+    step.verify(cluster.ctx, nowhere)
     return tuple(node.instance for node in cluster.platform.nodes())
 
 
@@ -361,10 +361,10 @@ def _load(cluster: Cluster, backup: Backup) -> tuple[str, ...]:
     """Load the backup on the first machine; says which virtual machines run elsewhere now."""
     from onebaton.backup.restore import StoredDatabase, fill
 
-    specs = cluster.wanted.specs("a")
+    specs = cluster.desired.specs("a")
     cluster.reporter.note(f"loading the backup {backup.name} on {specs[0].name}")
     source = StoredDatabase(cluster.backups, backup, cluster.reporter.warn)
-    strays = fill(cluster.site, cluster.frontends, source, specs[0])
+    strays = fill(cluster.ctx, cluster.frontends, source, specs[0])
     for one in strays:
         cluster.reporter.warn(one)
     return strays
@@ -439,7 +439,7 @@ def _clear_drill(options: Options) -> None:
         destroy_clone(options, DRILL)
 
 
-def _compare(production: Cluster, copy: Cluster, making: Making, world: World | None) -> None:
+def _compare(production: Cluster, copy: Cluster, making: CloneBuilder, world: World | None) -> None:
     """Check that a restored database, with the zone's later log records, equals the zone's."""
     from onebaton.node import raft_log
     from onebaton.node.mariadb import NodeDatabase
@@ -456,7 +456,7 @@ def _compare(production: Cluster, copy: Cluster, making: Making, world: World | 
     theirs = NodeDatabase(copy.ssh, making.first, name)
     copy.reporter.progress("comparing the backup with the zone")
     require_parity_brought(
-        production.site,
+        production.ctx,
         source,
         "the copy of the backup",
         bring=lambda index: raft_log.ship(ours, theirs, warn=copy.reporter.warn, up_to=index),

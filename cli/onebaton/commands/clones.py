@@ -13,13 +13,13 @@ import typer
 
 from onebaton.commands.options import Answer, command, new_app, require_name
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
-from onebaton.model import ClonePhase, Host, Node, World
+from onebaton.model import ClonePhase, Node, SshTarget, World
 from onebaton.operation import begin_change, hold_lock, open_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from onebaton.clone.clone import Clone, Making
+    from onebaton.clone.clone import Clone, CloneBuilder
     from onebaton.cluster import Cluster, Options
     from onebaton.config.schema import ClonesConfig
     from onebaton.node import seed_pipes
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     #: A check of a fresh copy. It is given production, the clone, how it is made, and production's
     #: servers.
-    Examine = Callable[[Cluster, Cluster, Making, World | None], None]
+    Examine = Callable[[Cluster, Cluster, CloneBuilder, World | None], None]
 
 app = new_app()
 clone_app = new_app(default="create")
@@ -336,7 +336,7 @@ def _absolute_place(dump: str | None) -> str | None:
 def _fill_and_prove(
     production: Cluster,
     copy: Cluster,
-    making: Making,
+    making: CloneBuilder,
     clone: Clone,
     world: World | None,
     *,
@@ -352,7 +352,7 @@ def _fill_and_prove(
     note = noted(production.store, clone.name)
     path = copy.local / PRODUCTION_FILE
     changed: tuple[tuple[str, int], ...] = ()
-    if clone.phase is not ClonePhase.MAKING and not making.is_there():
+    if clone.phase is not ClonePhase.MAKING and not making.exists():
         clone = replace(clone, phase=ClonePhase.MAKING)
     if clone.phase is ClonePhase.MAKING:
         making.provision()
@@ -382,7 +382,7 @@ def _fill_and_prove(
 @contextlib.contextmanager
 def _source(
     production: Cluster, clone: Clone, world: World | None
-) -> Iterator[Host | seed_pipes.Dump]:
+) -> Iterator[SshTarget | seed_pipes.Dump]:
     """Where the copy comes from. A dump that was fetched is removed after the block."""
     from onebaton.node.seed_pipes import DumpFile
     from onebaton.rollout.situation import choose_source
@@ -422,8 +422,8 @@ def _require_answer(world: World | None, zone: str) -> World:
     return world
 
 
-def _making(production: Cluster, copy: Cluster, name: str, world: World | None) -> Making:
-    from onebaton.clone.clone import Making, identity_of
+def _making(production: Cluster, copy: Cluster, name: str, world: World | None) -> CloneBuilder:
+    from onebaton.clone.clone import CloneBuilder, identity_of
     from onebaton.clone.isolation import CloneNodes
     from onebaton.clone.scrub import read
     from onebaton.rollout.steps.step import Stopwatch
@@ -431,8 +431,8 @@ def _making(production: Cluster, copy: Cluster, name: str, world: World | None) 
     settings = production.config.clones
     scrub = settings.scrub if settings is not None else None
     credentials = copy.config.zone.credentials
-    return Making(
-        site=copy.site,
+    return CloneBuilder(
+        ctx=copy.ctx,
         nodes=CloneNodes(
             copy.ssh,
             production=production.ssh,
@@ -440,9 +440,9 @@ def _making(production: Cluster, copy: Cluster, name: str, world: World | None) 
             pace_mib_s=settings.copy_mib_s if settings is not None else None,
             reporter=copy.reporter,
         ),
-        wanted=copy.wanted,
+        desired=copy.desired,
         identity=identity_of(
-            copy.wanted,
+            copy.desired,
             zone_id=copy.config.zone.id,
             endpoint=copy.vip_endpoint,
             user=credentials.user,
@@ -451,7 +451,7 @@ def _making(production: Cluster, copy: Cluster, name: str, world: World | None) 
         rules=read(scrub) if scrub is not None else (),
         front_ends=_front_ends(production, world),
         ssh_port=production.config.ssh.port,
-        watch=Stopwatch(copy.site),
+        watch=Stopwatch(copy.ctx),
         began=copy.clock.monotonic(),
         again=_again(production, name),
     )
@@ -508,7 +508,7 @@ def write_config(production: Cluster, clone: Clone) -> None:
 def _view(
     copy: Cluster,
     clone: Clone,
-    making: Making,
+    making: CloneBuilder,
     notes: tuple[str, ...],
     changed: tuple[tuple[str, int], ...] = (),
 ) -> CloneView:

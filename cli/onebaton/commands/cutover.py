@@ -16,7 +16,7 @@ from onebaton.views import RehearsalView, ReportView
 
 if TYPE_CHECKING:
     from onebaton.cluster import Cluster, Options
-    from onebaton.cutover.rollback import Reinstate
+    from onebaton.cutover.rollback import RollBack
     from onebaton.rollout.plan import Plan
 
 app = new_app()
@@ -76,9 +76,9 @@ def rehearse_migration(options: Options, *, keep: bool) -> RehearsalView:
     with begin_change(options, "rehearse") as change:
         cluster = change.cluster
         view = Rehearsal(
-            cluster.site,
+            cluster.ctx,
             cluster.migrations,
-            cluster.wanted,
+            cluster.desired,
             options.again("rehearse"),
         ).run(accepted=options.accepted, keep=keep)
         return _keep(cluster, view)
@@ -185,32 +185,32 @@ def rollback(options: Options) -> ReportView:
 
     def decide(world: World) -> Plan:
         # The last step forgets the cut-over: after it nothing is left to do.
-        return plan_rollback(world) if world.prior is not None else Plan()
+        return plan_rollback(world) if world.last_cutover is not None else Plan()
 
     with begin_change(options, "rollback") as change:
         cluster = change.cluster
         _, lost = _decide_rollback(cluster)
-        prior = cluster.priors.load()
+        last_cutover = cluster.cutover_note.load()
         # Every server of both generations stops or starts: only the virtual IP is probed.
         look = partial(cluster.look, for_rollback=True)
-        chronicle = change.take_steps(look, decide, probed="vip")
+        recorder = change.take_steps(look, decide, probed="vip")
         cluster.forget_changes()
-        version = prior.version if prior is not None else None
+        version = last_cutover.version if last_cutover is not None else None
         title = f"zone {cluster.config.zone.name} is back on {version or 'its old servers'}"
-        _, drivers = follow_up_drivers(cluster, chronicle, every=True)
+        _, drivers = follow_up_drivers(cluster, recorder, every=True)
         return change.report(title, notes=(*lost, *drivers))
 
 
-def _decide_rollback(cluster: Cluster) -> tuple[Reinstate, tuple[str, ...]]:
+def _decide_rollback(cluster: Cluster) -> tuple[RollBack, tuple[str, ...]]:
     """The step that takes the cut-over back, and what would be lost, a sentence each.
 
     :raises RefusedError: if there is no cut-over to take back, or no way to do it, or if virtual
         machines changed since the cut and that was not accepted.
     """
-    from onebaton.cutover.rollback import changed_machines, find_way_back, lost_writes
+    from onebaton.cutover.rollback import changed_machines, choose_rollback, lost_writes
 
     world = cluster.look(for_rollback=True)
-    step = find_way_back(world)
+    step = choose_rollback(world)
     machines = changed_machines(world, cluster.standby)
     lost = (*lost_writes(world, cluster.standby), *machines)
     if machines and "vm_pool" not in cluster.options.accepted:
@@ -256,7 +256,11 @@ def finalize(options: Options) -> ReportView:
         cluster = change.cluster
         world, zone = cluster.look(), cluster.config.zone.name
         if not decide(world).steps:
-            why = "the last cut-over is final already" if world.prior else "there was no cut-over"
+            why = (
+                "the last cut-over is final already"
+                if world.last_cutover
+                else "there was no cut-over"
+            )
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
         change.verify_cloud()
         change.take_steps(cluster.look, decide)

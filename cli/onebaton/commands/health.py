@@ -97,22 +97,22 @@ def doctor(options: Options, window: Window = 6.0) -> Answer:
     it matters. The status is 4 if something stands in the way of a rollout, or if that could not be
     checked; otherwise 0, even with warnings.
     """
-    from onebaton.health.check import Case
+    from onebaton.health.check import DoctorInputs
     from onebaton.health.doctor import DoctorView, diagnose
     from onebaton.rollout.situation import Situation
 
     with open_cluster(options) as cluster:
         cluster.platform.check()
-        wanted, baked = cluster.wanted_or_unbaked
+        desired, baked = cluster.desired_or_unbaked
         world = cluster.observe()
         options.reporter.progress(f"watching the zone for {window:g} s")
-        checkup = cluster.check_up(world, window_s=window)
-        situation, address = Situation(wanted, world), cluster.monitored_and_hook
-        found = diagnose(Case(situation, checkup, *address, baked, cluster.under_way))
+        checkup = cluster.collect_checkup(world, window_s=window)
+        situation, address = Situation(desired, world), cluster.monitored_and_hook
+        found = diagnose(DoctorInputs(situation, checkup, *address, baked, cluster.under_way))
         blocked = any(one.blocks for one in found)
         view = DoctorView(
             zone_name=world.zone.name,
-            to_version=wanted.image.version,
+            to_version=desired.image.version,
             observed_at=cluster.clock.now(),
             blocked=blocked,
             rows=found,
@@ -128,19 +128,19 @@ def drift(options: Options) -> Answer:
     virtual IP, and shows what was expected, what was found, and the way back. The status is 3 if
     there is a difference, or if something could not be checked; otherwise 0.
     """
-    from onebaton.health.drift import Sight, drift_view, look_closer
+    from onebaton.health.drift import DriftInputs, collect_drift_inputs, drift_view
     from onebaton.node.facts import Configurations
 
     with open_cluster(options) as cluster:
         cluster.platform.check()
-        wanted, _ = cluster.wanted_or_unbaked
+        desired, _ = cluster.desired_or_unbaked
         unbaked = _why_unbaked(cluster)
         world = cluster.look()
         options.reporter.progress("reading the configuration files of the nodes")
         zone, channel = cluster.config.zone, cluster.config.image.channel
         vip, monitored_at = zone.vips[0], zone.monitored_at
-        sight = look_closer(
-            Sight(wanted, world, vip, monitored_at, unbaked, channel, cluster.revoked),
+        sight = collect_drift_inputs(
+            DriftInputs(desired, world, vip, monitored_at, unbaked, channel, cluster.revoked),
             cluster.platform,
             Configurations(cluster.ssh, cluster.config),
             cluster.bounded_api(STRANGER_S, connect_timeout_s=STRANGER_S / 2),
@@ -161,7 +161,7 @@ def verify(options: Options) -> Answer:
     does not work.
     """
     from onebaton.cloud.checks import CloudError
-    from onebaton.rollout.runner import Chronicle
+    from onebaton.rollout.runner import RunRecorder
 
     with open_cluster(options) as cluster:
         guard, zone = cluster.guard_cloud("verify"), cluster.config.zone.name
@@ -170,14 +170,14 @@ def verify(options: Options) -> Answer:
                 f"{zone} is a clone: it has no hypervisors and no datastores",
                 resolution="Name the cluster.yaml of the zone that it copies (--config).",
             )
-        chronicle = Chronicle(run_id(cluster, "verify"), cluster.clock)
+        recorder = RunRecorder(run_id(cluster, "verify"), cluster.clock)
         try:
-            guard.verify(cluster.look(), chronicle, strict=True)
+            guard.verify(cluster.look(), recorder, strict=True)
         except CloudError as error:
-            chronicle.ending = "failed"
-            return Answer(chronicle.view(f"zone {zone}: {error.message}", (), ()), error)
-        proved = ", ".join(row.proved for row in chronicle.steps)
-        return Answer(chronicle.view(f"zone {zone}: {proved}", (), guard.warnings))
+            recorder.ending = "failed"
+            return Answer(recorder.view(f"zone {zone}: {error.message}", (), ()), error)
+        proved = ", ".join(row.proved for row in recorder.steps)
+        return Answer(recorder.view(f"zone {zone}: {proved}", (), guard.warnings))
 
 
 def _why_unbaked(cluster: Cluster) -> str:

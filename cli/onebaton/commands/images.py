@@ -10,7 +10,7 @@ import typer
 
 from onebaton.commands.options import Answer, command, new_app, require_name
 from onebaton.errors import Status, UsageError
-from onebaton.model import Image, PriorPhase, Schema
+from onebaton.model import CutoverPhase, Image, Schema
 from onebaton.operation import hold_lock, open_cluster
 
 if TYPE_CHECKING:
@@ -297,12 +297,16 @@ def _choose_pruned(cluster: Cluster, keep: int) -> Pruning:
     from onebaton.commands.clones import nodes_of_clones
     from onebaton.image.catalogue import choose_pruned
 
-    goal, prior, one = cluster.goals.load(), cluster.priors.load(), cluster.condemned.load()
+    goal, last_cutover, one = (
+        cluster.rollout_note.load(),
+        cluster.cutover_note.load(),
+        cluster.replacement.load(),
+    )
     underway = {one.image_digest: f"{one.name} is being replaced by a node of it"} if one else {}
     if goal is not None:
         underway[goal.digest] = "a rollout to it did not come to its end"
-    if prior is not None and prior.phase is not PriorPhase.FINAL:
-        underway[prior.image_digest] = "the cut-over to it is not final"
+    if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
+        underway[last_cutover.image_digest] = "the cut-over to it is not final"
     return choose_pruned(
         [i for i in cluster.catalogue.list() if i.platform == cluster.platform.kind],
         nodes=[*cluster.platform.nodes(), *nodes_of_clones(cluster)],

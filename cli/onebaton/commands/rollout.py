@@ -44,13 +44,13 @@ if TYPE_CHECKING:
     from onebaton.planner import PlanView
     from onebaton.ports import Reporter
     from onebaton.review.artefact import Artefact
-    from onebaton.review.guard import Around, PlanGuard
+    from onebaton.review.guard import PlanGuard, PlanInputs
     from onebaton.review.plan_file import PlanFile
-    from onebaton.rollout.boundaries import Boundaries
+    from onebaton.rollout.boundaries import StageBoundaries
     from onebaton.rollout.notices import Notify
     from onebaton.rollout.plan import Plan
-    from onebaton.rollout.runner import Chronicle
-    from onebaton.rollout.situation import Wanted
+    from onebaton.rollout.runner import RunRecorder
+    from onebaton.rollout.situation import DesiredState
     from onebaton.rollout.stage_progress import Progress
 
 app = new_app()
@@ -118,7 +118,7 @@ def show_plan(options: Options) -> PlanView:
         cluster.platform.check()
         world = cluster.observe()
         plan, checkup = decide_rollout(cluster, world)
-        view = describe_roll(cluster.wanted, world, plan)
+        view = describe_roll(cluster.desired, world, plan)
         return _with_changes(view, checkup)
 
 
@@ -136,13 +136,13 @@ def decide_rollout(cluster: Cluster, world: World) -> tuple[Plan, Checkup | None
     :raises RefusedError: if a rollout to another image or a replacement is half-done, or if the
         planner, the platform or the doctor finds a reason against the rollout.
     """
-    from onebaton.health.doctor import spared
+    from onebaton.health.doctor import without_busy_members
     from onebaton.review.compose import first_nodes
 
     plan = _plan_roll(cluster, world)
     nodes = first_nodes(world, plan)
     # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
-    if nodes is not None and spared(cluster.wanted, world) is not None:
+    if nodes is not None and without_busy_members(cluster.desired, world) is not None:
         cluster.platform.pending(nodes)
     return plan, _ask_doctor(cluster, world) if plan.steps else None
 
@@ -151,10 +151,10 @@ def _plan_roll(cluster: Cluster, world: World) -> Plan:
     from onebaton.planner import plan_roll
     from onebaton.rollout.gates import refuse_if_any
 
-    wanted = cluster.wanted
-    found = [*cluster.under_way.against_rollout(wanted, world)]
-    refuse_if_any(wanted.zone, found, again="onebaton plan")
-    return plan_roll(wanted, world)
+    desired = cluster.desired
+    found = [*cluster.under_way.against_rollout(desired, world)]
+    refuse_if_any(desired.zone, found, again="onebaton plan")
+    return plan_roll(desired, world)
 
 
 def _ask_doctor(cluster: Cluster, world: World) -> Checkup | None:
@@ -162,19 +162,19 @@ def _ask_doctor(cluster: Cluster, world: World) -> Checkup | None:
 
     :raises RefusedError: if there is a blocker.
     """
-    from onebaton.health.check import Case
-    from onebaton.health.doctor import in_the_way, spared
+    from onebaton.health.check import DoctorInputs
+    from onebaton.health.doctor import find_blockers, without_busy_members
     from onebaton.rollout.gates import refuse_if_any
     from onebaton.rollout.situation import Situation
 
-    wanted = cluster.wanted
-    seen = spared(wanted, world)
+    desired = cluster.desired
+    seen = without_busy_members(desired, world)
     if seen is None:
         return None
     cluster.reporter.progress(f"examining the zone for {WATCHED_S:g} s")
-    checkup = cluster.check_up(seen, window_s=WATCHED_S)
-    case = Case(Situation(wanted, seen), checkup, *cluster.monitored_and_hook)
-    refuse_if_any(wanted.zone, in_the_way(case), again="onebaton plan")
+    checkup = cluster.collect_checkup(seen, window_s=WATCHED_S)
+    case = DoctorInputs(Situation(desired, seen), checkup, *cluster.monitored_and_hook)
+    refuse_if_any(desired.zone, find_blockers(case), again="onebaton plan")
     return checkup
 
 
@@ -211,7 +211,7 @@ def write_plan(
             cluster.reporter.note(f"wrote the plan {out}, {digest}")
         if comment_file is not None:
             plan_file.write_text(comment_file, comment)
-        return _with_changes(describe_roll(cluster.wanted, world, plan), checkup), comment
+        return _with_changes(describe_roll(cluster.desired, world, plan), checkup), comment
 
 
 def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | None]:
@@ -220,10 +220,10 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | 
     The platform is asked while the zone is watched.
     """
     from onebaton import __version__
-    from onebaton.health.check import Case
+    from onebaton.health.check import DoctorInputs
     from onebaton.health.doctor import diagnose
     from onebaton.parallel import meanwhile
-    from onebaton.review.artefact import Asked
+    from onebaton.review.artefact import PlanOptions
     from onebaton.review.compose import compose, first_nodes
     from onebaton.rollout.situation import Situation
 
@@ -236,15 +236,19 @@ def _draw_up(cluster: Cluster, world: World) -> tuple[Plan, Artefact, Checkup | 
     with meanwhile(ask) as asking:
         checkup = _ask_doctor(cluster, world) if plan.steps else None
         state, preview = asking.result()
-    options, config, wanted = cluster.options, cluster.config, cluster.wanted
-    case = Case(Situation(wanted, world), checkup, *cluster.monitored_and_hook) if checkup else None
+    options, config, desired = cluster.options, cluster.config, cluster.desired
+    case = (
+        DoctorInputs(Situation(desired, world), checkup, *cluster.monitored_and_hook)
+        if checkup
+        else None
+    )
     now = cluster.clock.now()
     artefact = compose(
-        wanted,
+        desired,
         world,
         plan,
         onebaton=__version__,
-        asked=Asked(options.version, options.cut, tuple(sorted(options.accepted))),
+        asked=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
         settings=current_settings(options),
         channel=config.image.channel,
         platform=platform.kind,
@@ -370,7 +374,7 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
     from onebaton.rollout.stage_progress import is_unfinished
 
     def decide(world: World) -> Plan:
-        plan = plan_roll(wanted, world)
+        plan = plan_roll(desired, world)
         return guard.decided(world, plan) if guard is not None else plan
 
     file = None
@@ -380,26 +384,26 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
         cluster = change.cluster
         zone, world = cluster.config.zone.name, cluster.observe()
         guard = _guard(cluster, file, world)
-        wanted = cluster.wanted
+        desired = cluster.desired
         # This comes before the probe, which must not write to the zone if there is nothing to do.
         plan, checkup = decide_rollout(cluster, world)
         if guard is not None:
             plan = guard.decided(world, plan)
-        _require_stage(options, world, plan, wanted.image.digest)
+        _require_stage(options, world, plan, desired.image.digest)
         if asks and guard is None:
             world, plan = _agree_on(cluster, world, plan, checkup)
         cut = CutReport(cluster.clock, cluster.reporter, world)
         is_cut_over = world.kept_servers or any(step.restarts_zone for step in plan.steps)
-        title = f"zone {zone} {'cut over' if is_cut_over else 'rolled'} to {wanted.image.version}"
-        noted = cluster.goals.load()
-        is_begun = noted is not None and noted.digest == wanted.image.digest
+        title = f"zone {zone} {'cut over' if is_cut_over else 'rolled'} to {desired.image.version}"
+        noted = cluster.rollout_note.load()
+        is_begun = noted is not None and noted.digest == desired.image.digest
         progress = _progress(cluster, is_begun=is_begun)
         if (
             not plan.steps
             # A run may have been stopped while it updated the hypervisors.
-            and not (is_begun and wanted.syncs_hypervisors)
+            and not (is_begun and desired.syncs_hypervisors)
             and not (change.cloud is not None and change.cloud.is_due(world))
-            and not is_unfinished(progress, wanted.image.digest, cluster.config.stages)
+            and not is_unfinished(progress, desired.image.digest, cluster.config.stages)
         ):
             remove_probes_document(cluster)
             cluster.forget_rollout()
@@ -408,24 +412,24 @@ def roll(options: Options, *, asks: bool = False) -> ReportView:
             return change.report(title, nothing=cut.notes())
         if guard is not None:
             guard.take(change.run)
-        goal = goal_of(wanted, cluster.clock.now(), world, noted)
-        cluster.goals.save(goal)
+        goal = goal_of(desired, cluster.clock.now(), world, noted)
+        cluster.rollout_note.save(goal)
         with _notifying(cluster, change.run, title) as notify:
-            chronicle = change.take_steps(
+            recorder = change.take_steps(
                 cluster.look,
                 decide,
                 probed="servers",
-                site=replace(cluster.site, reporter=cut),
+                ctx=replace(cluster.ctx, reporter=cut),
                 followers=(cut,) if guard is None else (cut, guard),
-                staged=lambda stop, chronicle: _boundaries(change, chronicle, stop, notify),
+                staged=lambda stop, recorder: _boundaries(change, recorder, stop, notify),
             )
-            if chronicle.ending != "finished":
-                title = f"zone {zone} on its way to {wanted.image.version}: {chronicle.ending}"
-                return change.report(title, notes=chronicle.said)
-            outcome, followed = follow_up_drivers(cluster, chronicle)
-            notes = (*cut.notes(chronicle.steps), *followed)
+            if recorder.ending != "finished":
+                title = f"zone {zone} on its way to {desired.image.version}: {recorder.ending}"
+                return change.report(title, notes=recorder.said)
+            outcome, followed = follow_up_drivers(cluster, recorder)
+            notes = (*cut.notes(recorder.steps), *followed)
             if outcome == "interrupted":
-                chronicle.ending, chronicle.go_on = "interrupted", options.again("rollout")
+                recorder.ending, recorder.go_on = "interrupted", options.again("rollout")
                 return change.report(title, notes=notes)
             notes += change.verify_cloud()
             _notify(cluster, notify, change.run, "finished", title, *followed)
@@ -451,14 +455,14 @@ def _agree_on(
     from onebaton.report.tables import print_tables
     from onebaton.rollout.stages import itinerary
 
-    wanted = cluster.wanted
-    while plan.steps and not itinerary(world, plan, wanted.image.digest).must_go_on:
+    desired = cluster.desired
+    while plan.steps and not itinerary(world, plan, desired.image.digest).must_continue:
         cluster.reporter.progress("")
-        print_tables(_with_changes(describe_roll(wanted, world, plan), checkup), sys.stderr)
+        print_tables(_with_changes(describe_roll(desired, world, plan), checkup), sys.stderr)
         sys.stderr.write("\n")
         confirm("carry this plan out")
         agreed, world = plan, cluster.observe()
-        plan = plan_roll(wanted, world)
+        plan = plan_roll(desired, world)
         if plan.steps == agreed.steps:
             break
         cluster.reporter.warn("the zone changed meanwhile: this is the plan now")
@@ -541,21 +545,21 @@ def _guard(cluster: Cluster, file: PlanFile | None, world: World) -> PlanGuard |
     return guard
 
 
-def _around(cluster: Cluster, artefact: Artefact) -> Around:
+def _around(cluster: Cluster, artefact: Artefact) -> PlanInputs:
     """What the plan was based on besides the zone, as it is now."""
     from onebaton import __version__
     from onebaton.cutover.rehearse import newest_rehearsal
-    from onebaton.review.guard import Around
+    from onebaton.review.guard import PlanInputs
     from onebaton.state.store import digest_of
 
-    wanted = artefact.image
-    image = cluster.catalogue.by_digest(wanted.digest)
-    held = cluster.catalogue.channel(wanted.channel) if wanted.channel is not None else None
-    revoked = cluster.catalogue.revoked().get(wanted.digest)
+    desired = artefact.image
+    image = cluster.catalogue.by_digest(desired.digest)
+    held = cluster.catalogue.channel(desired.channel) if desired.channel is not None else None
+    revoked = cluster.catalogue.revoked().get(desired.digest)
     rehearsal = None
     if image is not None and artefact.rehearsal is not None:
         rehearsal = newest_rehearsal(cluster.store, image)
-    return Around(
+    return PlanInputs(
         onebaton=__version__,
         settings=current_settings(cluster.options),
         known=image is not None,
@@ -593,14 +597,14 @@ def _progress(cluster: Cluster, *, is_begun: bool) -> Progress | None:
 
 
 def _boundaries(
-    change: Change, chronicle: Chronicle, stop: threading.Event, notify: Notify
-) -> Boundaries:
+    change: Change, recorder: RunRecorder, stop: threading.Event, notify: Notify
+) -> StageBoundaries:
     """What happens between the stages of this rollout: checks, pauses, approvals, hooks."""
-    from onebaton.rollout.boundaries import Boundaries, Run, run_program
+    from onebaton.rollout.boundaries import Run, StageBoundaries, run_program
 
     cluster = change.cluster
-    options, image = cluster.options, cluster.wanted.image
-    boundaries = Boundaries(
+    options, image = cluster.options, cluster.desired.image
+    boundaries = StageBoundaries(
         run=Run(
             zone=cluster.config.zone.name,
             version=image.version,
@@ -610,7 +614,7 @@ def _boundaries(
             approving=options.again("continue"),
             until=options.until,
         ),
-        chronicle=chronicle,
+        recorder=recorder,
         settings=cluster.config.stages,
         note=cluster.stage_progress,
         observe=cluster.look,
@@ -622,7 +626,7 @@ def _boundaries(
         notify=notify,
     )
     if change.cloud is not None:
-        boundaries.check_cloud = change.cloud.between_steps(cluster.wanted, chronicle, stop)
+        boundaries.check_cloud = change.cloud.between_steps(cluster.desired, recorder, stop)
     return boundaries
 
 
@@ -632,7 +636,7 @@ def _approve(cluster: Cluster, by: str) -> None:
 
     progress = cluster.stage_progress.load()
     waiting = progress.waiting if progress is not None else None
-    if progress is None or waiting is None or cluster.goals.load() is None:
+    if progress is None or waiting is None or cluster.rollout_note.load() is None:
         raise RefusedError(
             "no rollout waits for an approval",
             resolution=f"To begin one, or to go on: {cluster.options.again('rollout')}",
@@ -721,7 +725,7 @@ def abort(options: Options) -> ReportView:
         world, zone = cluster.look(), cluster.config.zone.name
         begun = _begun(cluster, world)
         if begun is None:
-            other = (cluster.under_way.half_done(world), *kept_generation(world.prior))
+            other = (cluster.under_way.half_done(world), *kept_generation(world.last_cutover))
             title = f"zone {zone}: no rollout is half-done"
             return change.report(title, nothing=[*filter(None, other)])
         change.carry_out(world, lambda world: _plan_abort(cluster, begun, world))
@@ -731,27 +735,27 @@ def abort(options: Options) -> ReportView:
         return change.report(title, notes=notes, nothing=("no node of it is left",))
 
 
-def _begun(cluster: Cluster, world: World) -> Wanted | None:
+def _begun(cluster: Cluster, world: World) -> DesiredState | None:
     """What the rollout under way was to reach; ``None`` if there is none.
 
     Its image need not be in the catalogue any more: nodes are known by its digest.
     """
     from onebaton.rollout.progress import goal_of, half_done
 
-    goal, (wanted, _) = cluster.goals.load(), cluster.wanted_or_unbaked
+    goal, (desired, _) = cluster.rollout_note.load(), cluster.desired_or_unbaked
     if goal is None:
         # If the state was lost, so was the note, and with it whether the strategy was a swap.
-        wanted = replace(wanted, strategy="surge")
-        is_begun = half_done(goal_of(wanted, 0.0), world) and cluster.condemned.load() is None
-        return wanted if is_begun else None
+        desired = replace(desired, strategy="surge")
+        is_begun = half_done(goal_of(desired, 0.0), world) and cluster.replacement.load() is None
+        return desired if is_begun else None
     known = cluster.catalogue.by_digest(goal.digest)
     image = known or replace(
-        wanted.image, name=goal.image, digest=goal.digest, version=goal.version
+        desired.image, name=goal.image, digest=goal.digest, version=goal.version
     )
-    return replace(wanted, image=image, strategy=goal.strategy)
+    return replace(desired, image=image, strategy=goal.strategy)
 
 
-def _plan_abort(cluster: Cluster, begun: Wanted, world: World) -> Plan:
+def _plan_abort(cluster: Cluster, begun: DesiredState, world: World) -> Plan:
     """The steps that are left to go back; RefusedError if there is no safe way, or no old image."""
     from onebaton.rollout.repair import former_digest, plan_abort, plan_swap_back
 

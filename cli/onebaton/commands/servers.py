@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from onebaton.cluster import Cluster, Options
     from onebaton.rollout.plan import Plan
-    from onebaton.rollout.situation import Condemned, Wanted
+    from onebaton.rollout.situation import DesiredState, Replacement
 
 app = new_app()
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of a node, as in `status`.")]
@@ -54,14 +54,14 @@ def _change_one(
     options: Options,
     word: str,
     node: str,
-    plan: Callable[[Wanted, World, str], Plan],
+    plan: Callable[[DesiredState, World, str], Plan],
     said: tuple[str, str],
 ) -> ReportView:
     """Change one server on any image; ``said`` has the report's title with and without a change."""
     with begin_change(options, f"{word} {node}") as change:
         cluster = change.cluster
-        wanted, _ = cluster.wanted_or_unbaked
-        is_done = change.carry_out(cluster.look(), lambda world: plan(wanted, world, node))
+        desired, _ = cluster.desired_or_unbaked
+        is_done = change.carry_out(cluster.look(), lambda world: plan(desired, world, node))
         notes = change.introduce_nodes() if is_done and word == "unpark" else ()
         title = f"zone {cluster.config.zone.name}: {said[0 if is_done else 1]}"
         return change.report(title, notes=notes)
@@ -102,9 +102,9 @@ def replace_node(options: Options, node: Node) -> ReportView:
         world = cluster.look()
         one = _condemned(cluster, world, node)
         if decide(world).steps:
-            cluster.condemned.save(one)
+            cluster.replacement.save(one)
             change.take_steps(cluster.observe, decide, probed="servers")
-        cluster.condemned.forget()
+        cluster.replacement.forget()
         return change.report(
             f"zone {cluster.config.zone.name}: the machine {node} is replaced",
             notes=change.introduce_nodes(),
@@ -112,14 +112,14 @@ def replace_node(options: Options, node: Node) -> ReportView:
         )
 
 
-def _condemned(cluster: Cluster, world: World, node: str) -> Condemned:
+def _condemned(cluster: Cluster, world: World, node: str) -> Replacement:
     """The machine that an interrupted run was replacing; if there is none, the one there now.
 
     :raises RefusedError: while another one is being replaced.
     """
-    from onebaton.rollout.repair import condemn
+    from onebaton.rollout.repair import begin_replacement
 
-    noted = cluster.condemned.load()
+    noted = cluster.replacement.load()
     if noted is not None and noted.name == node:
         return noted
     # If it still serves, nothing was taken from it yet: another one may be more urgent.
@@ -130,14 +130,14 @@ def _condemned(cluster: Cluster, world: World, node: str) -> Condemned:
         for member in world.members
     )
     if noted is None or serves or not _plan_replacement(cluster, noted, world).steps:
-        return condemn(world, node, cluster.goals.load())
+        return begin_replacement(world, node, cluster.rollout_note.load())
     raise RefusedError(
         f"the machine {noted.name} is being replaced, and that did not come to its end",
         resolution=f"Finish that first: `onebaton replace {noted.name}`.",
     )
 
 
-def _plan_replacement(cluster: Cluster, one: Condemned, world: World) -> Plan:
+def _plan_replacement(cluster: Cluster, one: Replacement, world: World) -> Plan:
     """What is left of a replacement. The zone keeps the image that the machine was made from.
 
     :raises RefusedError: if that image is gone, or the zone would not survive the replacement.
@@ -153,14 +153,14 @@ def _plan_replacement(cluster: Cluster, one: Condemned, world: World) -> Plan:
             "good, take its server out (`onezone server-del ZONE ID`), then `onebaton bake` and "
             "`onebaton rollout`.",
         )
-    wanted, _ = cluster.wanted_or_unbaked
-    wanted = replace(
-        wanted,
+    desired, _ = cluster.desired_or_unbaked
+    desired = replace(
+        desired,
         image=image,
         size=size_of(world, one),
         strategy="surge",
-        condemned=one,
+        replacement=one,
         # The zone runs it already, and a lost server is worse than one more on a revoked image.
         revoked="",
     )
-    return plan_replace(wanted, world)
+    return plan_replace(desired, world)

@@ -21,7 +21,7 @@ from onebaton.commands.options import (
     open_options,
 )
 from onebaton.errors import RefusedError
-from onebaton.model import PriorPhase, World
+from onebaton.model import CutoverPhase, World
 from onebaton.operation import Change, begin_change, open_cluster
 from onebaton.views import ReportView
 
@@ -155,11 +155,11 @@ def schema() -> None:
 @command(app, "version", "break_lock", "json")
 def bootstrap(options: Options) -> ReportView:
     """Create a new zone of the configured size from an image."""
-    from onebaton.backup.restore import restorings
+    from onebaton.backup.restore import restore_note
 
     with begin_change(options, "bootstrap") as change:
         cluster = change.cluster
-        begun = restorings(cluster.store).load()
+        begun = restore_note(cluster.store).load()
         if begun is not None and begun.is_loading(cluster.platform.nodes()):
             raise RefusedError(
                 f"these machines are for a restore that is under way, of the backup {begun.backup}",
@@ -171,15 +171,15 @@ def bootstrap(options: Options) -> ReportView:
 
 def found_zone(change: Change) -> None:
     """Take the steps to a whole zone; on a database that is there already, if there is one."""
-    from onebaton.backup.restore import restorings
+    from onebaton.backup.restore import restore_note
     from onebaton.rollout.bootstrap import plan_bootstrap
 
     def decide(world: World) -> Plan:
-        return plan_bootstrap(cluster.wanted, world)
+        return plan_bootstrap(cluster.desired, world)
 
     cluster = change.cluster
     change.take_steps(cluster.observe_any, decide)
-    restorings(cluster.store).forget()
+    restore_note(cluster.store).forget()
 
 
 def ask_destroy(options: Options) -> Agreement | Answer:
@@ -187,14 +187,14 @@ def ask_destroy(options: Options) -> Agreement | Answer:
     with open_cluster(options) as cluster:
         cluster.platform.check()
         names = [node.spec.name for node in cluster.platform.nodes()]
-        zone, prior = cluster.config.zone.name, cluster.priors.load()
+        zone, last_cutover = cluster.config.zone.name, cluster.cutover_note.load()
         # An earlier run may have been killed after it destroyed the last node.
         is_left = any(
             (
                 cluster.platform.pending([]),
-                cluster.goals.load(),
-                cluster.condemned.load(),
-                prior is not None and prior.phase is PriorPhase.CUTTING,
+                cluster.rollout_note.load(),
+                cluster.replacement.load(),
+                last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING,
             )
         )
     if not names and not is_left:
@@ -210,27 +210,27 @@ def destroy(options: Options) -> str:
     The zone's name has to be typed; in a pipeline, give --yes instead.
     """
     from onebaton.backup.backup import latest
-    from onebaton.backup.restore import restorings
+    from onebaton.backup.restore import restore_note
 
     with begin_change(options, "destroy") as change:
         cluster = change.cluster
         nodes = cluster.platform.nodes()
         cluster.platform.apply([])
-        restorings(cluster.store).forget()
+        restore_note(cluster.store).forget()
         latest(cluster.store).forget()
         cluster.forget_rollout()
-        cluster.condemned.forget()
+        cluster.replacement.forget()
         _forget_cut_over(cluster, {node.spec.address for node in nodes})
     return f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
 
 
 def _forget_cut_over(cluster: Cluster, destroyed: set[str]) -> None:
     """Forget the last cut-over, unless old servers are left that are not nodes of the cluster."""
-    prior = cluster.priors.load()
-    if prior is None:
+    last_cutover = cluster.cutover_note.load()
+    if last_cutover is None:
         return
     # An interrupted run may have destroyed some before.
     ours = destroyed | {str(a) for _, group in cluster.config.network.generations for a in group}
-    gone = all(server.address in ours for server in prior.zone.servers)
-    if gone or prior.phase is PriorPhase.FINAL:
-        cluster.priors.forget()
+    gone = all(server.address in ours for server in last_cutover.zone.servers)
+    if gone or last_cutover.phase is CutoverPhase.FINAL:
+        cluster.cutover_note.forget()

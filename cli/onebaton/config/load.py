@@ -114,7 +114,7 @@ def load(
     known = config or _right_settings(ClusterConfig, data, context)
     conflicts = [*_find_conflicts(known), *([] if examples else _until_wrong(_examples(known)))]
     for name, message in conflicts:
-        file.add_mistake(split_name(name), message)
+        file.add_error(split_name(name), message)
     if file.mistakes or config is None:
         raise file.error()
     return config
@@ -179,8 +179,8 @@ def _unquoted(file: YamlFile, kind: object, value: object) -> object:
         for one in inner:
             value = _unquoted(file, one, value)
     elif isinstance(value, str):
-        wanted = type(inner[0]) if origin is Literal else kind
-        return file.read_unquoted(value) if wanted in (int, float, bool) else value
+        desired = type(inner[0]) if origin is Literal else kind
+        return file.read_unquoted(value) if desired in (int, float, bool) else value
     return value
 
 
@@ -204,7 +204,7 @@ def _validate(
         return section.model_validate(data, context=dict(context))
     except pydantic.ValidationError as error:
         for found in error.errors(include_url=False):
-            file.add_mistake(*_translate(section, found))
+            file.add_error(*_translate(section, found))
     return None
 
 

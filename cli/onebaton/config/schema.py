@@ -858,5 +858,5 @@ class ClusterConfig(Section):
         return self.seed.bucket or self.state
 
     @property
-    def local_folder(self) -> Path:
+    def local_directory(self) -> Path:
         return Path(self.local or self.state)

@@ -384,7 +384,7 @@ def _needs_of(cluster: ClusterConfig, root: Path) -> Iterator[str]:
             "`state` is a folder of the checkout, which every run of a pipeline begins with "
             "emptying: name s3://BUCKET/PREFIX, or a folder of the runner by its whole path."
         )
-    elif cluster.local_folder.is_relative_to(root):
+    elif cluster.local_directory.is_relative_to(root):
         yield (
             "`local` is a folder of the checkout, which every run of a pipeline begins with "
             "emptying: name a folder of the runner by its whole path."

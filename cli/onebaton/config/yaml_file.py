@@ -166,7 +166,7 @@ class YamlFile:
                     return self._yaml.constructor.construct_object(ScalarNode(tag, text))
         return text
 
-    def add_mistake(self, location: Location, message: str) -> None:
+    def add_error(self, location: Location, message: str) -> None:
         """Note a mistake at the line of its value, or of the section that lacks the value."""
         if any(location[: len(place)] == place for place in self.unreadable):
             return
@@ -244,7 +244,7 @@ class YamlFile:
         return self._scalar(node, location)
 
     def _give_up(self, location: Location, message: str) -> None:
-        self.add_mistake(location, message)
+        self.add_error(location, message)
         self.unreadable.add(location)
 
     def _mapping(self, node: MappingNode, location: Location) -> dict[str, object]:
@@ -306,9 +306,9 @@ class YamlFile:
         if escaped:
             return str(escaped)
         if not _VARIABLE_NAME.fullmatch(name):
-            self.add_mistake(location, f"${{{name}}} does not name an environment variable")
+            self.add_error(location, f"${{{name}}} does not name an environment variable")
         elif self.environ is None or name not in self.environ:
-            self.add_mistake(location, f"the environment variable {name} is not set")
+            self.add_error(location, f"the environment variable {name} is not set")
         else:
             return self.environ[name]
         return ""

@@ -20,14 +20,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NoReturn
 
-from onebaton.cutover.ahead_copy import SETTINGS
+from onebaton.cutover.premigration import SETTINGS
 from onebaton.cutover.prepare import hold, require_warm_parity, server_to_be, start_followers
 from onebaton.cutover.rollback import (
     OldServers,
+    arm_auto_restart,
     bring_back,
     forget,
     old_servers,
-    safeguard,
     stop_for_good,
     wait_first_write,
 )
@@ -40,16 +40,16 @@ from onebaton.errors import (
     ZoneRefusal,
 )
 from onebaton.model import (
-    AheadStage,
+    CutoverPhase,
+    CutoverRecord,
     FrontEndFacts,
-    Host,
     LogPosition,
     NodeState,
-    Prior,
-    PriorPhase,
+    PremigrationStage,
     Quorum,
     RaftState,
     Server,
+    SshTarget,
     World,
 )
 from onebaton.parallel import meanwhile, on_all, on_each
@@ -66,13 +66,13 @@ from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import (
     leads,
     require_parity_before_start,
-    ship_until_level,
+    ship_until_caught_up,
     wait_one_vip_holder,
 )
 from onebaton.rollout.steps.step import (
     SOME_TIME,
-    Site,
     Step,
+    StepContext,
     booted,
     host_named,
     leading_alone,
@@ -95,7 +95,7 @@ HEARTBEAT_S = 5.0
 #: Stands for the digest of the secrets on a machine that does not answer.
 SOME_SECRETS = "unknown"
 #: Stages in which a stand-by runs.
-STANDING = (AheadStage.HELD, AheadStage.RELEASED)
+STANDING = (PremigrationStage.HELD, PremigrationStage.RELEASED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,12 +130,12 @@ class CutOver(Step):
 
     def world_after(self, situation: Situation) -> World:
         """The new zone has one server; the old ones are stopped, masked, and not in it."""
-        world, prior = situation.world, _served(situation, self)
-        index = prior.cut_index or 0
+        world, last_cutover = situation.world, _served(situation, self)
+        index = last_cutover.cut_index or 0
         old = {
             member.host.name: stopped(member.facts)
             for member in world.members
-            if member.facts is not None and member.server in prior.zone.servers
+            if member.facts is not None and member.server in last_cutover.zone.servers
         }
         world = replace(world, node_facts=world.node_facts | old)
         if self.way == "stand-by":
@@ -144,8 +144,8 @@ class CutOver(Step):
                 world, self.others, lambda facts: replace(facts, database=last, ahead=None)
             )
         spec = spec_named(situation, self.node)
-        alone = Server(-1, spec.name, situation.wanted.endpoint(spec.address))
-        (server,) = servers_to_come(prior.zone.servers, (alone,))
+        alone = Server(-1, spec.name, situation.desired.endpoint(spec.address))
+        (server,) = servers_to_come(last_cutover.zone.servers, (alone,))
         # If an earlier run nearly finished the cut-over, the new server is a member already.
         there = situation.member_of(spec)
         # Its machine may have failed after a run was killed in the outage; the step handles that.
@@ -159,100 +159,104 @@ class CutOver(Step):
         )
         return replace(
             world,
-            zone=replace(prior.zone, enabled=True, servers=(first.server,)),
+            zone=replace(last_cutover.zone, enabled=True, servers=(first.server,)),
             members=(first,),
             node_facts={name: f for name, f in world.node_facts.items() if name != self.node},
-            prior=prior,
+            last_cutover=last_cutover,
         )
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse unless the old leader leads and the new node is ready to take its place.
 
         A cut-over that was begun is always needed: it is finished or taken back.
         """
-        record = site.priors.load()
-        if record is not None and record.phase is PriorPhase.SERVED:
+        record = ctx.cutover_note.load()
+        if record is not None and record.phase is CutoverPhase.SERVED:
             return False
-        if record is not None and record.phase is PriorPhase.CUTTING:
+        if record is not None and record.phase is CutoverPhase.CUTTING:
             if record.served_at is not None:
                 raise RefusedError(
                     "the last cut-over is being taken back: `onebaton rollback` goes on"
                 )
             return True
-        Crossing.of(self, site, world).require_ready()
+        CutoverRun.of(self, ctx, world).require_ready()
         return True
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Do what takes time first, then cut over.
 
         If a killed run left its record, finish its cut-over, or take it back if that is impossible.
         """
-        crossing = Crossing.of(self, site, world)
-        record = site.priors.load()
-        if record is not None and record.phase is not PriorPhase.CUTTING:
+        crossing = CutoverRun.of(self, ctx, world)
+        record = ctx.cutover_note.load()
+        if record is not None and record.phase is not CutoverPhase.CUTTING:
             record = None
-        if record is not None and (problem := crossing.why_hopeless(record)) is not None:
-            crossing.take_back(record, problem, harmless=record.cut_index is None)
-        if record is not None and not leads(site, crossing.leader):
+        if record is not None and (problem := crossing.find_fatal_problem(record)) is not None:
+            crossing.roll_back(record, problem, harmless=record.cut_index is None)
+        if record is not None and not leads(ctx, crossing.leader):
             crossing.cross(record)
             return
-        crossing.come_near()
+        crossing.prepare()
         with crossing.primed():
             old = list(crossing.old.values())
-            safeguard(site, old, crossing.host, after_s=crossing.allowed_s)
-            record = replace(crossing.prior, phase=PriorPhase.CUTTING, began_at=site.clock.now())
-            accepted = tuple(sorted(site.accepted))
+            arm_auto_restart(ctx, old, crossing.host, after_s=crossing.allowed_s)
+            record = replace(
+                crossing.last_cutover, phase=CutoverPhase.CUTTING, began_at=ctx.clock.now()
+            )
+            accepted = tuple(sorted(ctx.accepted))
             record = replace(record, cut_index=None, served_at=None, accepted=accepted)
-            site.priors.save(record)
+            ctx.cutover_note.save(record)
             crossing.cross(record)
 
-    def verify(self, site: Site, world: World) -> str:
+    def verify(self, ctx: StepContext, world: World) -> str:
         """Wait until only the new server's machine holds the virtual IP."""
-        wait_one_vip_holder(site, host_named(world, self.node))
+        wait_one_vip_holder(ctx, host_named(world, self.node))
         return "every record brought over"  # otherwise it would have been taken back
 
 
 @dataclass(frozen=True, slots=True)
-class Crossing:
+class CutoverRun:
     """One cut-over, from the old generation to one new server.
 
     :param host: the new server's machine.
     :param server: the new server's entry in the new zone's list.
-    :param prior: the record of the old generation; a killed run may have written it.
+    :param last_cutover: the record of the old generation; a killed run may have written it.
     :param others: machines whose copies are completed afterwards.
     """
 
-    site: Site
+    ctx: StepContext
     way: CutWay
-    host: Host
+    host: SshTarget
     server: Server
-    prior: Prior
+    last_cutover: CutoverRecord
     old: OldServers
-    others: tuple[Host, ...]
+    others: tuple[SshTarget, ...]
 
     @classmethod
-    def of(cls, step: CutOver, site: Site, world: World) -> "Crossing":
+    def of(cls, step: CutOver, ctx: StepContext, world: World) -> "CutoverRun":
         """Find all that takes part in a cut-over.
 
         :raises RefusedError: if no server leads, or a machine is missing.
         """
-        host, prior = host_named(world, step.node), prior_of(world, step)
-        server = server_to_be(site, host, prior.zone, world)
+        host, last_cutover = host_named(world, step.node), record_cutover(world, step)
+        server = server_to_be(ctx, host, last_cutover.zone, world)
         others = tuple(host_named(world, name) for name in step.others)
-        return cls(site, step.way, host, server, prior, old_servers(prior, world), others)
+        return cls(
+            ctx, step.way, host, server, last_cutover, old_servers(last_cutover, world), others
+        )
 
     @property
     def leader(self) -> Server:
         """The old server that leads or led."""
-        return next(server for server in self.old if server.id == self.prior.leader_id)
+        return next(server for server in self.old if server.id == self.last_cutover.leader_id)
 
     @property
     def allowed_s(self) -> float:
         """How long nobody may be able to write."""
-        return allowed_outage_s(self.site.max_outage_s, self.way)
+        return allowed_outage_s(self.ctx.max_outage_s, self.way)
 
     @property
-    def source(self) -> Host:
+    def source(self) -> SshTarget:
         """The old leader's machine, whose database holds every acknowledged write."""
         return self.old[self.leader]
 
@@ -260,57 +264,57 @@ class Crossing:
 
     def require_ready(self) -> None:
         """Refuse unless the old leader leads and the new node is ready to take its place."""
-        require_leads(self.site, self.leader)
+        require_leads(self.ctx, self.leader)
         facts, name = self._facts(), self.host.name
         if self.way == "stand-by":
-            is_held = facts.oned_active and stage_of(facts) is AheadStage.HELD
+            is_held = facts.oned_active and stage_of(facts) is PremigrationStage.HELD
             problem = None if is_held else f"no stand-by is held on {name}"
-        elif facts.database is None or facts.schema != self.prior.schema:
+        elif facts.database is None or facts.schema != self.last_cutover.schema:
             problem = f"{name} holds no copy of the zone's database"
         else:
             problem = f"oned runs on {name} already" if facts.oned_active else None
         if problem is not None:
             raise RefusedError(problem, resolution="Run the same command again: it plans anew.")
 
-    def come_near(self) -> None:
+    def prepare(self) -> None:
         """Do everything that takes time while the old generation still serves."""
-        site, source = self.site, self.source
+        ctx, source = self.ctx, self.source
         if self.way == "stand-by":
-            require_warm_parity(site, source, self.host)
+            require_warm_parity(ctx, source, self.host)
         else:
             # This creates the database's user: the migrator needs it, and a seed lacks it.
-            site.configure(self.host, self.server.id, (self.server,), steered=True)
-            ship_until_level(site, source, self.host)
-            require_parity_before_start(site, source, self.host)
+            ctx.configure(self.host, self.server.id, (self.server,), steered=True)
+            ship_until_caught_up(ctx, source, self.host)
+            require_parity_before_start(ctx, source, self.host)
         # Passwords may have changed since the new nodes were seeded, and the other servers reject a
         # leader that uses an old one.
-        site.frontends.copy_secrets(source, [self.host, *self.others])
+        ctx.frontends.copy_secrets(source, [self.host, *self.others])
         if self.way == "stand-by":
-            start_followers(site, self.server, self.others)
-            wait = partial(site.frontends.wait_admissible, timeout_s=site.timeouts.start_s)
+            start_followers(ctx, self.server, self.others)
+            wait = partial(ctx.frontends.wait_admissible, timeout_s=ctx.timeouts.start_s)
             on_all(self.others, wait)
-            hold(site, source, self.host, self.server, production=[*self.old], others=self.others)
+            hold(ctx, source, self.host, self.server, production=[*self.old], others=self.others)
         self.require_ready()
 
     @contextmanager
     def primed(self) -> Iterator[None]:
         """Start the migrators of the last batches, which run in this block."""
-        site = self.site
+        ctx = self.ctx
         hosts = (self.host, *self.others) if self.way == "stand-by" else ()
-        timeout_s = self.allowed_s + 2 * site.timeouts.catch_up_s
+        timeout_s = self.allowed_s + 2 * ctx.timeouts.catch_up_s
         with ExitStack() as migrators:
 
-            def prime(host: Host) -> None:
-                migrators.enter_context(site.standby.prime(self.source, host, timeout_s=timeout_s))
+            def prime(host: SshTarget) -> None:
+                migrators.enter_context(ctx.standby.prime(self.source, host, timeout_s=timeout_s))
 
-            site.reporter.progress("starting the migrators of the last batch")
+            ctx.reporter.progress("starting the migrators of the last batch")
             on_all(hosts, prime)
-            require_leads(site, self.leader)
+            require_leads(ctx, self.leader)
             yield
 
     # The outage
 
-    def cross(self, record: Prior) -> None:
+    def cross(self, record: CutoverRecord) -> None:
         """Stop the old servers, bring the last records over, and let the new server lead.
 
         If anything fails before it leads, the cut is taken back.
@@ -326,7 +330,7 @@ class Crossing:
                 if not released:
                     record = self._bring_over(record)
             except OnebatonError as error:
-                self.take_back(record, error, harmless=not released)
+                self.roll_back(record, error, harmless=not released)
             try:
                 # A stand-by that was released, and has ended since, only has to be started.
                 if self.way == "plain" or (released and not self._facts().oned_active):
@@ -335,23 +339,25 @@ class Crossing:
                     self._release()
                 self._wait_leads()
             except OnebatonError as error:
-                self.take_back(record, error, harmless=False)
+                self.roll_back(record, error, harmless=False)
         record = self._serve(record)
-        with meanwhile(partial(on_each, [*self.old.values()], self.site.standby.relieve)):
+        with meanwhile(
+            partial(on_each, [*self.old.values()], self.ctx.standby.cancel_auto_restart)
+        ):
             self._complete_others(record)
 
     def _freeze(self) -> None:
         """Stop and mask all old servers; from here on no write is acknowledged."""
         others = tuple(host for server, host in self.old.items() if server != self.leader)
         with self._timed("old servers stopped and masked"):
-            self.site.frontends.freeze(self.source, others, drain_s=DRAIN_S)
+            self.ctx.frontends.freeze(self.source, others, drain_s=DRAIN_S)
 
-    def _bring_over(self, record: Prior) -> Prior:
+    def _bring_over(self, record: CutoverRecord) -> CutoverRecord:
         """Bring over and migrate the last records; return ``record`` with the last one's index."""
         with self._timed("last record known"):
             index = self._last_index()
             record = replace(record, cut_index=index)
-            self.site.priors.save(record)
+            self.ctx.cutover_note.save(record)
         if self.way == "stand-by":
             self._bring_ahead(record, index)
         else:
@@ -364,7 +370,7 @@ class Crossing:
 
         :raises StepFailedError: if another old database holds a record that the leader's lacks.
         """
-        found = on_all(list(self.old.values()), self.site.frontends.log_position)
+        found = on_all(list(self.old.values()), self.ctx.frontends.log_position)
         ours = found[self.source]
         ahead = [
             f"{host.name}: index {theirs.last_applied} applied, term {theirs.term}"
@@ -380,12 +386,12 @@ class Crossing:
             )
         return ours.last_applied
 
-    def _bring_ahead(self, record: Prior, index: int) -> None:
+    def _bring_ahead(self, record: CutoverRecord, index: int) -> None:
         """Migrate the last batch, and compare its rows with the old leader's."""
-        site, source = self.site, self.source
+        ctx, source = self.ctx, self.source
         with self._timed("last records migrated"), meanwhile(self._loosen) as loosened:
             try:
-                batch = site.standby.follow(
+                batch = ctx.standby.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)
                 )
             except DeadlineError:
@@ -395,13 +401,13 @@ class Crossing:
             loosened.result()
         _require_reached(self.host, batch.reached.last_applied, index)
         if SETTINGS in batch.rows:
-            site.reporter.warn(
+            ctx.reporter.warn(
                 f"the default quotas were changed in the last seconds: {self.server.name} still "
                 "goes by the ones before. Set them again (`oneuser defaultquota`, `onegroup "
                 "defaultquota`), or restart opennebula.service there when the others have joined"
             )
         with self._timed("last rows compared"):
-            differing = site.standby.differing_rows(source, self.host)
+            differing = ctx.standby.differing_rows(source, self.host)
         if differing:
             raise StepFailedError(
                 f"the last records left other rows on {self.host.name} than on {source.name}",
@@ -410,18 +416,18 @@ class Crossing:
                 "(--cut plain).",
             )
 
-    def _bring_plain(self, record: Prior, index: int) -> None:
+    def _bring_plain(self, record: CutoverRecord, index: int) -> None:
         """Ship the last records, write the real server list, and migrate the whole database."""
-        site = self.site
+        ctx = self.ctx
         if self._facts().schema == record.schema:  # otherwise a killed run has migrated it
             with self._timed("last records shipped"):
-                site.frontends.ship_log(self.source, self.host, up_to=index)
-                reached = site.frontends.log_position(self.host).last_applied
+                ctx.frontends.ship_log(self.source, self.host, up_to=index)
+                reached = ctx.frontends.log_position(self.host).last_applied
                 _require_reached(self.host, reached, index)
-            site.standby.list_alone(self.host, server=self.server)
+            ctx.standby.list_alone(self.host, server=self.server)
         with self._timed("database migrated"):
             left_s = self._time_left(record)
-            site.standby.upgrade(self.host, source=self.source, timeout_s=left_s)
+            ctx.standby.upgrade(self.host, source=self.source, timeout_s=left_s)
 
     def _loosen(self) -> None:
         """Remove the stand-by's fence: its server list alone keeps it from winning an election.
@@ -431,7 +437,7 @@ class Crossing:
         """
 
         def poll() -> bool | Pending:
-            own = self.site.standby.held_status(self.host)
+            own = self.ctx.standby.held_status(self.host)
             if own is None:
                 raise StepFailedError(
                     f"the stand-by on {self.host.name} does not answer",
@@ -439,23 +445,23 @@ class Crossing:
                 )
             return self._send_heartbeat(own.term + 1)
 
-        self.site.wait_for(
+        self.ctx.wait_for(
             f"{self.server.name} to hear a heartbeat",
             poll,
             timeout_s=HEARTBEAT_S,
             interval_s=LOOK_S,
         )
-        self.site.standby.loosen(self.host, server=self.server)
+        self.ctx.standby.unfence(self.host, server=self.server)
 
     def _release(self) -> None:
         """Give the held stand-by its real server list, with which it wins its election."""
         with self._timed("stand-by released"):
-            self.site.standby.release(self.host, server=self.server)
+            self.ctx.standby.release(self.host, server=self.server)
 
     def _send_heartbeat(self, term: int) -> bool | Pending:
         """Send a heartbeat; pending if the server's term has risen meanwhile."""
         try:
-            self.site.standby.heartbeat(self.host, term)
+            self.ctx.standby.heartbeat(self.host, term)
         except ZoneRefusal as error:
             return Pending(error.message)
         return True
@@ -463,12 +469,12 @@ class Crossing:
     def _start(self) -> None:
         """Start the new server, and end its warm-up by an empty heartbeat."""
         with self._timed("new server started"):
-            self.site.require_lock()
-            self.site.standby.start(self.host)
-            self.site.frontends.start(self.host, timeout_s=self.site.timeouts.start_s)
-            own = self.site.api.raft_status(self.server.endpoint)
+            self.ctx.require_lock()
+            self.ctx.standby.start(self.host)
+            self.ctx.frontends.start(self.host, timeout_s=self.ctx.timeouts.start_s)
+            own = self.ctx.api.raft_status(self.server.endpoint)
             if own.state is RaftState.FOLLOWER:
-                self.site.api.heartbeat(self.server.endpoint, own.term + 1)
+                self.ctx.api.heartbeat(self.server.endpoint, own.term + 1)
 
     def _wait_leads(self) -> None:
         """Wait until the new server leads.
@@ -481,7 +487,7 @@ class Crossing:
 
         def poll() -> bool | Pending:
             nonlocal seen_in
-            own = self.site.api.raft_status(self.server.endpoint)
+            own = self.ctx.api.raft_status(self.server.endpoint)
             stands_in = own.term if own.state is RaftState.CANDIDATE else None
             if stands_in is not None and stands_in == seen_in:
                 self._send_heartbeat(stands_in + 1)
@@ -490,24 +496,24 @@ class Crossing:
             return True if own.state is RaftState.LEADER else Pending(own.state.name.lower())
 
         with self._timed("new server leads"):
-            self.site.wait_for(
+            self.ctx.wait_for(
                 f"{self.server.name} to lead", poll, timeout_s=LEAD_S, interval_s=LOOK_S
             )
 
-    def _serve(self, record: Prior) -> Prior:
+    def _serve(self, record: CutoverRecord) -> CutoverRecord:
         """Wait for the first write through the virtual IP, and record that the new zone serves."""
         with self._timed("first write through the virtual IP"):
-            wait_first_write(self.site)
-        now = self.site.clock.now()
-        served = replace(record, phase=PriorPhase.SERVED, served_at=now)
-        self.site.priors.save(served)
-        self.site.reporter.note(f"writes were out for {now - record.began_at:.1f} s at most")
+            wait_first_write(self.ctx)
+        now = self.ctx.clock.now()
+        served = replace(record, phase=CutoverPhase.SERVED, served_at=now)
+        self.ctx.cutover_note.save(served)
+        self.ctx.reporter.note(f"writes were out for {now - record.began_at:.1f} s at most")
         return served
 
-    def _time_left(self, record: Prior) -> float:
+    def _time_left(self, record: CutoverRecord) -> float:
         """Seconds that the outage may still take."""
         allowed_s = self.allowed_s
-        passed_s = self.site.clock.now() - record.began_at
+        passed_s = self.ctx.clock.now() - record.began_at
         if passed_s >= allowed_s:
             raise DeadlineError(
                 f"the outage takes longer than the {allowed_s:g} s that are allowed: "
@@ -520,37 +526,37 @@ class Crossing:
 
     @contextmanager
     def _timed(self, part: str) -> Iterator[None]:
-        begin = self.site.clock.monotonic()
-        self.site.reporter.progress(f"cutting over: {part}")
+        begin = self.ctx.clock.monotonic()
+        self.ctx.reporter.progress(f"cutting over: {part}")
         yield
-        self.site.reporter.note(f"{part}: {self.site.clock.monotonic() - begin:.2f} s")
+        self.ctx.reporter.note(f"{part}: {self.ctx.clock.monotonic() - begin:.2f} s")
 
     # After the outage
 
-    def _complete_others(self, record: Prior) -> None:
+    def _complete_others(self, record: CutoverRecord) -> None:
         """Bring the other copies to the old zone's last record, so that they can join at once.
 
         This only saves time: if a copy fails, its node is seeded from the new leader instead.
         """
-        site, index = self.site, record.cut_index
+        ctx, index = self.ctx, record.cut_index
 
-        def complete(host: Host) -> None:
-            timeout_s = site.timeouts.catch_up_s
-            batch = site.standby.follow(self.source, host, up_to=index, timeout_s=timeout_s)
+        def complete(host: SshTarget) -> None:
+            timeout_s = ctx.timeouts.catch_up_s
+            batch = ctx.standby.follow(self.source, host, up_to=index, timeout_s=timeout_s)
             _require_reached(host, batch.reached.last_applied, index)
-            require_parity_before_start(site, self.host, host, outside=True)
-            site.standby.mark_complete(host)
+            require_parity_before_start(ctx, self.host, host, outside=True)
+            ctx.standby.mark_complete(host)
 
         for host, answer in on_each(self.others, complete).items():
             if isinstance(answer, OnebatonError):
-                site.reporter.warn(
+                ctx.reporter.warn(
                     f"the copy on {host.name} cannot be used, it is seeded anew: {answer.message}"
                 )
-                site.standby.discard(host)
+                ctx.standby.discard(host)
 
     # What a killed run left
 
-    def why_hopeless(self, record: Prior) -> OnebatonError | None:
+    def find_fatal_problem(self, record: CutoverRecord) -> OnebatonError | None:
         """Why the cut-over of a killed run cannot go on; ``None`` if it can."""
         name = self.host.name
         try:
@@ -562,9 +568,9 @@ class Crossing:
         problem = None
         if self._has_written(record, facts):
             return None
-        if self.site.standby.is_given_up(self.host):
+        if self.ctx.standby.is_given_up(self.host):
             problem = "the run that did it died, and the old servers started again"
-        elif self._is_released(facts) and leads(self.site, self.leader):
+        elif self._is_released(facts) and leads(self.ctx, self.leader):
             problem = f"{self.leader.name} leads again, and {name} may lead too"
         elif facts.oned_masked:
             problem = f"{name} was stopped and masked"
@@ -575,15 +581,15 @@ class Crossing:
         return RefusedError(problem) if problem is not None else None
 
     def _facts(self) -> FrontEndFacts:
-        return self.site.frontends.facts(self.host)
+        return self.ctx.frontends.facts(self.host)
 
     def _is_released(self, facts: FrontEndFacts) -> bool:
         """Whether the new server may have won an election."""
         if self.way == "plain":
             return facts.oned_active
-        return stage_of(facts) is AheadStage.RELEASED
+        return stage_of(facts) is PremigrationStage.RELEASED
 
-    def _has_written(self, record: Prior, facts: FrontEndFacts) -> bool:
+    def _has_written(self, record: CutoverRecord, facts: FrontEndFacts) -> bool:
         """Whether the new server has led: its database holds records that the old ones lack."""
         if facts.database is None or record.cut_index is None or facts.schema == record.schema:
             return False
@@ -592,7 +598,7 @@ class Crossing:
 
     # Taking back
 
-    def take_back(self, record: Prior, error: OnebatonError, *, harmless: bool) -> NoReturn:
+    def roll_back(self, record: CutoverRecord, error: OnebatonError, *, harmless: bool) -> NoReturn:
         """Stop the new server, start the old generation again, and raise an error that says so.
 
         :param harmless: the new server never had a server list with which it can win an election.
@@ -600,10 +606,10 @@ class Crossing:
             (its machine was suspended). The new server may serve by now.
         """
         with suppress(UnavailableError):
-            self.site.require_lock()
+            self.ctx.require_lock()
         try:
             self._stop_unless_served(record, harmless=harmless)
-            bring_back(self.site, self.old, record.leader_id)
+            bring_back(self.ctx, self.old, record.leader_id)
         except OnebatonError as second:
             raise StepFailedError(
                 f"the cut-over failed and was not taken back: {second.message}",
@@ -611,8 +617,8 @@ class Crossing:
                 resolution=second.resolution
                 or "Run the same command again: it finishes the cut-over or takes it back.",
             ) from error
-        on_each(self.others, partial(self.site.frontends.cut_off_leader, drain_s=0.0))
-        forget(self.site, [self.host])
+        on_each(self.others, partial(self.ctx.frontends.cut_off_leader, drain_s=0.0))
+        forget(self.ctx, [self.host])
         raise StepFailedError(
             f"the cut-over failed and was taken back; the old generation serves: {error.message}",
             details=error.details,
@@ -626,10 +632,10 @@ class Crossing:
 
         :raises UnavailableError: if the machine is not reached.
         """
-        own = self.site.standby.held_status(self.host)
+        own = self.ctx.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
-    def _stop_unless_served(self, record: Prior, *, harmless: bool) -> None:
+    def _stop_unless_served(self, record: CutoverRecord, *, harmless: bool) -> None:
         """Stop the new server, and refuse to go on if it has taken writes.
 
         :raises StepFailedError: if it leads, or has led.
@@ -642,26 +648,26 @@ class Crossing:
         try:
             if not harmless and (self._new_leads() or self._has_written(record, self._facts())):
                 raise StepFailedError(f"{self.server.name} leads the new zone", resolution=again)
-            stop_for_good(self.site, [self.host])
+            stop_for_good(self.ctx, [self.host])
         except OnebatonError as error:
             if harmless:
                 return
             # A machine that the platform no longer has will never serve.
-            there = (n for n in self.site.platform.nodes() if n.state is not NodeState.VANISHED)
+            there = (n for n in self.ctx.platform.nodes() if n.state is not NodeState.VANISHED)
             is_gone = all(node.spec.name != self.host.name for node in there)
             if isinstance(error, UnavailableError) and is_gone:
                 return
             raise
         if not harmless and self._has_written(record, self._facts()):
             # Only it has these writes: it serves on.
-            self.site.standby.start(self.host)
+            self.ctx.standby.start(self.host)
             raise StepFailedError(f"{self.server.name} has taken writes", resolution=again)
         # If this run dies now, the old servers start by themselves, although this one was released.
         with suppress(OnebatonError):
-            self.site.standby.give_up(self.host)
+            self.ctx.standby.give_up(self.host)
 
 
-def _require_reached(host: Host, reached: int, index: int | None) -> None:
+def _require_reached(host: SshTarget, reached: int, index: int | None) -> None:
     if reached != index:
         raise StepFailedError(
             f"{host.name} is at log index {reached} and should be at {index}",
@@ -669,15 +675,15 @@ def _require_reached(host: Host, reached: int, index: int | None) -> None:
         )
 
 
-def prior_of(world: World, step: CutOver) -> Prior:
+def record_cutover(world: World, step: CutOver) -> CutoverRecord:
     """The record of the old generation.
 
     A cut-over that was begun has one already; it is updated if an old server leads again.
 
     :raises RefusedError: if no server leads, or the leader's machine did not tell its schema.
     """
-    record, leader = world.prior, world.leader
-    if record is not None and record.phase is PriorPhase.CUTTING:
+    record, leader = world.last_cutover, world.leader
+    if record is not None and record.phase is CutoverPhase.CUTTING:
         if leader is None or leader.server not in record.zone.servers:
             return record
         return replace(record, zone=world.zone, leader_id=leader.server.id)
@@ -689,7 +695,7 @@ def prior_of(world: World, step: CutOver) -> Prior:
     node = next((n for n in world.nodes if n.spec.name == step.node), None)
     if node is None:
         raise RefusedError(f"there is no node called {step.node}")
-    return Prior(
+    return CutoverRecord(
         zone=world.zone,
         leader_id=leader.server.id,
         node=step.node,
@@ -697,17 +703,17 @@ def prior_of(world: World, step: CutOver) -> Prior:
         version=leader.version,
         image_digest=node.spec.image_digest,
         way=step.way,
-        phase=PriorPhase.CUTTING,
+        phase=CutoverPhase.CUTTING,
         began_at=0.0,
     )
 
 
-def _served(situation: Situation, step: CutOver) -> Prior:
+def _served(situation: Situation, step: CutOver) -> CutoverRecord:
     """The record as it will be when the new generation serves."""
-    prior, leader = prior_of(situation.world, step), situation.leader
-    if prior.cut_index is None and leader is not None and leader.raft is not None:
-        prior = replace(prior, cut_index=leader.raft.log_index)
-    return replace(prior, phase=PriorPhase.SERVED, served_at=SOME_TIME)
+    last_cutover, leader = record_cutover(situation.world, step), situation.leader
+    if last_cutover.cut_index is None and leader is not None and leader.raft is not None:
+        last_cutover = replace(last_cutover, cut_index=leader.raft.log_index)
+    return replace(last_cutover, phase=CutoverPhase.SERVED, served_at=SOME_TIME)
 
 
 #: A zone with fewer servers survives no loss.
@@ -753,7 +759,7 @@ class CutReport:
         """Take note of the world after a step."""
         self._is_cutting = False
         self._world = world
-        if world.prior is None or world.prior.phase is not PriorPhase.SERVED:
+        if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
             return
         if len(world.members) < SMALLEST_REDUNDANT:
             self._was_alone = True
@@ -762,11 +768,15 @@ class CutReport:
 
     def notes(self, taken: Sequence[StepRow] = ()) -> tuple[str, ...]:
         """The report's closing sentences after the steps ``taken``; none without a cut-over."""
-        prior, size = self._world.prior, len(self._world.members)
-        if prior is None or prior.phase is not PriorPhase.SERVED or prior.served_at is None:
+        last_cutover, size = self._world.last_cutover, len(self._world.members)
+        if (
+            last_cutover is None
+            or last_cutover.phase is not CutoverPhase.SERVED
+            or last_cutover.served_at is None
+        ):
             return ()
-        way = "held stand-by" if prior.way == "stand-by" else "plain way"
-        seconds = prior.served_at - prior.began_at
+        way = "held stand-by" if last_cutover.way == "stand-by" else "plain way"
+        seconds = last_cutover.served_at - last_cutover.began_at
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]
         if size < SMALLEST_REDUNDANT:
@@ -776,5 +786,5 @@ class CutReport:
             # observation after it.
             ends = [step.started_at + (step.duration_s or 0.0) for step in taken]
             at = max((end for end in ends if end <= self._redundant_at), default=self._redundant_at)
-            notes.append(f"time without redundancy: {at - prior.served_at:.0f} s")
-        return (*notes, *kept_generation(prior))
+            notes.append(f"time without redundancy: {at - last_cutover.served_at:.0f} s")
+        return (*notes, *kept_generation(last_cutover))

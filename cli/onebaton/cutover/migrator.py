@@ -13,7 +13,7 @@ from functools import partial
 
 from onebaton.cutover.new_nodes import AGAIN, NewNodes
 from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.model import Host, OnedbRun
+from onebaton.model import OnedbRun, SshTarget
 from onebaton.node.mariadb import Session
 from onebaton.parallel import Running, has_ended, meanwhile
 
@@ -69,7 +69,7 @@ class Migrator:
 
 @contextmanager
 def start_migrator(
-    nodes: NewNodes, host: Host, database: str, *, timeout_s: float
+    nodes: NewNodes, host: SshTarget, database: str, *, timeout_s: float
 ) -> Iterator[Migrator]:
     """Start a blocked migrator. It runs when the block ends, at the latest."""
     connect = nodes.open_database(host, database).session

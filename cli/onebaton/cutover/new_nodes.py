@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Host, OnedbRun
+from onebaton.model import OnedbRun, SshTarget
 from onebaton.node import service
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.ssh import Ssh, explain_status
@@ -46,7 +46,7 @@ class NewNodes:
 
     def run(
         self,
-        host: Host,
+        host: SshTarget,
         text: str,
         what: str,
         *,
@@ -63,15 +63,15 @@ class NewNodes:
             raise _failure(done, host, what)
         return done.stdout
 
-    def own(self, host: Host) -> NodeDatabase:
+    def own(self, host: SshTarget) -> NodeDatabase:
         """The database with the configured name on a machine."""
         return self.open_database(host, self.database.name)
 
-    def open_database(self, host: Host, name: str) -> NodeDatabase:
+    def open_database(self, host: SshTarget, name: str) -> NodeDatabase:
         """A database on a machine."""
         return NodeDatabase(self.ssh, host, name)
 
-    def copy_database(self, host: Host, original: str, copy: str, *, timeout_s: float) -> None:
+    def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
         """Replace a database by a copy of another one on the same node."""
         text = script(
             "cutover/copy_database.sh", original=original, copy=copy, user=self.database.user
@@ -79,7 +79,7 @@ class NewNodes:
         self.run(host, text, "copying the database", timeout_s=timeout_s)
 
     def onedb(
-        self, host: Host, command: str, database: str, *, way: str = "alone", timeout_s: float
+        self, host: SshTarget, command: str, database: str, *, way: str = "alone", timeout_s: float
     ) -> OnedbRun:
         """Run a command of ``onedb``, with its options; a failure is returned, not raised.
 
@@ -97,7 +97,7 @@ class NewNodes:
             self.run(host, text, f"onedb {command.partition(' ')[0]}", timeout_s=timeout_s)
         )
 
-    def upgrade(self, host: Host, database: str, *, way: str, timeout_s: float) -> OnedbRun:
+    def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:
         """``onedb upgrade`` of a database.
 
         :raises StepFailedError: if the migrator fails.
@@ -112,7 +112,7 @@ class NewNodes:
             )
         return run
 
-    def fence(self, host: Host, table: str, *, outside: Sequence[str]) -> None:
+    def fence(self, host: SshTarget, table: str, *, outside: Sequence[str]) -> None:
         """Let only ssh into and out of the node, and test that.
 
         :param table: name of the fence's table in nftables.
@@ -139,7 +139,7 @@ class NewNodes:
             raise _failure(done, host, what)
 
     def start_fenced(
-        self, host: Host, text: str, *, stdin: bytes | None = None, timeout_s: float
+        self, host: SshTarget, text: str, *, stdin: bytes | None = None, timeout_s: float
     ) -> str:
         """Run a script that starts ``oned`` and waits for its API; return what it printed.
 
@@ -170,7 +170,7 @@ class NewNodes:
             resolution=resolution,
         )
 
-    def ask(self, host: Host, body: bytes, *, timeout_s: float) -> str:
+    def ask(self, host: SshTarget, body: bytes, *, timeout_s: float) -> str:
         """Send a request to ``oned`` from its own node, as its fence lets no other machine ask.
 
         The request goes through standard input, because it contains a password.
@@ -214,7 +214,7 @@ def body_of(answer: str) -> bytes:
     return body.encode()
 
 
-def _failure(done: Completed, host: Host, what: str) -> OnebatonError:
+def _failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
     """The error that an exit status of this folder's scripts stands for."""
     name, said = host.name, done.stderr.strip()
     known: dict[int, OnebatonError] = {

@@ -7,12 +7,12 @@ from functools import partial
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError
 from onebaton.model import (
-    Ahead,
-    AheadStage,
     FrontEndFacts,
-    Host,
+    PremigratedCopy,
+    PremigrationStage,
     RaftState,
     Server,
+    SshTarget,
     World,
     Zone,
     grpc_endpoint,
@@ -20,12 +20,19 @@ from onebaton.model import (
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
-from onebaton.rollout.steps.proof import require_parity_brought, until_level
-from onebaton.rollout.steps.step import SOLO_ID, Site, Step, host_named, servers_to_come, with_facts
+from onebaton.rollout.steps.proof import require_parity_brought, until_caught_up
+from onebaton.rollout.steps.step import (
+    SOLO_ID,
+    Step,
+    StepContext,
+    host_named,
+    servers_to_come,
+    with_facts,
+)
 from onebaton.waiting import Pending
 
 #: Stages in which the migrated copy is complete.
-WHOLE = (AheadStage.MIGRATED, AheadStage.HELD)
+WHOLE = (PremigrationStage.MIGRATED, PremigrationStage.HELD)
 #: After a batch with at most this many log records a copy counts as level. Steady writes may never
 #: allow that, because the start of the migrator alone takes 1.6 s.
 TINY_BATCH_RECORDS = 40
@@ -58,22 +65,22 @@ class Prepare(Step):
             return replace(
                 facts,
                 database=warm,
-                schema=situation.wanted.image.schema,
-                ahead=Ahead(AheadStage.MIGRATED, warm),
+                schema=situation.desired.image.schema,
+                ahead=PremigratedCopy(PremigrationStage.MIGRATED, warm),
             )
 
         return with_facts(situation.world, self.targets, migrated)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         source = host_named(world, self.source)
 
-        def prepare(host: Host) -> None:
-            if stage_of(site.frontends.facts(host)) not in WHOLE:
+        def prepare(host: SshTarget) -> None:
+            if stage_of(ctx.frontends.facts(host)) not in WHOLE:
                 # This creates the database's user: the migrator needs it, and a seed lacks it.
-                site.configure(host, SOLO_ID)
-                run = site.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
-                site.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
-            follow_closely(site, source, host)
+                ctx.configure(host, SOLO_ID)
+                run = ctx.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
+                ctx.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
+            follow_closely(ctx, source, host)
 
         on_all([host_named(world, name) for name in self.targets], prepare)
 
@@ -101,35 +108,35 @@ class Hold(Step):
     def world_after(self, situation: Situation) -> World:
 
         def held(facts: FrontEndFacts) -> FrontEndFacts:
-            ahead = facts.ahead and replace(facts.ahead, stage=AheadStage.HELD)
+            ahead = facts.ahead and replace(facts.ahead, stage=PremigrationStage.HELD)
             return replace(facts, oned_active=True, oned_masked=False, ahead=ahead)
 
         return with_facts(situation.world, (self.node,), held)
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Whether ``oned`` is not held there yet; refuse without a migrated copy."""
-        facts = site.frontends.facts(host_named(world, self.node))
+        facts = ctx.frontends.facts(host_named(world, self.node))
         stage = stage_of(facts)
         if stage not in WHOLE:
             raise RefusedError(f"the copy on {self.node} is not migrated ahead")
-        return stage is not AheadStage.HELD or not facts.oned_active
+        return stage is not PremigrationStage.HELD or not facts.oned_active
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         host, servers = host_named(world, self.node), world.zone.servers
-        server = server_to_be(site, host, world.zone, world)
+        server = server_to_be(ctx, host, world.zone, world)
         source = host_named(world, self.source)
         others = [host_named(world, name) for name in self.others]
-        start_followers(site, server, others)
-        hold(site, source, host, server, production=servers)
+        start_followers(ctx, server, others)
+        hold(ctx, source, host, server, production=servers)
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Wait for the end of its warm-up, for which there is no time in the cut-over."""
-        wait_stands(site, host_named(world, self.node))
+        wait_stands(ctx, host_named(world, self.node))
 
 
-def server_to_be(site: Site, host: Host, old: Zone, world: World) -> Server:
+def server_to_be(ctx: StepContext, host: SshTarget, old: Zone, world: World) -> Server:
     """The new node's entry in the server list after the cut, with an id that no old server had."""
-    endpoint = site.endpoint(host.address)
+    endpoint = ctx.endpoint(host.address)
     facts = {member.host.name: member.facts for member in world.members} | world.node_facts
     its = facts.get(host.name)
     version = its.package_version if its is not None else None
@@ -137,7 +144,9 @@ def server_to_be(site: Site, host: Host, old: Zone, world: World) -> Server:
     return servers_to_come(old.servers, (alone,))[0]
 
 
-def follow_closely(site: Site, source: Host, host: Host, *others: Host) -> None:
+def follow_closely(
+    ctx: StepContext, source: SshTarget, host: SshTarget, *others: SshTarget
+) -> None:
     """Bring changes over in batches, until one is tiny or they become no smaller.
 
     :param others: further copies, which get a batch in each round too.
@@ -145,26 +154,26 @@ def follow_closely(site: Site, source: Host, host: Host, *others: Host) -> None:
     """
 
     def bring() -> int:
-        follow = partial(site.standby.follow, source, timeout_s=site.timeouts.catch_up_s)
+        follow = partial(ctx.standby.follow, source, timeout_s=ctx.timeouts.catch_up_s)
         batch = on_all([host, *others], follow)[host]
-        site.reporter.progress(
+        ctx.reporter.progress(
             f"{batch.records} log records brought over to {host.name}, "
             f"{batch.migrator_s:.1f} s of it in the migrator"
         )
         return batch.records
 
     slow = "its changes can be migrated"
-    until_level(bring, tiny=TINY_BATCH_RECORDS, source=source, host=host, slow=slow)
+    until_caught_up(bring, tiny=TINY_BATCH_RECORDS, source=source, host=host, slow=slow)
 
 
 def hold(
-    site: Site,
-    source: Host,
-    host: Host,
+    ctx: StepContext,
+    source: SshTarget,
+    host: SshTarget,
     server: Server,
     *,
     production: Sequence[Server],
-    others: Sequence[Host] = (),
+    others: Sequence[SshTarget] = (),
 ) -> None:
     """Run the next release on its copy, level with the zone and unable to win an election.
 
@@ -177,21 +186,21 @@ def hold(
     :param others: further copies to keep level.
     """
     for _ in range(MAX_STARTS):
-        follow_closely(site, source, host, *others)
-        site.configure(host, server.id, (server,), steered=True)
-        is_new = site.standby.hold(
+        follow_closely(ctx, source, host, *others)
+        ctx.configure(host, server.id, (server,), steered=True)
+        is_new = ctx.standby.hold(
             host,
             server=server,
-            election_timeout_ms=site.steered_timeout_ms,
-            outside=[*(one.address for one in production), *(vip.address for vip in site.vips)],
-            timeout_s=site.timeouts.start_s,
+            election_timeout_ms=ctx.steered_timeout_ms,
+            outside=[*(one.address for one in production), *(vip.address for vip in ctx.vips)],
+            timeout_s=ctx.timeouts.start_s,
         )
-        wait_stands(site, host)
+        wait_stands(ctx, host)
         if not is_new:
             return
 
 
-def start_followers(site: Site, leader: Server, hosts: Sequence[Host]) -> None:
+def start_followers(ctx: StepContext, leader: Server, hosts: Sequence[SshTarget]) -> None:
     """Begin to start waiting servers on the other migrated copies, where none run.
 
     So the new zone is redundant seconds after the cut, however long a start takes.
@@ -199,46 +208,46 @@ def start_followers(site: Site, leader: Server, hosts: Sequence[Host]) -> None:
     :param leader: the only server of the new zone right after the cut.
     """
 
-    def entry(host: Host) -> Server:
+    def entry(host: SshTarget) -> Server:
         """As the leader's entry, at this machine's address."""
         grpc = leader.grpc.replace(leader.address, host.address)
-        return Server(-1, host.name, site.endpoint(host.address), grpc, foreseen_in=0)
+        return Server(-1, host.name, ctx.endpoint(host.address), grpc, foreseen_in=0)
 
     coming = dict(zip(hosts, servers_to_come((leader,), map(entry, hosts)), strict=True))
     servers = (leader, *coming.values())
 
-    def start(host: Host) -> None:
-        if not is_waiting_as(site, host, coming[host], servers, steered=False):
-            start_outside(site, host, coming[host], servers, steered=False)
+    def start(host: SshTarget) -> None:
+        if not is_waiting_as(ctx, host, coming[host], servers, steered=False):
+            start_outside(ctx, host, coming[host], servers, steered=False)
 
     on_all(hosts, start)
 
 
-def wait_stands(site: Site, host: Host) -> None:
+def wait_stands(ctx: StepContext, host: SshTarget) -> None:
     """Wait until a held stand-by stands for an election, which ends its warm-up; it cannot win."""
 
     def poll() -> bool | Pending:
-        status = site.standby.held_status(host)
+        status = ctx.standby.held_status(host)
         if status is None:
             return Pending("it does not answer on its node")
         return True if status.state is RaftState.CANDIDATE else Pending(status.state.name.lower())
 
-    site.wait_for(
+    ctx.wait_for(
         f"{host.name} to stand for an election that it cannot win",
         poll,
-        timeout_s=site.timeouts.start_s,
+        timeout_s=ctx.timeouts.start_s,
     )
 
 
-def require_warm_parity(site: Site, source: Host, host: Host) -> None:
+def require_warm_parity(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
     """Refuse unless the warm database equals its source at the same log index."""
-    timeout_s = site.timeouts.catch_up_s
+    timeout_s = ctx.timeouts.catch_up_s
     require_parity_brought(
-        site,
+        ctx,
         source,
         f"the warm copy on {host.name}",
-        bring=lambda index: site.standby.follow(source, host, up_to=index, timeout_s=timeout_s),
-        read=lambda: site.standby.warm_checksums(host),
+        bring=lambda index: ctx.standby.follow(source, host, up_to=index, timeout_s=timeout_s),
+        read=lambda: ctx.standby.warm_checksums(host),
         resolution=(
             "No zone uses it. Have the new nodes made anew: `onebaton abort`, then run the same "
             "command again."

@@ -18,22 +18,28 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 
-from onebaton.cutover.ahead_copy import VERSIONS
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
+from onebaton.cutover.premigration import VERSIONS
 from onebaton.cutover.rules import refuse_losses
-from onebaton.cutover.trial_copy import AheadProof, Migrations
+from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Host, Image, Member, NodeSpec, NodeState, OnedbRun, World, is_table
+from onebaton.model import Image, Member, NodeSpec, NodeState, OnedbRun, SshTarget, World, is_table
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.gates import large_enough, require_open, same_schema
-from onebaton.rollout.situation import CutWay, CutWish, Situation, Wanted, allowed_outage_s
-from onebaton.rollout.steps.proof import ship_until_level
+from onebaton.rollout.situation import (
+    CutoverOptions,
+    CutWay,
+    DesiredState,
+    Situation,
+    allowed_outage_s,
+)
+from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import (
     SOLO_ID,
-    Site,
     Step,
+    StepContext,
     Stopwatch,
     host_named,
     is_needed,
@@ -65,14 +71,14 @@ _FSCK_ERRORS = re.compile(r"Total errors found: (\d+)")
 class Rehearsal:
     """One rehearsal of one image; ``again`` is the command that repeats it, for messages."""
 
-    site: Site
+    ctx: StepContext
     migrations: Migrations
-    wanted: Wanted
+    desired: DesiredState
     again: str
     _watch: Stopwatch = field(init=False)
 
     def __post_init__(self) -> None:
-        self._watch = Stopwatch(self.site)
+        self._watch = Stopwatch(self.ctx)
 
     def run(self, *, accepted: Collection[str], keep: bool) -> RehearsalView:
         """Rehearse, then remove the node.
@@ -83,7 +89,7 @@ class Rehearsal:
             than the image, or a migrator is missing.
         :raises StepFailedError: if the next release fails on the copy.
         """
-        began_at = self.site.clock.now()
+        began_at = self.ctx.clock.now()
         situation = self._open_situation()
         spec = situation.targets[0]
         try:
@@ -96,7 +102,7 @@ class Rehearsal:
             try:
                 self._leave(spec, keep=keep)
             except OnebatonError as error:
-                self.site.reporter.warn(
+                self.ctx.reporter.warn(
                     f"{spec.name} could not be put away ({error.message}); it is no member, and "
                     "the next rehearsal clears it"
                 )
@@ -112,8 +118,8 @@ class Rehearsal:
         :raises RefusedError: if a gate is shut, or new nodes are in the zone already.
         """
         # "surge" adds a node for the rehearsal, even if the zone itself is rolled otherwise.
-        wanted = replace(self.wanted, strategy="surge")
-        situation = Situation(wanted, self.site.observe())
+        desired = replace(self.desired, strategy="surge")
+        situation = Situation(desired, self.ctx.observe())
         if kept := situation.world.kept_servers:
             # The next nodes would have their addresses.
             names = ", ".join(server.name for server in kept)
@@ -124,7 +130,7 @@ class Rehearsal:
                 f" or take it back (`onebaton rollback`); then: {self.again}",
             )
         if self._cleared(situation):
-            situation = Situation(wanted, self.site.observe())
+            situation = Situation(desired, self.ctx.observe())
         require_open(situation, but=(same_schema, large_enough), again=self.again)
         if situation.new:
             raise RefusedError(
@@ -144,21 +150,21 @@ class Rehearsal:
             # Rehearsals of any image are cleared: an oned outside of the zone shuts a gate.
             if facts.ahead is None:
                 if self.migrations.clear(node.host):
-                    self.site.reporter.note(f"cleared what an earlier rehearsal left on {name}")
+                    self.ctx.reporter.note(f"cleared what an earlier rehearsal left on {name}")
                     is_cleared = True
             elif _collide(node.spec, spec):
                 # This stops oned before it removes its fence.
-                self.site.standby.discard(node.host)
-                self.site.reporter.note(f"gave up the stand-by on {name}: a rollout makes it anew")
+                self.ctx.standby.discard(node.host)
+                self.ctx.reporter.note(f"gave up the stand-by on {name}: a rollout makes it anew")
                 is_cleared = True
         return is_cleared
 
-    def _seeded(self, situation: Situation, spec: NodeSpec) -> tuple[Member, Host]:
+    def _seeded(self, situation: Situation, spec: NodeSpec) -> tuple[Member, SshTarget]:
         """Make one node of the new image, and seed it.
 
         :returns: the server that it was seeded from, and the node.
         """
-        site, source = self.site, situation.source
+        ctx, source = self.ctx, situation.source
         if source is None:
             raise RefusedError(
                 "no server can be copied from",
@@ -173,37 +179,37 @@ class Rehearsal:
                 resolution="A new node asked for now would have them replaced too. Start them, "
                 "or let a rollout finish, then rehearse again.",
             )
-        in_the_way = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
+        find_blockers = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
         # A machine that is not up is replaced, and its facts say nothing about the new one.
         is_warm = situation.is_up(spec) and situation.is_seeded(spec)
-        begin = site.clock.monotonic()
-        if in_the_way:
-            self._take(Destroy(in_the_way), situation.world)
+        begin = ctx.clock.monotonic()
+        if find_blockers:
+            self._take(Destroy(find_blockers), situation.world)
         self._take(Provision((spec,)), situation.world)
         self._watch.since(begin, "one node of the new image")
-        there = replace(situation.world, nodes=tuple(site.platform.nodes()))
+        there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.migrations.clear(host)
         self._require_room(source.host, host)
         if is_warm:
-            site.reporter.note(f"{spec.name} was kept, and is brought level")
+            ctx.reporter.note(f"{spec.name} was kept, and is brought level")
         else:
-            begin = site.clock.monotonic()
+            begin = ctx.clock.monotonic()
             self._take(Seed(source.host.name, (spec.name,)), there)
             self._watch.since(begin, f"seed from {source.host.name}, without locks")
-        site.configure(host, SOLO_ID)
+        ctx.configure(host, SOLO_ID)
         return source, host
 
     def _take(self, step: Step, world: World) -> None:
-        if is_needed(step, self.site, world, again=self.again):
-            step.apply(self.site, world)
-        step.verify(self.site, world)
+        if is_needed(step, self.ctx, world, again=self.again):
+            step.apply(self.ctx, world)
+        step.verify(self.ctx, world)
 
-    def _require_room(self, source: Host, host: Host) -> None:
+    def _require_room(self, source: SshTarget, host: SshTarget) -> None:
         """Refuse if the node's disk is too small for the seed, the copies, and the new tables."""
         size = self.migrations.database_bytes(source)
         needed = DATABASES_AT_ONCE * size + SPARE_BYTES
-        free = self.site.frontends.facts(host).disk_free_bytes
+        free = self.ctx.frontends.facts(host).disk_free_bytes
         # A database on the node counts as free: the seed replaces it, or is not needed.
         free += self.migrations.database_bytes(host)
         if free < needed:
@@ -218,7 +224,7 @@ class Rehearsal:
 
     def _leave(self, spec: NodeSpec, *, keep: bool) -> None:
         """Destroy the node, or stop and mask its ``oned``."""
-        nodes = self.site.platform.nodes()
+        nodes = self.ctx.platform.nodes()
         host = next((node.host for node in nodes if node.spec == spec), None)
         if host is None:
             return
@@ -226,29 +232,29 @@ class Rehearsal:
         # A platform may replace machines that do not run, and one of them may be a member.
         down = [node.spec.name for node in others if node.state is not NodeState.RUNNING]
         if not keep and not down:
-            self.site.platform.apply(nodes_wanted(others))
-            self.site.reporter.note(f"{spec.name} is destroyed")
+            self.ctx.platform.apply(nodes_wanted(others))
+            self.ctx.reporter.note(f"{spec.name} is destroyed")
             return
         if not keep:
-            self.site.reporter.warn(
+            self.ctx.reporter.warn(
                 f"{', '.join(down)} does not run: nothing is asked of the platform, and "
                 f"{spec.name} stays until the next rehearsal"
             )
-        self.site.frontends.stop(host, mask=True, timeout_s=self.site.timeouts.stop_s)
+        self.ctx.frontends.stop(host, mask=True, timeout_s=self.ctx.timeouts.stop_s)
         self.migrations.clear(host)
-        self.site.reporter.note(f"{spec.name} is kept; its oned is stopped and masked")
+        self.ctx.reporter.note(f"{spec.name} is kept; its oned is stopped and masked")
 
     # The copies
 
-    def _level(self, source: Host, host: Host, what: str) -> None:
+    def _level(self, source: SshTarget, host: SshTarget, what: str) -> None:
         """Ship the zone's log until the warm database is level; ``what`` names it in the report."""
-        begin = self.site.clock.monotonic()
-        records = ship_until_level(self.site, source, host)
+        begin = self.ctx.clock.monotonic()
+        records = ship_until_caught_up(self.ctx, source, host)
         self._watch.since(begin, f"{what} ({records} records)")
 
-    def _asked(self, source: Member, host: Host, began_at: float) -> RehearsalView:
+    def _asked(self, source: Member, host: SshTarget, began_at: float) -> RehearsalView:
         """Ask the next release's ``onedb`` whether the zone's schema has to change."""
-        image, facts = self.wanted.image, source.facts
+        image, facts = self.desired.image, source.facts
         schema = facts.schema if facts is not None else None
         status, said = self.migrations.ask_version(host)
         known = (SAME_SCHEMA, UPGRADE_NEEDED, DATABASE_NEWER)
@@ -266,14 +272,14 @@ class Rehearsal:
             )
         is_roll = status == SAME_SCHEMA
         return RehearsalView(
-            title=f"rehearsal of zone {self.wanted.zone} on OpenNebula {image.version}",
+            title=f"rehearsal of zone {self.desired.zone} on OpenNebula {image.version}",
             verdict="roll" if is_roll else "cut-over",
             version=image.version,
             image=image.name,
             image_digest=image.digest,
             from_schema=str(schema),
             to_schema=str(image.schema),
-            log_index=self.site.frontends.log_position(host).last_applied,
+            log_index=self.ctx.frontends.log_position(host).last_applied,
             began_at=began_at,
             source=source.host.name,
             node=host.name,
@@ -284,31 +290,31 @@ class Rehearsal:
         )
 
     def _migrated(
-        self, source: Member, host: Host, accepted: Collection[str], view: RehearsalView
+        self, source: Member, host: SshTarget, accepted: Collection[str], view: RehearsalView
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
-        site, migrations, watch = self.site, self.migrations, self._watch
+        ctx, migrations, watch = self.ctx, self.migrations, self._watch
         # Before any migration: the first one creates files that later ones leave alone.
         files = migrations.secret_files(host)
         failed = self._migrate_ahead(host)
         # What production wrote meanwhile has to be brought over in batches.
         self._level(source.host, host, "log shipped again until level")
-        begin = site.clock.monotonic()
-        site.frontends.ship_log(source.host, host)
-        records_s = site.clock.monotonic() - begin
-        log_index = site.frontends.log_position(host).last_applied
-        begin = site.clock.monotonic()
-        site.reporter.progress("copying the database beside the warm one")
-        migrations.copy(host, timeout_s=site.timeouts.seed_s)
+        begin = ctx.clock.monotonic()
+        ctx.frontends.ship_log(source.host, host)
+        records_s = ctx.clock.monotonic() - begin
+        log_index = ctx.frontends.log_position(host).last_applied
+        begin = ctx.clock.monotonic()
+        ctx.reporter.progress("copying the database beside the warm one")
+        migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
         watch.since(begin, "copy beside the warm database")
         before = migrations.contents(host)
-        site.reporter.progress("onedb upgrade of the copy")
+        ctx.reporter.progress("onedb upgrade of the copy")
         upgrade = migrations.upgrade(host, timeout_s=ONEDB_TIMEOUT_S)
         self._require_migrated(upgrade, view)
         watch.note("onedb upgrade of the copy", upgrade.seconds)
         after = migrations.contents(host)
         proof = failed or self._prove(host)
-        site.reporter.progress("onedb fsck of the copy")
+        ctx.reporter.progress("onedb fsck of the copy")
         fsck = migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
         if fsck.status != 0:
             raise self._onedb_failed("fsck", fsck)
@@ -335,40 +341,40 @@ class Rehearsal:
         )
         refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
-        way, why = choose_way(self.wanted.cut, view)
+        way, why = choose_way(self.desired.cut, view)
         return replace(view, way=way, why_this_way=why)
 
-    def _migrate_ahead(self, host: Host) -> AheadProof | None:
+    def _migrate_ahead(self, host: SshTarget) -> PremigrationProof | None:
         """Migrate a copy ahead, as for a stand-by; return a disproof if that fails.
 
         The rehearsal goes on then, because the plain way does not need this copy. If the migrator
         itself is broken, the rehearsal fails at the whole copy.
         """
-        begin = self.site.clock.monotonic()
-        self.site.reporter.progress("migrating a copy ahead, without a sample of its rows")
+        begin = self.ctx.clock.monotonic()
+        self.ctx.reporter.progress("migrating a copy ahead, without a sample of its rows")
         try:
             rows = self.migrations.migrate_ahead(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
-            self.site.reporter.warn(f"no copy could be migrated ahead: {error.message}")
+            self.ctx.reporter.warn(f"no copy could be migrated ahead: {error.message}")
             return _disproof(error)
         self._watch.since(begin, f"a copy migrated ahead, {rows} rows held back")
         return None
 
-    def _prove(self, host: Host) -> AheadProof:
+    def _prove(self, host: SshTarget) -> PremigrationProof:
         """Bring over what the copy migrated ahead lacks, and compare it with the whole one."""
-        begin = self.site.clock.monotonic()
-        self.site.reporter.progress("bringing rows over in batches, and comparing all tables")
+        begin = self.ctx.clock.monotonic()
+        self.ctx.reporter.progress("bringing rows over in batches, and comparing all tables")
         try:
             proof = self.migrations.prove_ahead(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
-            self.site.reporter.warn(f"what changed could not be brought over: {error.message}")
+            self.ctx.reporter.warn(f"what changed could not be brought over: {error.message}")
             return _disproof(error)
         rows = sum(proof.rows.values())
         self._watch.since(begin, f"{rows} rows brought over in batches, all tables compared")
         return proof
 
     def _with_proof(
-        self, view: RehearsalView, proof: AheadProof, records_s: float
+        self, view: RehearsalView, proof: PremigrationProof, records_s: float
     ) -> RehearsalView:
         """Add to the report whether a copy can be migrated ahead, and the outage's forecast."""
         view = replace(
@@ -386,7 +392,7 @@ class Rehearsal:
         forecast = forecast_standby(
             records_s=records_s,
             batch_s=proof.seconds,
-            steered_s=self.wanted.steered_timeout_ms / 1000,
+            steered_s=self.desired.steered_timeout_ms / 1000,
         )
         return replace(
             view,
@@ -396,21 +402,21 @@ class Rehearsal:
         )
 
     def _serve(
-        self, host: Host, outside: str, rows: Mapping[str, int]
+        self, host: SshTarget, outside: str, rows: Mapping[str, int]
     ) -> tuple[float, Mapping[str, int]]:
         """Start the next ``oned`` on the copy, fenced off, read every pool, and stop it.
 
         :param outside: an address of production, to test the fence with.
         :returns: seconds that the start took, and number of objects by table.
         """
-        site, migrations = self.site, self.migrations
-        site.reporter.progress("starting the next oned on the copy, fenced off")
-        start_s = migrations.start_fenced(host, outside=outside, timeout_s=site.timeouts.start_s)
+        ctx, migrations = self.ctx, self.migrations
+        ctx.reporter.progress("starting the next oned on the copy, fenced off")
+        start_s = migrations.start_fenced(host, outside=outside, timeout_s=ctx.timeouts.start_s)
         self._watch.note("start of the next oned, fenced off", start_s)
-        begin = site.clock.monotonic()
-        pools = migrations.read_pools(host, session_of(*site.credentials()), rows)
+        begin = ctx.clock.monotonic()
+        pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
         self._watch.since(begin, f"{len(pools)} pools read")
-        site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
+        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         return start_s, pools
 
     def _require_migrated(self, run: OnedbRun, view: RehearsalView) -> None:
@@ -437,9 +443,9 @@ def _collide(one: NodeSpec, other: NodeSpec) -> bool:
     return one.name == other.name or one.address == other.address
 
 
-def _disproof(error: StepFailedError) -> AheadProof:
+def _disproof(error: StepFailedError) -> PremigrationProof:
     """The result if a copy could not be migrated ahead or kept current."""
-    return AheadProof(("; ".join((error.message, *error.details[-2:])),), {}, 0.0)
+    return PremigrationProof(("; ".join((error.message, *error.details[-2:])),), {}, 0.0)
 
 
 # Judging the results
@@ -541,7 +547,7 @@ def _sum(forecast: Sequence[PartRow]) -> float:
     return round(sum(part.seconds for part in forecast), 1)
 
 
-def choose_way(wish: CutWish, view: RehearsalView) -> tuple[CutWay | None, str]:
+def choose_way(wish: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
     """The way that a rollout will take, and why.
 
     :returns: ``None`` if the requested way was not proved, or takes longer than is allowed.

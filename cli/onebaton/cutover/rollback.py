@@ -23,20 +23,20 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     FrontEndFacts,
     Health,
-    Host,
     Node,
     NodeState,
-    Prior,
-    PriorPhase,
     Quorum,
     RaftState,
     RaftStatus,
     Server,
+    SshTarget,
     VirtualMachine,
     World,
-    Written,
+    WritesSinceCut,
     machine_of,
     majority,
     node_at,
@@ -46,48 +46,48 @@ from onebaton.ports import StandBy
 from onebaton.rollout.gates import Finding, holds_images, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import (
-    require_put_away,
+    require_stopped_and_masked,
     wait_one_vip_holder,
     wait_write_through,
     write_once,
 )
 from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.step import Site, Step, host_named, host_of
+from onebaton.rollout.steps.step import Step, StepContext, host_named, host_of
 from onebaton.waiting import Pending
 
 
 def plan_rollback(world: World) -> Plan:
     """Plan to bring the old generation back; what was written since the cut is lost."""
-    step = find_way_back(world)
+    step = choose_rollback(world)
     why = "the cut-over is taken back: its servers stop, then the old ones start on their databases"
     back = Quorum(len(step.servers), len(step.servers))
     return Plan((Transition(step, why, world.quorum, during=back, after=back),))
 
 
-def find_way_back(world: World) -> "Reinstate":
+def choose_rollback(world: World) -> "RollBack":
     """The step that takes the last cut-over back.
 
     :raises RefusedError: without a cut-over, if it is final, if an old server is not as it was
         left, or if the new leader cannot be stopped.
     """
-    prior = world.prior
-    if prior is None:
+    last_cutover = world.last_cutover
+    if last_cutover is None:
         raise RefusedError(
             f"there is no cut-over of the zone {world.zone.name!r} to take back",
             details=["none is recorded, or it was taken back already"],
             resolution="See how the zone stands: `onebaton status`.",
         )
-    if prior.phase is PriorPhase.FINAL:
+    if last_cutover.phase is CutoverPhase.FINAL:
         raise RefusedError(
             "the cut-over is final, and the old generation is given up: there is no way back",
             details=[f"the zone runs on {', '.join(s.name for s in world.zone.servers)}"],
             resolution="A dump of the old database, if there is one, can be restored by hand.",
         )
-    found = [*_unfit_to_return(world, prior), *_unstoppable(world, prior)]
+    found = [*_unfit_to_return(world, last_cutover), *_unstoppable(world, last_cutover)]
     refuse_if_any(world.zone.name, found, again="onebaton rollback")
     gone = {node.spec.name for node in world.nodes if node.state is NodeState.VANISHED}
-    stop = tuple(sorted(_new_machines(world, prior).keys() - gone))
-    return Reinstate(stop, prior.zone.servers)
+    stop = tuple(sorted(_new_machines(world, last_cutover).keys() - gone))
+    return RollBack(stop, last_cutover.zone.servers)
 
 
 def plan_finalize(world: World, size: int) -> Plan:
@@ -96,26 +96,26 @@ def plan_finalize(world: World, size: int) -> Plan:
     :param size: number of servers that the zone should have.
     :raises RefusedError: during a cut-over, or if the new zone is not complete and healthy.
     """
-    prior = world.prior
-    if prior is None:
+    last_cutover = world.last_cutover
+    if last_cutover is None:
         return Plan()
-    if prior.phase is PriorPhase.CUTTING:
+    if last_cutover.phase is CutoverPhase.CUTTING:
         raise RefusedError(
             "a cut-over is under way: nothing can be made final yet",
-            details=[f"to {prior.node}, begun and not served yet"],
+            details=[f"to {last_cutover.node}, begun and not served yet"],
             resolution="Go on with it (`onebaton rollout`), or take it back (`onebaton rollback`).",
         )
-    old = _old_nodes(world, prior)
+    old = _old_nodes(world, last_cutover)
     found = [*_not_put_away(world, old)]
     steps: list[tuple[Step, str]] = []
-    if prior.phase is PriorPhase.SERVED:
+    if last_cutover.phase is CutoverPhase.SERVED:
         seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
-        found += _incomplete(world, prior, size)
+        found += _incomplete(world, last_cutover, size)
         found += [
             holds_images(name) for name, facts in seen.items() if facts and facts.local_datastores
         ]
         why = "the new zone is complete and healthy; after this there is no way back"
-        steps.append((GiveUp(prior.zone.servers), why))
+        steps.append((Finalize(last_cutover.zone.servers), why))
     if old:
         names = tuple(node.spec.name for node in old)
         steps.append((Destroy(names), "of the generation that was given up, stopped and masked"))
@@ -124,36 +124,36 @@ def plan_finalize(world: World, size: int) -> Plan:
     return Plan(tuple(Transition(step, why, now, now, now) for step, why in steps))
 
 
-def _new_machines(world: World, prior: Prior) -> dict[str, FrontEndFacts | None]:
+def _new_machines(world: World, last_cutover: CutoverRecord) -> dict[str, FrontEndFacts | None]:
     """The new generation's machines by name, with their facts; ``None`` if they do not answer."""
     nodes = {
         node.spec.name: world.node_facts.get(node.spec.name)
         for node in world.nodes
-        if node.spec.address not in prior.addresses
+        if node.spec.address not in last_cutover.addresses
     }
-    members = (m for m in world.members if m.server.address not in prior.addresses)
+    members = (m for m in world.members if m.server.address not in last_cutover.addresses)
     return nodes | {member.host.name: member.facts for member in members}
 
 
 # What prevents taking a cut-over back
 
 
-def _unfit_to_return(world: World, prior: Prior) -> Iterator[Finding]:
+def _unfit_to_return(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
     """Old machines that are not as the cut-over left them."""
     serving = [
         name
-        for name, facts in _new_machines(world, prior).items()
-        if facts is not None and facts.oned_active and not facts.asks_nobody
+        for name, facts in _new_machines(world, last_cutover).items()
+        if facts is not None and facts.oned_active and not facts.has_no_voting_peers
     ]
     listed = {member.server.address: member.facts for member in world.members}
     seen_at = {
         server: listed.get(
             server.address, world.node_facts.get(machine_of(server, world.nodes).name)
         )
-        for server in prior.zone.servers
+        for server in last_cutover.zone.servers
     }
     # A rollback that was begun is finished by a majority of them.
-    enough = _is_begun(prior) and majority(len(seen_at)) <= sum(map(bool, seen_at.values()))
+    enough = _is_begun(last_cutover) and majority(len(seen_at)) <= sum(map(bool, seen_at.values()))
     for server, facts in seen_at.items():
         host, node = machine_of(server, world.nodes), node_at(server.address, world.nodes)
         if facts is None and enough:
@@ -169,7 +169,7 @@ def _unfit_to_return(world: World, prior: Prior) -> Iterator[Finding]:
                 "start the other old servers by hand, the new ones stopped and masked.",
             )
             continue
-        yield from _old_database(server, facts, prior)
+        yield from _old_database(server, facts, last_cutover)
         if serving and (facts.oned_active or not facts.oned_masked):
             wrong = "runs" if facts.oned_active else "is not masked"
             yield Finding(
@@ -180,35 +180,37 @@ def _unfit_to_return(world: World, prior: Prior) -> Iterator[Finding]:
             )
 
 
-def _old_database(server: Server, facts: FrontEndFacts, prior: Prior) -> Iterator[Finding]:
+def _old_database(
+    server: Server, facts: FrontEndFacts, last_cutover: CutoverRecord
+) -> Iterator[Finding]:
     way_out = "It is not what it was when it served: compare it with its dumps before it is used."
     if facts.database is None:
         yield Finding(f"the old server {server.name} has no database", "none was found", way_out)
-    elif facts.schema != prior.schema:
+    elif facts.schema != last_cutover.schema:
         yield Finding(
             f"the database of the old server {server.name} has another schema",
-            f"{facts.schema}, and it was {prior.schema}",
+            f"{facts.schema}, and it was {last_cutover.schema}",
             way_out,
         )
     elif (
-        server.id == prior.leader_id
-        and prior.cut_index is not None
-        and facts.database.last_applied < prior.cut_index
+        server.id == last_cutover.leader_id
+        and last_cutover.cut_index is not None
+        and facts.database.last_applied < last_cutover.cut_index
     ):
         yield Finding(
             f"the old leader {server.name} lacks records that it had",
-            f"{facts.database.last_applied} applied, and the cut was at {prior.cut_index}",
+            f"{facts.database.last_applied} applied, and the cut was at {last_cutover.cut_index}",
             way_out,
         )
 
 
-def _unstoppable(world: World, prior: Prior) -> Iterator[Finding]:
+def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
     """A new server that may lead and cannot be reached: it could go on beside the old ones."""
-    new = world.node_facts | _new_machines(world, prior)
-    leading = {prior.node, *(m.host.name for m in world.members if m.is_leader)}
+    new = world.node_facts | _new_machines(world, last_cutover)
+    leading = {last_cutover.node, *(m.host.name for m in world.members if m.is_leader)}
     for node in world.nodes:
         name, is_gone = node.spec.name, node.state is NodeState.VANISHED
-        if name not in leading or node.spec.address in prior.addresses or is_gone:
+        if name not in leading or node.spec.address in last_cutover.addresses or is_gone:
             continue
         # A running machine without facts may only lack MariaDB. The step tries to reach it.
         if new.get(name) is None and node.state is not NodeState.RUNNING:
@@ -223,7 +225,7 @@ def _unstoppable(world: World, prior: Prior) -> Iterator[Finding]:
 # What prevents making it final
 
 
-def _incomplete(world: World, prior: Prior, size: int) -> Iterator[Finding]:
+def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterator[Finding]:
     down = [m for m in world.members if m.health is not Health.HEALTHY]
     if world.leader is None:
         yield Finding(
@@ -250,7 +252,7 @@ def _incomplete(world: World, prior: Prior, size: int) -> Iterator[Finding]:
             f"{', '.join(world.vip_holders) or 'no machine'} holds it, {leader.host.name} leads",
             "Look at the Raft hooks in oned.conf on these machines.",
         )
-    again = [m.server.name for m in world.members if m.server.address in prior.addresses]
+    again = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
     if again:
         yield Finding(
             "servers of the old generation are in the zone",
@@ -273,18 +275,20 @@ def _not_put_away(world: World, old: tuple[Node, ...]) -> Iterator[Finding]:
             )
 
 
-def _old_nodes(world: World, prior: Prior) -> tuple[Node, ...]:
+def _old_nodes(world: World, last_cutover: CutoverRecord) -> tuple[Node, ...]:
     """The platform's nodes at the old servers' addresses, by name, without members.
 
     Once the old generation was given up, later nodes may have its addresses: they are left out if
     their database has another schema.
     """
-    places = prior.addresses - {member.server.address for member in world.members}
+    places = last_cutover.addresses - {member.server.address for member in world.members}
     there = []
     for node in sorted(world.nodes, key=lambda node: node.spec.name):
         facts = world.node_facts.get(node.spec.name)
-        is_later = facts is not None and facts.schema != prior.schema
-        if node.spec.address in places and not (prior.phase is PriorPhase.FINAL and is_later):
+        is_later = facts is not None and facts.schema != last_cutover.schema
+        if node.spec.address in places and not (
+            last_cutover.phase is CutoverPhase.FINAL and is_later
+        ):
             there.append(node)
     return tuple(there)
 
@@ -299,13 +303,13 @@ def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
 
     A database that does not answer is no error here: it may be the reason for the rollback.
     """
-    prior = world.prior
-    if prior is None or prior.cut_index is None:
+    last_cutover = world.last_cutover
+    if last_cutover is None or last_cutover.cut_index is None:
         return (NOTHING,)
-    if _is_begun(prior) and not _new_leads(world, prior):
+    if _is_begun(last_cutover) and not _new_leads(world, last_cutover):
         return ("the cut-over is being taken back already: this goes on with it",)
     try:
-        since = standby.written_since(_new_leader(world, prior), prior.cut_index)
+        since = standby.written_since(_new_leader(world, last_cutover), last_cutover.cut_index)
     except OnebatonError as error:
         return (f"what was written since the cut is unknown: {error.message}",)
     if not since.records:
@@ -320,39 +324,39 @@ def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
     return (told, f"changes lost, by table: {changes}{own}")
 
 
-def _times(since: Written) -> str:
+def _times(since: WritesSinceCut) -> str:
     if since.first_at is None or since.last_at is None:
         return ""
     first, last = (datetime.fromtimestamp(at, UTC) for at in (since.first_at, since.last_at))
     return f", from {first:%Y-%m-%d %H:%M:%S} to {last:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _is_begun(prior: Prior) -> bool:
+def _is_begun(last_cutover: CutoverRecord) -> bool:
     """Whether a rollback of the cut-over was begun."""
-    return prior.phase is PriorPhase.CUTTING and prior.served_at is not None
+    return last_cutover.phase is CutoverPhase.CUTTING and last_cutover.served_at is not None
 
 
-def _new_leads(world: World, prior: Prior) -> bool:
+def _new_leads(world: World, last_cutover: CutoverRecord) -> bool:
     """Whether a new server leads: if a rollback was killed early, they go on serving."""
-    return world.leader is not None and world.leader.server not in prior.zone.servers
+    return world.leader is not None and world.leader.server not in last_cutover.zone.servers
 
 
-def _new_leader(world: World, prior: Prior) -> Host:
+def _new_leader(world: World, last_cutover: CutoverRecord) -> SshTarget:
     """The machine of the new leader; if no server leads, the one with the newest log.
 
     :raises UnavailableError: if there is none.
     """
-    if world.leader is not None and _new_leads(world, prior):
+    if world.leader is not None and _new_leads(world, last_cutover):
         return world.leader.host
-    facts = _new_machines(world, prior)
+    facts = _new_machines(world, last_cutover)
     logs = {name: one.database for name, one in facts.items() if one is not None and one.database}
     ages = {name: (log.term, log.last_index) for name, log in logs.items()}
-    newest = max(ages, key=lambda name: ages[name], default=prior.node)
+    newest = max(ages, key=lambda name: ages[name], default=last_cutover.node)
     for node in world.nodes:
         if node.spec.name == newest:
             return node.host
     raise UnavailableError(
-        f"{prior.node} is gone",
+        f"{last_cutover.node} is gone",
         resolution="Bring its machine back: only it tells what was written since the cut.",
     )
 
@@ -364,12 +368,14 @@ def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
 
     :returns: nothing if the new generation has not served, or the rollback was begun already.
     """
-    prior = world.prior
-    if prior is None or not (prior.phase is PriorPhase.SERVED or _new_leads(world, prior)):
+    last_cutover = world.last_cutover
+    if last_cutover is None or not (
+        last_cutover.phase is CutoverPhase.SERVED or _new_leads(world, last_cutover)
+    ):
         return ()
-    leader = next(s for s in prior.zone.servers if s.id == prior.leader_id)
+    leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)
     try:
-        new = standby.machines(_new_leader(world, prior))
+        new = standby.machines(_new_leader(world, last_cutover))
         old = standby.machines(machine_of(leader, world.nodes))
     except OnebatonError as error:
         return (f"which virtual machines changed is unknown: {error.message}",)
@@ -400,7 +406,7 @@ def machines_that_stay(world: World) -> tuple[str, ...]:
     return tuple(
         f"{server.name} ({server.address}) is no node of this cluster: it stays as it is, "
         + (silent if server.name in world.unseen else "stopped and masked")
-        for server in (world.prior.zone.servers if world.prior is not None else ())
+        for server in (world.last_cutover.zone.servers if world.last_cutover is not None else ())
         if node_at(server.address, world.nodes) is None
     )
 
@@ -408,18 +414,18 @@ def machines_that_stay(world: World) -> tuple[str, ...]:
 # Taking back, by a rollback or after a cut-over that failed
 
 #: The old servers with their machines.
-OldServers = Mapping[Server, Host]
+OldServers = Mapping[Server, SshTarget]
 #: Errors that mean that a machine does not answer.
 UNSEEN = (UnavailableError, DeadlineError)
 #: Seconds between two looks at a zone that does not serve.
 LOOK_S = 0.1
 
 
-def old_servers(prior: Prior, world: World) -> OldServers:
-    return {server: host_of(world, server) for server in prior.zone.servers}
+def old_servers(last_cutover: CutoverRecord, world: World) -> OldServers:
+    return {server: host_of(world, server) for server in last_cutover.zone.servers}
 
 
-def stop_for_good(site: Site, hosts: Sequence[Host]) -> None:
+def stop_for_good(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
     """Stop and mask ``oned`` on these machines, and check that it is stopped.
 
     It is ended by SIGKILL, because a candidate ignores SIGTERM (docs/opennebula.md, "Elections"),
@@ -430,74 +436,76 @@ def stop_for_good(site: Site, hosts: Sequence[Host]) -> None:
     """
     # cut_off_leader itself checks that oned and the virtual IP are gone. The facts are only a
     # second check, because they need MariaDB, which may be what has failed.
-    on_all(hosts, lambda host: site.frontends.cut_off_leader(host, drain_s=0.0))
-    for host, facts in on_each(hosts, site.frontends.facts).items():
+    on_all(hosts, lambda host: ctx.frontends.cut_off_leader(host, drain_s=0.0))
+    for host, facts in on_each(hosts, ctx.frontends.facts).items():
         if isinstance(facts, FrontEndFacts):
-            require_put_away(host, facts)
+            require_stopped_and_masked(host, facts)
 
 
-def safeguard(site: Site, old: Sequence[Host], new: Host, *, after_s: float) -> None:
+def arm_auto_restart(
+    ctx: StepContext, old: Sequence[SshTarget], new: SshTarget, *, after_s: float
+) -> None:
     """Have the old servers start again by themselves if this run dies before a new one may lead."""
-    on_all(old, site.standby.relieve)
-    host_keys = site.standby.open_decision(new)
+    on_all(old, ctx.standby.cancel_auto_restart)
+    host_keys = ctx.standby.open_decision(new)
 
-    def prepare(host: Host) -> bool:
-        return site.standby.safeguard(host, new, host_keys=host_keys, after_s=after_s)
+    def prepare(host: SshTarget) -> bool:
+        return ctx.standby.arm_auto_restart(host, new, host_keys=host_keys, after_s=after_s)
 
     for host, answer in on_each(old, prepare).items():
         if answer is not True:
             why = answer.message if answer else f"it cannot ask {new.name} over ssh as oneadmin"
-            site.reporter.warn(
+            ctx.reporter.warn(
                 f"if this run dies in the cut-over, {host.name} stays down until the same command "
                 f"is run again: {why}"
             )
 
 
-def bring_back(site: Site, old: OldServers, leader_id: int) -> None:
+def bring_back(ctx: StepContext, old: OldServers, leader_id: int) -> None:
     """Start the old generation on its unchanged databases, and wait until it serves.
 
     :param leader_id: id of the server that led.
     :raises StepFailedError: if no majority of it can be started.
     :raises DeadlineError: if it does not serve in time.
     """
-    started = _start(site, old)
-    _end_warm_up(site, list(started), leader_id)
-    leader = site.wait_for(
+    started = _start(ctx, old)
+    _end_warm_up(ctx, list(started), leader_id)
+    leader = ctx.wait_for(
         "the old generation to elect a leader",
-        lambda: _find_leader(site, list(old)),
-        timeout_s=site.timeouts.election_s,
+        lambda: _find_leader(ctx, list(old)),
+        timeout_s=ctx.timeouts.election_s,
         interval_s=LOOK_S,
     )
-    wait_first_write(site)
-    on_each(list(started.values()), site.standby.relieve)
+    wait_first_write(ctx)
+    on_each(list(started.values()), ctx.standby.cancel_auto_restart)
     if leader in started:
-        wait_one_vip_holder(site, old[leader])
+        wait_one_vip_holder(ctx, old[leader])
     else:
         # Its machine could not be reached to stop or start it: it has been running all the time.
-        site.reporter.warn(f"{old[leader].name} leads, and its machine cannot be looked into")
+        ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be looked into")
 
 
-def wait_first_write(site: Site) -> None:
+def wait_first_write(ctx: StepContext) -> None:
     """Wait until a write goes through the virtual IP, with short pauses, as the zone is down."""
-    wait_write_through(site, "the virtual IP", site.vip_endpoint, interval_s=0.05)
+    wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint, interval_s=0.05)
 
 
-def forget(site: Site, new: Sequence[Host]) -> None:
+def forget(ctx: StepContext, new: Sequence[SshTarget]) -> None:
     """Remove the new nodes' databases, then the cut-over's record.
 
     A node that cannot be reached keeps its database, and a warning says so.
     """
-    for host, answer in on_each(new, site.standby.discard).items():
+    for host, answer in on_each(new, ctx.standby.discard).items():
         if isinstance(answer, OnebatonError):
-            site.reporter.warn(f"{host.name} keeps its copy of the zone: {answer.message}")
-    site.priors.forget()
+            ctx.reporter.warn(f"{host.name} keeps its copy of the zone: {answer.message}")
+    ctx.cutover_note.forget()
 
 
-def _start(site: Site, old: OldServers) -> OldServers:
+def _start(ctx: StepContext, old: OldServers) -> OldServers:
     """Start all old servers at the same time; return those that run now."""
     answers = on_each(
         list(old.values()),
-        lambda host: site.frontends.start(host, timeout_s=site.timeouts.start_s),
+        lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
     )
     problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
     started = {server: host for server, host in old.items() if host not in problems}
@@ -511,30 +519,30 @@ def _start(site: Site, old: OldServers) -> OldServers:
             "command again.",
         )
     for host, message in problems.items():
-        site.reporter.warn(f"{host.name} could not be started: {message}")
+        ctx.reporter.warn(f"{host.name} could not be started: {message}")
     return started
 
 
-def _end_warm_up(site: Site, started: Sequence[Server], leader_id: int) -> None:
+def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
     """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
 
     So it stands for election one election timeout later, before the others do
     (docs/opennebula.md, "Elections").
     """
-    said = _raft_statuses(site, started)
+    said = _raft_statuses(ctx, started)
     if not said or any(status.state is RaftState.LEADER for status in said.values()):
         return
     newest = max(said, key=lambda s: (said[s].log_term, said[s].log_index, s.id == leader_id))
     highest = max(status.term for status in said.values())
     try:
-        site.api.heartbeat(newest.endpoint, highest + 1)
+        ctx.api.heartbeat(newest.endpoint, highest + 1)
     except OnebatonError as error:
-        site.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
+        ctx.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
 
 
-def _find_leader(site: Site, servers: Sequence[Server]) -> Server | Pending:
+def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
     """The one server that leads; otherwise the state of each server, in words."""
-    said = _raft_statuses(site, servers)
+    said = _raft_statuses(ctx, servers)
     leaders = [server for server, status in said.items() if status.state is RaftState.LEADER]
     if len(leaders) == 1:
         return leaders[0]
@@ -545,16 +553,16 @@ def _find_leader(site: Site, servers: Sequence[Server]) -> Server | Pending:
     return Pending(", ".join(states))
 
 
-def _raft_statuses(site: Site, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
+def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
     said = {}
     for server in servers:
         with suppress(UnavailableError):
-            said[server] = site.api.raft_status(server.endpoint)
+            said[server] = ctx.api.raft_status(server.endpoint)
     return said
 
 
 @dataclass(frozen=True, slots=True)
-class Reinstate(Step):
+class RollBack(Step):
     """Take a cut-over back: stop the new servers for good, and start the old generation again.
 
     What was written since the cut is lost. The command has shown before what that is.
@@ -573,50 +581,52 @@ class Reinstate(Step):
     def __str__(self) -> str:
         return f"bring the old generation back: {_named(self.servers)}"
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Not needed without a record; refused once the cut-over is final."""
-        record = site.priors.load()
-        if record is not None and record.phase is PriorPhase.FINAL:
+        record = ctx.cutover_note.load()
+        if record is not None and record.phase is CutoverPhase.FINAL:
             raise RefusedError("the cut-over is final: the old generation was given up")
         return record is not None
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Stop the new servers, start the old ones, and forget the cut-over.
 
         The record is changed first: if this run is killed and repeated, the next one then looks at
         the old generation and not at the new one.
         """
-        record = site.priors.load()
+        record = ctx.cutover_note.load()
         if record is None:
             return
-        running = self._reached(site, world, record)
-        served_at = record.served_at or site.clock.now()
-        site.priors.save(replace(record, phase=PriorPhase.CUTTING, served_at=served_at))
-        stop_for_good(site, running)
-        site.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
-        bring_back(site, old_servers(record, world), record.leader_id)
+        running = self._reached(ctx, world, record)
+        served_at = record.served_at or ctx.clock.now()
+        ctx.cutover_note.save(replace(record, phase=CutoverPhase.CUTTING, served_at=served_at))
+        stop_for_good(ctx, running)
+        ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
+        bring_back(ctx, old_servers(record, world), record.leader_id)
         # Clients went on writing after the operator saw the list of losses, so it is shown again.
-        for line in (*lost_writes(world, site.standby), *changed_machines(world, site.standby)):
-            site.reporter.warn(line)
-        forget(site, running)
+        for line in (*lost_writes(world, ctx.standby), *changed_machines(world, ctx.standby)):
+            ctx.reporter.warn(line)
+        forget(ctx, running)
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Wait until an old server leads and only its machine holds the virtual IP."""
-        leader = site.wait_for(
+        leader = ctx.wait_for(
             "the old generation to lead",
-            lambda: site.observe().leader or Pending("no server leads"),
-            timeout_s=site.timeouts.election_s,
+            lambda: ctx.observe().leader or Pending("no server leads"),
+            timeout_s=ctx.timeouts.election_s,
         )
-        wait_one_vip_holder(site, leader.host)
+        wait_one_vip_holder(ctx, leader.host)
 
-    def _reached(self, site: Site, world: World, record: Prior) -> tuple[Host, ...]:
+    def _reached(
+        self, ctx: StepContext, world: World, record: CutoverRecord
+    ) -> tuple[SshTarget, ...]:
         """The new machines that can be reached.
 
         :raises RefusedError: if the others might go on serving the new zone.
         """
         new = tuple(host_named(world, name) for name in self.stop)
         leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
-        answers = on_each(new, site.frontends.facts)
+        answers = on_each(new, ctx.frontends.facts)
         lost = [host for host, answer in answers.items() if isinstance(answer, UNSEEN)]
         if any(host.name in leading for host in lost) or len(lost) >= majority(len(new)):
             names = ", ".join(host.name for host in lost)
@@ -629,7 +639,7 @@ class Reinstate(Step):
                 "lost; then run the same command.",
             )
         for host in lost:
-            site.reporter.warn(
+            ctx.reporter.warn(
                 f"{host.name} cannot be reached; when it comes back, stop and mask "
                 "opennebula.service there: it would depose the old leader"
             )
@@ -637,7 +647,7 @@ class Reinstate(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class GiveUp(Step):
+class Finalize(Step):
     """Make a cut-over final: the old generation cannot be brought back any more."""
 
     servers: tuple[Server, ...]
@@ -649,42 +659,42 @@ class GiveUp(Step):
     def __str__(self) -> str:
         return f"give the old generation up: {_named(self.servers)}"
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Not needed if the cut-over is final; refused before the new generation has served."""
-        record = site.priors.load()
+        record = ctx.cutover_note.load()
         if record is None:
             raise RefusedError("there was no cut-over")
-        if record.phase is PriorPhase.CUTTING:
+        if record.phase is CutoverPhase.CUTTING:
             raise RefusedError("the cut-over is not complete: finish it, or take it back")
-        return record.phase is not PriorPhase.FINAL
+        return record.phase is not CutoverPhase.FINAL
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Test a write through the virtual IP, stop the old servers again, and change the record.
 
         :raises OnebatonError: if the write fails, or an old server that can be reached does not
             stop.
         """
         old = [machine_of(server, world.nodes) for server in self.servers]
-        write_once(site, site.vip_endpoint)
-        answers = on_each(old, site.frontends.facts)
+        write_once(ctx, ctx.vip_endpoint)
+        answers = on_each(old, ctx.frontends.facts)
         silent = [h.name for h, answer in answers.items() if isinstance(answer, OnebatonError)]
-        stop_for_good(site, [host for host in old if host.name not in silent])
+        stop_for_good(ctx, [host for host in old if host.name not in silent])
         for name in silent:
-            site.reporter.warn(
+            ctx.reporter.warn(
                 f"{name} cannot be reached: if it comes back, opennebula.service must stay "
                 "masked there"
             )
         new = [member.host for member in world.members if member.host not in old]
-        for host, answer in on_each(new, site.standby.settle).items():
+        for host, answer in on_each(new, ctx.standby.settle).items():
             if isinstance(answer, OnebatonError):
-                site.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")
-        record = site.priors.load()
+                ctx.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")
+        record = ctx.cutover_note.load()
         if record is None:
             raise RefusedError(
                 "the record of the cut-over is gone",
                 resolution="Restore cutover.json under `state` from a copy.",
             )
-        site.priors.save(replace(record, phase=PriorPhase.FINAL))
+        ctx.cutover_note.save(replace(record, phase=CutoverPhase.FINAL))
 
 
 def _named(servers: Sequence[Server]) -> str:

@@ -22,7 +22,7 @@ from collections.abc import Collection, Iterator
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.model import AheadStage, NodeSpec, version_key
+from onebaton.model import NodeSpec, PremigrationStage, version_key
 from onebaton.rollout.gates import (
     Finding,
     Gate,
@@ -65,7 +65,7 @@ def catalogue_right(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             "servers of the wanted image run in the zone, on another schema than it requires",
             f"{', '.join(m.server.name for m in situation.new)}: {situation.schema}, and the "
-            f"catalogue says {situation.wanted.image.schema}",
+            f"catalogue says {situation.desired.image.schema}",
             "What the catalogue says of the image is wrong: bake it again "
             "(`onebaton bake --force`).",
         )
@@ -73,7 +73,7 @@ def catalogue_right(situation: Situation) -> Iterator[Finding]:
 
 def not_newer(situation: Situation) -> Iterator[Finding]:
     """The image's schema is not older than the zone's, as migrators cannot go back."""
-    schema, required = situation.schema, situation.wanted.image.schema
+    schema, required = situation.schema, situation.desired.image.schema
     if schema is None or any(True for _ in not_older(situation)):
         return
     if version_key(schema.local) > version_key(required.local):
@@ -86,7 +86,7 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
 
 def rehearsed(situation: Situation) -> Iterator[Finding]:
     """This change of the schema was rehearsed with this image, and not too long ago."""
-    cut, image = situation.wanted.cut, situation.wanted.image
+    cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal
     again = f"Rehearse it: `onebaton rehearse --version {image.version}`."
     if found is None:
@@ -122,7 +122,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
 
 def losses_accepted(situation: Situation) -> Iterator[Finding]:
     """Each table that loses rows was accepted by name, as a migrator may drop rows silently."""
-    cut = situation.wanted.cut
+    cut = situation.desired.cut
     if cut.rehearsal is not None:
         yield from refuse_losses(cut.rehearsal, cut.accepted)
 
@@ -141,7 +141,7 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
 
 def way_possible(situation: Situation) -> Iterator[Finding]:
     """The held stand-by is only used if the rehearsal proved that changed rows can follow."""
-    cut = situation.wanted.cut
+    cut = situation.desired.cut
     if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
             "a copy migrated ahead was not proven equal to one migrated whole",
@@ -152,7 +152,7 @@ def way_possible(situation: Situation) -> Iterator[Finding]:
 
 def short_enough(situation: Situation) -> Iterator[Finding]:
     """The time without writes stays within what is allowed."""
-    cut, found = situation.wanted.cut, situation.wanted.cut.rehearsal
+    cut, found = situation.desired.cut, situation.desired.cut.rehearsal
     outage_s = found.outage_s(situation.way) if found is not None else None
     allowed_s = allowed_outage_s(cut.max_outage_s, situation.way)
     if found is None or outage_s is None or outage_s <= allowed_s:
@@ -173,7 +173,7 @@ def short_enough(situation: Situation) -> Iterator[Finding]:
 
 def copies_in_window(situation: Situation) -> Iterator[Finding]:
     """The zone's log keeps what is written while copies are seeded and migrated."""
-    settings, found = situation.world.settings, situation.wanted.cut.rehearsal
+    settings, found = situation.world.settings, situation.desired.cut.rehearsal
     budget = situation.log_window
     if settings is None or budget is None or found is None or situation.way == "plain":
         return
@@ -207,32 +207,33 @@ CUT_GATES: tuple[Gate, ...] = (
 
 def require_continuable(situation: Situation) -> None:
     """Refuse unless the unfinished cut-over is to the wanted image, and its new node exists."""
-    refuse_if_any(situation.wanted.zone, [*_not_continuable(situation)], again="onebaton rollout")
+    refuse_if_any(situation.desired.zone, [*_not_continuable(situation)], again="onebaton rollout")
 
 
 def _not_continuable(situation: Situation) -> Iterator[Finding]:
-    prior, image = situation.world.prior, situation.wanted.image
-    if prior is None:
+    last_cutover, image = situation.world.last_cutover, situation.desired.image
+    if last_cutover is None:
         return
-    if prior.served_at is not None:
+    if last_cutover.served_at is not None:
         yield Finding(
             "the last cut-over is being taken back",
-            f"its new server {prior.node} served, and has to be stopped for good",
+            f"its new server {last_cutover.node} served, and has to be stopped for good",
             "Finish that first: `onebaton rollback`.",
         )
-    if prior.image_digest != image.digest:
+    if last_cutover.image_digest != image.digest:
         yield Finding(
             "a cut-over to another image is under way",
-            f"to {prior.image_digest} on {prior.node}, and {image.short} ({image.digest}) is "
-            "wanted",
+            f"to {last_cutover.image_digest} on {last_cutover.node}, and "
+            f"{image.short} ({image.digest}) is wanted",
             "Go on with that image (set image.version to what it was), or take the cut-over "
             "back: `onebaton rollback`.",
         )
     elif all(
-        spec.name != prior.node or situation.node_of(spec) is None for spec in situation.targets
+        spec.name != last_cutover.node or situation.node_of(spec) is None
+        for spec in situation.targets
     ):
         yield Finding(
-            f"the node that a cut-over was begun to is gone: {prior.node}",
+            f"the node that a cut-over was begun to is gone: {last_cutover.node}",
             "the platform has no such node of the wanted image",
             "Take the cut-over back: `onebaton rollback`.",
         )
@@ -243,12 +244,12 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
 
 def finish_cut(situation: Situation) -> Choice | None:
     """Finish a cut-over that was begun before anything else."""
-    prior = situation.world.prior
-    if prior is None or not situation.cutting:
+    last_cutover = situation.world.last_cutover
+    if last_cutover is None or not situation.cutting:
         return None
-    way: CutWay = "plain" if prior.way == "plain" else "stand-by"
+    way: CutWay = "plain" if last_cutover.way == "plain" else "stand-by"
     return (
-        CutOver(prior.node, way, _completed(situation, prior.node)),
+        CutOver(last_cutover.node, way, _completed(situation, last_cutover.node)),
         "an earlier run began it: it is finished, or taken back if that is impossible",
     )
 
@@ -256,7 +257,7 @@ def finish_cut(situation: Situation) -> Choice | None:
 def provision_all(situation: Situation) -> Choice | None:
     """Make all new nodes before the cut, so that the new zone soon has more than one server."""
     return provision(
-        situation, situation.targets, f"runs {situation.wanted.image.version}, outside of the zone"
+        situation, situation.targets, f"runs {situation.desired.image.version}, outside of the zone"
     )
 
 
@@ -276,7 +277,8 @@ def prepare(situation: Situation) -> Choice | None:
         return None
     return (
         Prepare(source_name(situation, _first(situation)), targets),
-        f"migrated to schema {situation.wanted.image.schema} while the zone serves, and kept level",
+        f"migrated to schema {situation.desired.image.schema} while the zone serves, and kept "
+        "level",
     )
 
 
@@ -297,8 +299,8 @@ def cut(situation: Situation) -> Choice | None:
     others = _completed(situation, first.name) if situation.way == "stand-by" else ()
     return (
         CutOver(first.name, situation.way, others),
-        f"servers of schema {situation.schema} and of {situation.wanted.image.schema} cannot serve "
-        "one zone; the old ones are kept, stopped and masked",
+        f"servers of schema {situation.schema} and of {situation.desired.image.schema} cannot "
+        "serve one zone; the old ones are kept, stopped and masked",
     )
 
 
@@ -328,5 +330,5 @@ def _completed(situation: Situation, first: str) -> tuple[str, ...]:
         and (facts := situation.facts_of(spec)) is not None
         and facts.ahead is not None
         and facts.ahead.warm is not None
-        and stage_of(facts) in (AheadStage.MIGRATED, AheadStage.HELD)
+        and stage_of(facts) in (PremigrationStage.MIGRATED, PremigrationStage.HELD)
     )

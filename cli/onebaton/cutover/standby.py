@@ -2,8 +2,8 @@
 
 The next release runs on its migrated copy before the cut-over, but cannot lead or reach the zone.
 At the cut it only needs the last records and its real server list (docs/opennebula.md, "The held
-stand-by"). :mod:`~onebaton.cutover.ahead_copy` keeps the copy current, ``held.sh`` says what keeps
-``oned`` harmless, and ``decision.sh`` which generation serves if the run that cuts over dies.
+stand-by"). :mod:`~onebaton.cutover.premigration` keeps the copy current, ``held.sh`` says what
+keeps ``oned`` harmless, and ``decision.sh`` which generation serves if the run that cuts over dies.
 """
 
 import base64
@@ -16,28 +16,28 @@ from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
-from onebaton.cutover.ahead_copy import ZONES, AheadCopy, count_rows, require_rows_kept
 from onebaton.cutover.migrator import Migrator
 from onebaton.cutover.new_nodes import AGAIN, LONG_TIMEOUT_S, SHORT_TIMEOUT_S, NewNodes, body_of
+from onebaton.cutover.premigration import ZONES, Premigration, count_rows, require_rows_kept
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
-    AheadStage,
     Batch,
-    Host,
     LogPosition,
     OnedbRun,
+    PremigrationStage,
     RaftStatus,
     Secret,
     Server,
+    SshTarget,
     VirtualMachine,
-    Written,
+    WritesSinceCut,
 )
 from onebaton.node import object_xml, oned_conf, raft_log
 from onebaton.node.mariadb import Rows, Session, sql, standby_names
 from onebaton.zone import api
 from onebaton.zone.api import FailedCallError, OneZone
 
-#: The file on a node that holds its ``AheadStage``.
+#: The file on a node that holds its ``PremigrationStage``.
 STAGE_FILE = "/var/lib/onebaton/ahead"
 #: For one request to the held ``oned``.
 ASK_TIMEOUT_S = 5.0
@@ -75,15 +75,15 @@ class SshStandBy:
         self._session = session
         self._warn = warn
         self._accepted = accepted
-        #: Statements that write the real server list, made before :meth:`loosen` locked its table.
-        self._real_lists: dict[Host, str] = {}
+        #: Statements that write the real server list, made before :meth:`unfence` locked its table.
+        self._real_lists: dict[SshTarget, str] = {}
         #: Whether a node's last batch changed the zone's row, so that such a statement may be old.
-        self._is_zone_changed: dict[Host, bool] = {}
-        self._migrators: dict[Host, Migrator] = {}
+        self._is_zone_changed: dict[SshTarget, bool] = {}
+        self._migrators: dict[SshTarget, Migrator] = {}
 
     # The copy
 
-    def begin(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         names = self._names
         text = shell.script(
             "cutover/set_aside.sh",
@@ -99,11 +99,11 @@ class SshStandBy:
             run = copy.upgrade()
             copy.try_out()
             copy.make_ready()
-        self.set_stage(host, AheadStage.MIGRATED)
+        self.set_stage(host, PremigrationStage.MIGRATED)
         return run
 
     def follow(
-        self, source: Host, host: Host, *, up_to: int | None = None, timeout_s: float
+        self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
         with self._both(source, host, timeout_s) as (asked, copy):
             records = raft_log.ship(
@@ -119,7 +119,7 @@ class SshStandBy:
         return Batch(records, rows, reached, migrator_s)
 
     @contextmanager
-    def prime(self, source: Host, host: Host, *, timeout_s: float) -> Iterator[None]:
+    def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:
         with ExitStack() as primed:
             with self._both(source, host, timeout_s) as (asked, copy):
                 migrator = primed.enter_context(copy.start_migrator())
@@ -129,22 +129,22 @@ class SshStandBy:
             primed.callback(self._migrators.pop, host, None)
             yield
 
-    def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
+    def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
         with self._both(source, host, LONG_TIMEOUT_S) as (asked, copy):
             return copy.differing_rows(asked)
 
-    def warm_checksums(self, host: Host) -> tuple[LogPosition, dict[str, int | None]]:
+    def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
         return raft_log.of_one(self._nodes.open_database(host, self._names.warm))
 
-    def _copy(self, host: Host, timeout_s: float) -> AbstractContextManager[AheadCopy]:
-        return AheadCopy.open(
+    def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
+        return Premigration.open(
             self._nodes, host, self._names, timeout_s=timeout_s, accepted=self._accepted
         )
 
     @contextmanager
     def _both(
-        self, source: Host, host: Host, timeout_s: float
-    ) -> Iterator[tuple[Session, AheadCopy]]:
+        self, source: SshTarget, host: SshTarget, timeout_s: float
+    ) -> Iterator[tuple[Session, Premigration]]:
         """Connect to a source's database and to a copy."""
         with (
             self._nodes.own(source).session(timeout_s=timeout_s) as asked,
@@ -152,7 +152,7 @@ class SshStandBy:
         ):
             yield asked, copy
 
-    def _require_level(self, host: Host, session: Session, reached: LogPosition) -> None:
+    def _require_level(self, host: SshTarget, session: Session, reached: LogPosition) -> None:
         names = self._names
         rows = session.rows(
             f"USE `{names.migrated}`;{raft_log.POSITION_SQL};\nUSE `{names.warm}`",
@@ -172,39 +172,41 @@ class SshStandBy:
 
     # The stage, and the node's own database
 
-    def stage(self, host: Host) -> AheadStage | None:
+    def stage(self, host: SshTarget) -> PremigrationStage | None:
         """The node's stage; ``None`` if nothing was begun there."""
         look = f"cat {STAGE_FILE} 2>/dev/null || true"
         text = self._nodes.run(host, look, "reading the stage").strip()
-        return AheadStage(text) if text else None
+        return PremigrationStage(text) if text else None
 
-    def set_stage(self, host: Host, stage: AheadStage) -> None:
+    def set_stage(self, host: SshTarget, stage: PremigrationStage) -> None:
         """Write the node's stage durably."""
         text = f"{shell.script('cutover/databases.sh')}put {STAGE_FILE} <<< {stage.value}"
         self._nodes.run(host, text, "writing the stage")
 
-    def list_alone(self, host: Host, *, server: Server) -> None:
+    def list_alone(self, host: SshTarget, *, server: Server) -> None:
         self._write_list(host, (server,), enabled=True)
 
-    def _write_list(self, host: Host, servers: Sequence[Server], *, enabled: bool) -> None:
+    def _write_list(self, host: SshTarget, servers: Sequence[Server], *, enabled: bool) -> None:
         # This is safe while oned runs: it reads the list only when it stands for election.
         own = self._nodes.own(host)
         statement = object_xml.statement(own, servers, enabled=enabled)
         own.rows(statement, what="writing the server list", timeout_s=SHORT_TIMEOUT_S)
 
-    def upgrade(self, host: Host, *, source: Host | None = None, timeout_s: float) -> OnedbRun:
+    def upgrade(
+        self, host: SshTarget, *, source: SshTarget | None = None, timeout_s: float
+    ) -> OnedbRun:
         run = self._nodes.upgrade(host, self._names.migrated, way="once", timeout_s=timeout_s)
         if source is not None:
             before, after = (self._count_rows(one) for one in (source, host))
             require_rows_kept(before, after, self._accepted, host)
         return run
 
-    def _count_rows(self, host: Host) -> dict[str, int]:
+    def _count_rows(self, host: SshTarget) -> dict[str, int]:
         own = self._nodes.own(host)
         ask = partial(own.rows, what="counting rows", timeout_s=LONG_TIMEOUT_S)
         return count_rows(ask, own.name)
 
-    def written_since(self, host: Host, index: int) -> Written:
+    def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         records, times, objects, purged = 0, [], Counter[str](), False
         with self._nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
             while rows := _records_after(session, index):
@@ -214,7 +216,7 @@ class SshStandBy:
                 times += [float(timestamp) for _, timestamp, _ in rows if int(timestamp) > 0]
                 objects.update(_table_of(sqlcmd) for _, _, sqlcmd in rows)
         del objects[_COUNTERS]
-        return Written(
+        return WritesSinceCut(
             records,
             min(times, default=None),
             max(times, default=None),
@@ -222,7 +224,7 @@ class SshStandBy:
             purged,
         )
 
-    def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
+    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
         statement = sql("cutover/virtual_machines.sql", done=api.DONE)
         rows = self._nodes.own(host).rows(
             statement, what="reading the virtual machines", timeout_s=LONG_TIMEOUT_S
@@ -236,7 +238,7 @@ class SshStandBy:
 
     def hold(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server: Server,
         election_timeout_ms: int,
@@ -244,10 +246,10 @@ class SshStandBy:
         timeout_s: float,
     ) -> bool:
         stage = self.stage(host)
-        if stage not in (AheadStage.MIGRATED, AheadStage.HELD):
+        if stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
             problem = (
                 f"oned on {host.name} was let go already and is not held again"
-                if stage is AheadStage.RELEASED
+                if stage is PremigrationStage.RELEASED
                 else f"{host.name} has no migrated copy to hold oned on"
             )
             raise RefusedError(problem, resolution=AGAIN)
@@ -277,11 +279,11 @@ class SshStandBy:
                 timeout_ms=f"{timeout_s * 1000:.0f}",
             )
             nodes.start_fenced(host, text, timeout_s=timeout_s)
-        self.set_stage(host, AheadStage.HELD)
+        self.set_stage(host, PremigrationStage.HELD)
         return not runs
 
-    def held_status(self, host: Host) -> RaftStatus | None:
-        door = NodeDoor(self._nodes, host)
+    def held_status(self, host: SshTarget) -> RaftStatus | None:
+        door = SshRpcTransport(self._nodes, host)
         try:
             return OneZone(self._session(), post=door.post).raft_status(door.endpoint)
         except UnavailableError:
@@ -289,18 +291,18 @@ class SshStandBy:
                 raise
             return None
 
-    def heartbeat(self, host: Host, term: int) -> None:
-        door = NodeDoor(self._nodes, host)
+    def heartbeat(self, host: SshTarget, term: int) -> None:
+        door = SshRpcTransport(self._nodes, host)
         OneZone(self._session(), post=door.post).heartbeat(door.endpoint, term)
 
-    def loosen(self, host: Host, *, server: Server) -> None:
+    def unfence(self, host: SshTarget, *, server: Server) -> None:
         own = self._nodes.own(host)
         self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
         text = shell.script("cutover/loosen.sh", server=server.known_as, database=own.name)
         self._nodes.run(host, text, "taking the fence away")
 
-    def release(self, host: Host, *, server: Server) -> None:
+    def release(self, host: SshTarget, *, server: Server) -> None:
         own = self._nodes.own(host)
         statement = self._real_lists.pop(host, None)
         if statement is None or self._is_zone_changed.get(host):
@@ -314,16 +316,18 @@ class SshStandBy:
             text = f"{shell.script('node/unit.sh')}start_web_services"
             self._nodes.run(host, text, "starting web services")
 
-    def start(self, host: Host) -> None:
+    def start(self, host: SshTarget) -> None:
         start = shell.script("node/start.sh", address=host.address)
         self._nodes.run(host, f"{_DECISION}decide_released\n{start}", "starting oned")
 
     # Which generation serves if the run dies
 
-    def open_decision(self, host: Host) -> str:
+    def open_decision(self, host: SshTarget) -> str:
         return self._nodes.run(host, f"{_DECISION}open_decision", "preparing the cut-over")
 
-    def safeguard(self, old: Host, new: Host, *, host_keys: str, after_s: float) -> bool:
+    def arm_auto_restart(
+        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+    ) -> bool:
         ssh_port = self._nodes.ssh_port
         return_script = shell.script(
             "cutover/return.sh",
@@ -343,23 +347,23 @@ class SshStandBy:
         said = self._nodes.run(old, text, "preparing its return", stdin=host_keys)
         return said.strip() == "answered"
 
-    def relieve(self, old: Host) -> None:
+    def cancel_auto_restart(self, old: SshTarget) -> None:
         self._nodes.run(old, f"{_DECISION}relieve", "taking its return back")
 
-    def give_up(self, host: Host) -> None:
+    def give_up(self, host: SshTarget) -> None:
         self._nodes.run(host, f"{_DECISION}give_up", "giving the cut-over up")
 
-    def is_given_up(self, host: Host) -> bool:
+    def is_given_up(self, host: SshTarget) -> bool:
         look = "cat /var/lib/onebaton-cut/decision 2>/dev/null || true"
         return self._nodes.run(host, look, "looking at what was decided").strip() == "given-up"
 
     # The end
 
-    def mark_complete(self, host: Host) -> None:
+    def mark_complete(self, host: SshTarget) -> None:
         text = f"rm -f {STAGE_FILE}; sync {PurePosixPath(STAGE_FILE).parent}"
         self._nodes.run(host, text, "removing the stage")
 
-    def settle(self, host: Host) -> None:
+    def settle(self, host: SshTarget) -> None:
         names, user = self._names, self._nodes.database.user
         text = shell.script(
             "cutover/settle.sh", user=user, warm=names.warm, notes=names.notes, batch=names.batch
@@ -367,7 +371,7 @@ class SshStandBy:
         what = "taking away what only the cut-over needed"
         self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)
 
-    def discard(self, host: Host) -> None:
+    def discard(self, host: SshTarget) -> None:
         names = self._names
         text = shell.script(
             "cutover/discard.sh",
@@ -401,14 +405,14 @@ def _table_of(sqlcmd: str) -> str:
     return found[1].decode() if found else _COUNTERS
 
 
-class NodeDoor:
+class SshRpcTransport:
     """Sends requests to a node's API from the node itself (``OneZone`` takes its ``post``).
 
     :ivar endpoint: names the API in messages.
     :ivar reached: whether ssh reached the node, even if ``oned`` did not answer.
     """
 
-    def __init__(self, nodes: NewNodes, host: Host) -> None:
+    def __init__(self, nodes: NewNodes, host: SshTarget) -> None:
         self._nodes = nodes
         self._host = host
         self.endpoint = f"http://{host.name}:{nodes.port}/RPC2"
@@ -444,21 +448,23 @@ def is_held(seen: Mapping[str, str], token: str) -> bool:
     )
 
 
-def hooks_in(conf: str, host: Host, server_id: int, election_timeout_ms: int) -> tuple[str, ...]:
+def hooks_in(
+    conf: str, host: SshTarget, server_id: int, election_timeout_ms: int
+) -> tuple[str, ...]:
     """Paths at which ``oned`` may find the commands of Raft's hooks.
 
     :param conf: sections of its ``oned.conf``.
     :raises StepFailedError: if its server id or election timeout is not the expected one.
     """
     settings = oned_conf.settings(conf, file="oned.conf")
-    wanted = (str(server_id), str(election_timeout_ms))
+    desired = (str(server_id), str(election_timeout_ms))
     found = (settings.get("FEDERATION/SERVER_ID"), settings.get("RAFT/ELECTION_TIMEOUT_MS"))
-    if found != wanted:
+    if found != desired:
         raise StepFailedError(
             f"oned.conf of {host.name} is not the one to be held",
             details=[
-                f"SERVER_ID {found[0]} instead of {wanted[0]}",
-                f"ELECTION_TIMEOUT_MS {found[1]} instead of {wanted[1]}",
+                f"SERVER_ID {found[0]} instead of {desired[0]}",
+                f"ELECTION_TIMEOUT_MS {found[1]} instead of {desired[1]}",
             ],
             resolution=AGAIN,
         )

@@ -1,7 +1,7 @@
 """A rehearsal on a new node over ssh: the next release runs on copies of the zone's database.
 
 ``onedb`` and ``oned`` are tried on a copy that is migrated whole. A second copy shows whether one
-can be migrated ahead of a cut-over and kept current in batches (:mod:`ahead_copy`). It is first
+can be migrated ahead of a cut-over and kept current in batches (:mod:`premigration`). It is first
 migrated without a sample of its rows. Batches then bring over the sample, some rows that did not
 change, and all that changed meanwhile. The result must equal the first copy, table by table. It
 does not if the migrator uses one row to write another one.
@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.cutover.ahead_copy import VERSIONS, AheadCopy, Table, delete_sql
 from onebaton.cutover.new_nodes import NewNodes, body_of
+from onebaton.cutover.premigration import VERSIONS, Premigration, Table, delete_sql
 from onebaton.errors import StepFailedError
-from onebaton.model import Host, OnedbRun, Secret
+from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import derive_name, proof_names, sql
 from onebaton.node.raft_log import Contents, contents_of
@@ -77,7 +77,7 @@ _DOCUMENTS = "document_pool"
 
 
 @dataclass(frozen=True, slots=True)
-class AheadProof:
+class PremigrationProof:
     """Whether a copy migrated ahead equals one that is migrated whole at the same log index.
 
     :param differing: tables that differ, in order, each with the difference; empty if equal.
@@ -102,7 +102,7 @@ class Migrations:
         self._copy = derive_name(self._warm, "_rehearsal")
         self._names = proof_names(self._warm)
 
-    def clear(self, host: Host) -> bool:
+    def clear(self, host: SshTarget) -> bool:
         """Remove what a rehearsal left, but not the seeded database; say whether there was any."""
         names = self._names
         text = shell.script(
@@ -115,27 +115,27 @@ class Migrations:
         what = "clearing away a rehearsal"
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
 
-    def database_bytes(self, host: Host) -> int:
+    def database_bytes(self, host: SshTarget) -> int:
         """Size of a machine's OpenNebula database on its disk; 0 if there is none."""
         text = shell.script("cutover/database_size.sh", database=self._warm)
         said = self._nodes.run(host, text, "measuring the database")
         return max(int(size) for size in said.split())
 
-    def ask_version(self, host: Host) -> tuple[int, list[str]]:
+    def ask_version(self, host: SshTarget) -> tuple[int, list[str]]:
         """Exit status and output of ``onedb version`` for the seeded database."""
         said = self._nodes.run(host, shell.script("cutover/ask_version.sh"), "asking onedb version")
         status, *lines = said.splitlines()
         return int(status), [line for line in lines if line]
 
-    def copy(self, host: Host, *, timeout_s: float) -> None:
+    def copy(self, host: SshTarget, *, timeout_s: float) -> None:
         """Make a new copy, to be migrated whole."""
         self._begin(host)
         self._nodes.copy_database(host, self._warm, self._copy, timeout_s=timeout_s)
 
-    def contents(self, host: Host) -> Contents:
+    def contents(self, host: SshTarget) -> Contents:
         return contents_of(self._nodes.open_database(host, self._copy))
 
-    def secret_files(self, host: Host) -> Mapping[str, str]:
+    def secret_files(self, host: SshTarget) -> Mapping[str, str]:
         """SHA-256 of each file in ``/var/lib/one/.one``, by its path there."""
         text = """cd /var/lib/one/.one 2>/dev/null || exit 0
 find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
@@ -143,16 +143,16 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         pairs = [line.split(maxsplit=1) for line in said.splitlines()]
         return {name: digest for digest, name in pairs}
 
-    def upgrade(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def upgrade(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         """Run ``onedb upgrade`` on the copy; a failure is returned, not raised."""
         return self._nodes.onedb(host, "upgrade --no-backup -v", self._copy, timeout_s=timeout_s)
 
-    def fsck(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def fsck(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         """Run ``onedb fsck`` on the copy without repairs; a failure is returned, not raised."""
         # Without --dry it would dump the database first, with its password on a command line.
         return self._nodes.onedb(host, "fsck --dry -v", self._copy, timeout_s=timeout_s)
 
-    def start_fenced(self, host: Host, *, outside: str, timeout_s: float) -> float:
+    def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
         """Start ``oned`` on the copy, alone and cut off from the network.
 
         :param outside: an address to test the fence with: it must not be reached.
@@ -171,7 +171,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         return int(said.strip().removeprefix("ms=")) / 1000
 
     def read_pools(
-        self, host: Host, session: Secret, tables: Mapping[str, int]
+        self, host: SshTarget, session: Secret, tables: Mapping[str, int]
     ) -> Mapping[str, int]:
         """Read every pool that has a table, through the fenced ``oned``.
 
@@ -197,7 +197,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             )
         return answered
 
-    def migrate_ahead(self, host: Host, *, timeout_s: float) -> int:
+    def migrate_ahead(self, host: SshTarget, *, timeout_s: float) -> int:
         """Make a second copy without a sample of the rows, and migrate it.
 
         From now until :meth:`clear`, triggers note which rows of the seeded database change.
@@ -206,7 +206,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         :raises StepFailedError: if the migrator fails.
         """
         self._begin(host)
-        with AheadCopy.open(self._nodes, host, self._names, timeout_s=timeout_s) as copy:
+        with Premigration.open(self._nodes, host, self._names, timeout_s=timeout_s) as copy:
             tables = [table for table in copy.note_changes() if table.name not in NO_SAMPLE]
             copy.duplicate()
             self._sample(copy, tables, limit=SAMPLE, offset=1)
@@ -222,7 +222,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             copy.make_ready()
         return sum(held_back.values())
 
-    def prove_ahead(self, host: Host, *, timeout_s: float) -> AheadProof:
+    def prove_ahead(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         """Complete that copy in batches, and compare it with the one that was migrated whole.
 
         The whole one has to be copied after :meth:`migrate_ahead`, and the zone's log must not have
@@ -232,7 +232,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         """
         names = self._names
         rows = Counter[str]()
-        with AheadCopy.open(self._nodes, host, names, timeout_s=timeout_s) as copy:
+        with Premigration.open(self._nodes, host, names, timeout_s=timeout_s) as copy:
             for limit in (SAMPLE, LAST_SAMPLE):
                 self._sample(copy, copy.tables(), limit=limit, offset=0)
                 copy.make_ready()
@@ -243,13 +243,15 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             self._nodes.open_database(host, name) for name in (names.migrated, self._copy)
         )
         found = differences(contents_of(ahead), contents_of(whole))
-        return AheadProof(tuple(found), dict(sorted(rows.items())), seconds)
+        return PremigrationProof(tuple(found), dict(sorted(rows.items())), seconds)
 
-    def _begin(self, host: Host) -> None:
+    def _begin(self, host: SshTarget) -> None:
         text = shell.script("cutover/trial_begin.sh", copy=self._copy)
         self._nodes.run(host, text, "beginning a rehearsal")
 
-    def _sample(self, copy: AheadCopy, tables: Sequence[Table], *, limit: int, offset: int) -> None:
+    def _sample(
+        self, copy: Premigration, tables: Sequence[Table], *, limit: int, offset: int
+    ) -> None:
         statements = [
             sample_sql(self._names.notes, self._warm, table, limit=limit, offset=offset)
             for table in tables
@@ -258,7 +260,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         if statements:
             copy.session.rows(";\n".join(statements), what="choosing a sample of rows")
 
-    def _pool(self, host: Host, session: Secret, method: str, arguments: Sequence[int]) -> int:
+    def _pool(self, host: SshTarget, session: Secret, method: str, arguments: Sequence[int]) -> int:
         """Number of objects in the fenced ``oned``'s answer for a pool."""
         body = encode(f"one.{method}", (session.reveal(), *arguments))
         answer = self._nodes.ask(host, body, timeout_s=LONG_TIMEOUT_S)

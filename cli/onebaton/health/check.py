@@ -20,7 +20,7 @@ from onebaton.model import (
     Unknown,
 )
 from onebaton.rollout.gates import Finding
-from onebaton.rollout.progress import AT_REST, UnderWay
+from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
 
 T = TypeVar("T")
@@ -57,7 +57,7 @@ class Diagnosis:
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class DoctorInputs:
     """What the checks judge: a zone as it was seen, and what a rollout would make of it.
 
     :param monitored_at: where hypervisors are to send their monitoring.
@@ -70,7 +70,7 @@ class Case:
     monitored_at: str
     hook: RaftHook
     baked: bool = True
-    under_way: UnderWay = AT_REST
+    under_way: PendingChanges = AT_REST
 
     @property
     def members(self) -> tuple[Member, ...]:
@@ -136,12 +136,12 @@ def unknown(names: Iterable[str], reason: str) -> Iterator[Result]:
         yield Result(Verdict.UNKNOWN, who, reason or "no answer", way_out)
 
 
-def others_unknown(case: Case, known: Iterable[str], reason: str) -> Iterator[Result]:
+def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Result]:
     """Report all members whose machines are not among those known."""
     yield from unknown([m.host.name for m in case.members if m.host.name not in known], reason)
 
 
-def not_examined(case: Case) -> Iterator[Result]:
+def not_examined(case: DoctorInputs) -> Iterator[Result]:
     """Report members whose machines could not be examined."""
     examinations = case.checkup.examinations
     found = {
@@ -151,7 +151,7 @@ def not_examined(case: Case) -> Iterator[Result]:
     yield from unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 
-Look = Callable[[Case], Iterator[Result]]
+Look = Callable[[DoctorInputs], Iterator[Result]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +169,7 @@ class Check:
     blocks: bool
     look: Look
 
-    def diagnose(self, case: Case) -> Iterator[Diagnosis]:
+    def diagnose(self, case: DoctorInputs) -> Iterator[Diagnosis]:
         """Everything that is wrong or unknown; if nothing is, what was seen."""
         results = list(self.look(case))
         problems = [one for one in results if one.verdict is not Verdict.OK]

@@ -7,8 +7,8 @@ from onebaton.errors import OnebatonError
 from onebaton.model import (
     ConfigChange,
     Examination,
-    Host,
     Member,
+    SshTarget,
     Transients,
     Undecided,
     Unknown,
@@ -20,7 +20,7 @@ from onebaton.ports import Clock, ZoneApi
 #: Of active VMs and of images, at most this many each are looked at.
 TRANSIENTS_LIMIT = 5000
 #: Examines machines; the result has, by name, what was found or why nothing was.
-Examine = Callable[[Sequence[Host]], Mapping[str, Examination | Unknown]]
+Examine = Callable[[Sequence[SshTarget]], Mapping[str, Examination | Unknown]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class Checkup:
         """The changes of configuration files that new nodes take over, a line each."""
         if isinstance(self.changes, Unknown):
             return (f"it is unknown what, because {self.changes.reason}",)
-        return tuple(str(one) for one in self.changes if not one.misfit)
+        return tuple(str(one) for one in self.changes if not one.conflict)
 
     @property
     def lost(self) -> tuple[str, ...]:
@@ -69,7 +69,7 @@ class Checkup:
         return tuple(f"new nodes will lack {one}" for one in self.undecided if not one.problem)
 
 
-def check_up(
+def collect_checkup(
     api: ZoneApi,
     examine: Examine,
     world: World,

@@ -2,16 +2,16 @@
 
 A rollout has conditions of its own, its gates (:mod:`onebaton.rollout.gates`). A check calls the
 gate instead of repeating its condition, and adds what the gate does not look at. A rollout is also
-refused for any blocker that no gate found (:func:`in_the_way`).
+refused for any blocker that no gate found (:func:`find_blockers`).
 """
 
 from dataclasses import dataclass, replace
 
 from onebaton.health import machine_checks, zone_checks
 from onebaton.health.check import (
-    Case,
     Check,
     Diagnosis,
+    DoctorInputs,
     Verdict,
     busy_members,
 )
@@ -19,7 +19,7 @@ from onebaton.model import (
     World,
 )
 from onebaton.rollout.gates import Finding
-from onebaton.rollout.situation import Situation, Wanted
+from onebaton.rollout.situation import DesiredState, Situation
 
 # The zone and its servers
 
@@ -44,32 +44,32 @@ CHECKS = [
 ]
 
 
-def diagnose(case: Case) -> tuple[Diagnosis, ...]:
+def diagnose(case: DoctorInputs) -> tuple[Diagnosis, ...]:
     """Run all checks: at least one diagnosis of each, in their order."""
     return tuple(found for check in CHECKS for found in check.diagnose(case))
 
 
-def spared(wanted: Wanted, world: World) -> World | None:
+def without_busy_members(desired: DesiredState, world: World) -> World | None:
     """The world without members that an interrupted step was changing.
 
     When the command is run again, that step begins by repairing them.
 
     :returns: ``None`` during a change of leader, which is finished first, without a doctor.
     """
-    situation = Situation(wanted, world)
+    situation = Situation(desired, world)
     if situation.cutting or situation.leader is None or world.stalled_leader is not None:
         return None
     busy_with = busy_members(situation)
     return replace(world, members=tuple(m for m in world.members if m not in busy_with))
 
 
-def in_the_way(case: Case) -> tuple[Finding, ...]:
+def find_blockers(case: DoctorInputs) -> tuple[Finding, ...]:
     """What a rollout has to wait for and no gate found: a plan asks its gates by itself.
 
     What is unknown counts only if nothing was begun: in the middle of a rollout, machines boot and
     servers are stopped.
 
-    :param case: with the world that :func:`spared` returns.
+    :param case: with the world that :func:`without_busy_members` returns.
     """
     listed = {member.host.name for member in case.members}
     others = [node for node in case.situation.world.nodes if node.spec.name not in listed]

@@ -1,8 +1,8 @@
 """Drift: what is not as the configuration says, although no rollout is under way.
 
-:func:`look_closer` reads what an observation does not contain; the rest compares what was seen with
-what is wanted. What cannot be seen is a difference too: a machine that does not answer may be in
-any state.
+:func:`collect_drift_inputs` reads what an observation does not contain; the rest compares what was
+seen with what is wanted. What cannot be seen is a difference too: a machine that does not answer
+may be in any state.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,11 +14,11 @@ from onebaton.health.evidence import ENABLE_UNIT, against, differing, stays_down
 from onebaton.model import (
     UNKNOWN_SCHEMA,
     Health,
-    Host,
     Member,
     Node,
     NodeState,
     RaftStatus,
+    SshTarget,
     Undecided,
     Unknown,
     Vip,
@@ -26,11 +26,11 @@ from onebaton.model import (
     short_name,
     version_key,
 )
-from onebaton.node.facts import Configurations, Configured
+from onebaton.node.facts import Configurations, NodeConfiguration
 from onebaton.parallel import on_each
 from onebaton.ports import Platform, ZoneApi
-from onebaton.rollout.progress import UnderWay, not_at_rest
-from onebaton.rollout.situation import Situation, Wanted, parked
+from onebaton.rollout.progress import PendingChanges, not_at_rest
+from onebaton.rollout.situation import DesiredState, Situation, parked
 
 #: Place, expected, found and way back, as in :class:`Drift`.
 Deviation = tuple[str, str, str, str]
@@ -64,8 +64,8 @@ class DriftView:
 
 
 @dataclass(frozen=True)
-class Sight:
-    """What was seen, and what it is compared with; :func:`look_closer` adds what it reads.
+class DriftInputs:
+    """What was seen, and what it is compared with; :func:`collect_drift_inputs` adds what it reads.
 
     :param monitored_at: where hypervisors are to send their monitoring.
     :param unbaked: why there is no wanted image; empty if there is one.
@@ -82,7 +82,7 @@ class Sight:
     :param has_inventory: the configuration has that section; without it, these are only warnings.
     """
 
-    wanted: Wanted
+    desired: DesiredState
     world: World
     vip: Vip
     monitored_at: str
@@ -90,7 +90,7 @@ class Sight:
     channel: str | None
     revoked: Mapping[str, str]
     settings: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
-    configured: Mapping[str, Configured | Unknown] = field(default_factory=dict)
+    configured: Mapping[str, NodeConfiguration | Unknown] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
     strangers: Mapping[str, str] = field(default_factory=dict)
     undecided: tuple[Undecided, ...] = ()
@@ -98,13 +98,13 @@ class Sight:
 
     @cached_property
     def situation(self) -> Situation:
-        return Situation(self.wanted, self.world)
+        return Situation(self.desired, self.world)
 
     @cached_property
     def slot(self) -> str:
         """The generation that most servers belong to."""
         at = [member.server.address for member in self.world.members]
-        slots = self.wanted.slots
+        slots = self.desired.slots
         return min(slots, key=lambda slot: (-sum(address in slots[slot] for address in at), slot))
 
     @property
@@ -115,24 +115,24 @@ class Sight:
                 yield member, member.node
 
 
-def members(sight: Sight) -> Iterator[Deviation]:
-    wanted, world = sight.wanted, sight.world
-    zone = f"zone {wanted.zone}"
+def members(sight: DriftInputs) -> Iterator[Deviation]:
+    desired, world = sight.desired, sight.world
+    zone = f"zone {desired.zone}"
     if not world.zone.enabled:
         yield zone, "enabled", "disabled", "Enable it: `onezone enable`, as oneadmin."
     if world.leader is None:
         found = ", ".join(m.server.name for m in world.members if m.is_leader) or "none"
         way_back = "Look at `onebaton doctor`: it says what keeps the servers from an election."
         yield zone, "one server that leads", found, way_back
-    if len(world.members) != wanted.size:
+    if len(world.members) != desired.size:
         found = f"{len(world.members)}: {', '.join(m.server.name for m in world.members)}"
         way_back = "`onebaton rollout` brings it to its size; or correct zone.size."
-        yield zone, f"{wanted.size} servers", found, way_back
+        yield zone, f"{desired.size} servers", found, way_back
     for member in world.members:
         yield from _member(sight, member)
 
 
-def _member(sight: Sight, member: Member) -> Iterator[Deviation]:
+def _member(sight: DriftInputs, member: Member) -> Iterator[Deviation]:
     server, node = member.server, member.node
     place = f"server {server.id} ({server.name})"
     if node is None:
@@ -148,7 +148,7 @@ def _member(sight: Sight, member: Member) -> Iterator[Deviation]:
         yield place, f"the name of its node, {node.spec.name}", server.name, way_back
     if node is not None and node.state is not NodeState.RUNNING:
         return  # the area nodes reports it
-    expected = sight.wanted.endpoint(server.address)
+    expected = sight.desired.endpoint(server.address)
     if server.endpoint != expected:
         way_back = "Correct zone.port, or let `onebaton rollout` add servers with that port."
         yield place, expected, server.endpoint, way_back
@@ -164,10 +164,10 @@ def _member(sight: Sight, member: Member) -> Iterator[Deviation]:
         yield place, "healthy", member.problem or member.health.value, way_back
 
 
-def nodes(sight: Sight) -> Iterator[Deviation]:
+def nodes(sight: DriftInputs) -> Iterator[Deviation]:
     situation = sight.situation
     listed = {m.server.address: m for m in sight.world.members}
-    names = {spec.address: spec.name for spec in sight.wanted.specs(sight.slot)}
+    names = {spec.address: spec.name for spec in sight.desired.specs(sight.slot)}
     for address, name in names.items():
         node, member = situation.node_at(address), listed.get(address)
         if node is not None:
@@ -191,7 +191,7 @@ def nodes(sight: Sight) -> Iterator[Deviation]:
         yield address, "nobody: the configuration reserves it for a node", found, way_back
 
 
-def _serving(sight: Sight, node: Node, member: Member | None) -> Iterator[Deviation]:
+def _serving(sight: DriftInputs, node: Node, member: Member | None) -> Iterator[Deviation]:
     """Check a node that should be a server of the zone."""
     name = node.spec.name
     again = f"`onebaton replace {name}`" if member is not None else "`onebaton rollout`"
@@ -214,7 +214,7 @@ def _serving(sight: Sight, node: Node, member: Member | None) -> Iterator[Deviat
         yield name, "opennebula.service enabled", state, ENABLE_UNIT
 
 
-def _surplus(sight: Sight, node: Node) -> Iterator[Deviation]:
+def _surplus(sight: DriftInputs, node: Node) -> Iterator[Deviation]:
     facts = sight.world.node_facts.get(node.spec.name)
     standing = "outside of the zone"
     if any(m.server.address == node.spec.address for m in sight.world.members):
@@ -229,16 +229,16 @@ def _surplus(sight: Sight, node: Node) -> Iterator[Deviation]:
     )
 
 
-def images(sight: Sight) -> Iterator[Deviation]:
-    wanted = sight.wanted.image
+def images(sight: DriftInputs) -> Iterator[Deviation]:
+    desired = sight.desired.image
     if sight.unbaked:
         way_back = (
-            f"Bake one: `onebaton bake --version {wanted.version}`. If image.channel is set, "
+            f"Bake one: `onebaton bake --version {desired.version}`. If image.channel is set, "
         )
         way_back += "put one into it: `onebaton images promote IMAGE CHANNEL`."
-        yield "catalogue", f"an image of OpenNebula {wanted.version}", sight.unbaked, way_back
+        yield "catalogue", f"an image of OpenNebula {desired.version}", sight.unbaked, way_back
     of_channel = f"the channel {sight.channel}'s"
-    source = of_channel if sight.channel else f"the newest of {wanted.version}"
+    source = of_channel if sight.channel else f"the newest of {desired.version}"
     kept = {node.spec.name for node in sight.situation.kept}
     for node in sight.world.nodes:
         reason = sight.revoked.get(node.spec.image_digest)
@@ -249,16 +249,16 @@ def images(sight: Sight) -> Iterator[Deviation]:
         facts = sight.situation.facts_of(node.spec)
         installed = facts.package_version if facts is not None else None
         # A newer image of the same release, as `onebaton rebake` leaves it, may wait.
-        may_wait = sight.channel is None and installed == wanted.version
-        if not sight.unbaked and node.spec.image_digest != wanted.digest and not may_wait:
+        may_wait = sight.channel is None and installed == desired.version
+        if not sight.unbaked and node.spec.image_digest != desired.digest and not may_wait:
             way_back = "`onebaton plan` shows the steps to it, `onebaton rollout` takes them."
-            yield node.spec.name, f"{wanted.name}, {source}", found, way_back
+            yield node.spec.name, f"{desired.name}, {source}", found, way_back
         elif reason is not None:
             way_back = "Bake or promote another image, then `onebaton rollout`."
             yield node.spec.name, "an image that may be used", found, way_back
 
 
-def terraform(sight: Sight) -> Iterator[Deviation]:
+def terraform(sight: DriftInputs) -> Iterator[Deviation]:
     for line in sight.pending:
         yield (
             "nodes as they are",
@@ -269,10 +269,10 @@ def terraform(sight: Sight) -> Iterator[Deviation]:
         )
 
 
-def configuration(sight: Sight) -> Iterator[Deviation]:
+def configuration(sight: DriftInputs) -> Iterator[Deviation]:
     for member, node in sight.own:
         found = sight.configured.get(member.host.name)
-        if isinstance(found, Configured):
+        if isinstance(found, NodeConfiguration):
             yield from _settings(sight, member, found)
             yield from _edited(node.spec.name, found)
         elif found is not None and member.facts is not None:
@@ -282,11 +282,11 @@ def configuration(sight: Sight) -> Iterator[Deviation]:
     yield from _secrets(sight)
 
 
-def _settings(sight: Sight, member: Member, found: Configured) -> Iterator[Deviation]:
+def _settings(sight: DriftInputs, member: Member, found: NodeConfiguration) -> Iterator[Deviation]:
     """Compare the settings that onebaton writes with what it would write for this server."""
     name, there = member.host.name, dict(found.settings)
-    wanted = sight.settings.get(member.server.id, {})
-    rows = [("oned.conf", setting, value, there.get(setting)) for setting, value in wanted.items()]
+    desired = sight.settings.get(member.server.id, {})
+    rows = [("oned.conf", setting, value, there.get(setting)) for setting, value in desired.items()]
     monitor = (
         "monitord.conf",
         "NETWORK/MONITOR_ADDRESS",
@@ -304,7 +304,7 @@ def _settings(sight: Sight, member: Member, found: Configured) -> Iterator[Devia
             )
 
 
-def _edited(name: str, found: Configured) -> Iterator[Deviation]:
+def _edited(name: str, found: NodeConfiguration) -> Iterator[Deviation]:
     """Compare the statements that onebaton does not write with the image's own ``oned.conf``."""
     now, before = dict(found.statements), dict(found.packaged)
     if not before:
@@ -323,12 +323,12 @@ def _edited(name: str, found: Configured) -> Iterator[Deviation]:
         )
 
 
-def _unlike_the_others(sight: Sight) -> Iterator[Deviation]:
+def _unlike_the_others(sight: DriftInputs) -> Iterator[Deviation]:
     """Compare files, and statements without an image's file, between machines of one image."""
-    of_image: dict[str, dict[str, Configured]] = {}
+    of_image: dict[str, dict[str, NodeConfiguration]] = {}
     for member, node in sight.own:
         found = sight.configured.get(member.host.name)
-        if isinstance(found, Configured):
+        if isinstance(found, NodeConfiguration):
             of_image.setdefault(node.spec.image_digest, {})[member.host.name] = found
     for machines in of_image.values():
         files = {name: dict(found.files) for name, found in machines.items()}
@@ -356,7 +356,7 @@ def _minority(path: str, groups: list[list[str]], same: str) -> Iterator[Deviati
         )
 
 
-def _secrets(sight: Sight) -> Iterator[Deviation]:
+def _secrets(sight: DriftInputs) -> Iterator[Deviation]:
     leader = sight.world.leader
     right = leader.facts.secret_digest if leader is not None and leader.facts is not None else None
     for member, node in sight.own:
@@ -371,22 +371,22 @@ def _secrets(sight: Sight) -> Iterator[Deviation]:
             )
 
 
-def versions(sight: Sight) -> Iterator[Deviation]:
-    wanted = sight.wanted.image
+def versions(sight: DriftInputs) -> Iterator[Deviation]:
+    desired = sight.desired.image
     for member, node in sight.own:
         name, facts, installed = node.spec.name, member.facts, member.version
-        of_wanted = not sight.unbaked and node.spec.image_digest == wanted.digest
-        if of_wanted and installed and version_key(installed) != version_key(wanted.version):
+        of_wanted = not sight.unbaked and node.spec.image_digest == desired.digest
+        if of_wanted and installed and version_key(installed) != version_key(desired.version):
             way_back = f"It was upgraded in place: `onebaton replace {name}`."
-            yield name, f"OpenNebula {wanted.version}", f"{installed} installed", way_back
+            yield name, f"OpenNebula {desired.version}", f"{installed} installed", way_back
         schema = facts.schema if facts is not None else None
-        right = wanted.schema if of_wanted else sight.situation.schema
+        right = desired.schema if of_wanted else sight.situation.schema
         if schema is not None and right not in (None, UNKNOWN_SCHEMA, schema):
             way_back = "Find out first how that happened: one database was migrated alone."
             yield name, f"database schema {right}", str(schema), way_back
 
 
-def vip(sight: Sight) -> Iterator[Deviation]:
+def vip(sight: DriftInputs) -> Iterator[Deviation]:
     leader, holders = sight.world.leader, sight.world.vip_holders
     if leader is not None and holders == (leader.host.name,):
         for address in sight.world.missing_vips:
@@ -412,7 +412,7 @@ def vip(sight: Sight) -> Iterator[Deviation]:
     )
 
 
-def inventory(sight: Sight) -> Iterator[Deviation]:
+def inventory(sight: DriftInputs) -> Iterator[Deviation]:
     way_back = "Undo it there, or give it a fate: `onebaton inventory` proposes one."
     for one in sight.undecided if sight.has_inventory else ():
         found = one.problem or f"{one.what}, added by hand"
@@ -438,7 +438,7 @@ AREAS = {
 }
 
 
-def drift_view(sight: Sight, observed_at: float, under_way: UnderWay) -> DriftView:
+def drift_view(sight: DriftInputs, observed_at: float, under_way: PendingChanges) -> DriftView:
     """Compare everything, and say if drift is expected because a change is half-done."""
     change = under_way.describe(sight.world)
     notes = [f"{change}; drift is expected until its end"] if change else []
@@ -446,16 +446,16 @@ def drift_view(sight: Sight, observed_at: float, under_way: UnderWay) -> DriftVi
         notes += [f"warning: new nodes would lack {one}" for one in sight.undecided]
     return DriftView(
         zone_name=sight.world.zone.name,
-        to_version=sight.wanted.image.version,
+        to_version=sight.desired.image.version,
         observed_at=observed_at,
         rows=tuple(Drift(area, *one) for area, find in AREAS.items() for one in find(sight)),
         notes=tuple(notes),
     )
 
 
-def look_closer(
-    sight: Sight, platform: Platform, configurations: Configurations, api: ZoneApi
-) -> Sight:
+def collect_drift_inputs(
+    sight: DriftInputs, platform: Platform, configurations: Configurations, api: ZoneApi
+) -> DriftInputs:
     """Read the nodes' files, what Terraform would change, and what answers at unused addresses.
 
     :param api: with a short deadline, because most of these addresses do not answer.
@@ -467,7 +467,7 @@ def look_closer(
         settings={m.server.id: configurations.settings(server_id=m.server.id) for m in own},
         configured=configurations.read(running),
         pending=_pending(platform, sight.world),
-        strangers=_strangers(api, sight.wanted, sight.world),
+        strangers=_strangers(api, sight.desired, sight.world),
     )
 
 
@@ -481,13 +481,13 @@ def _pending(platform: Platform, world: World) -> tuple[str, ...]:
         return (": ".join([error.message, *error.details[:1]]),)
 
 
-def _strangers(api: ZoneApi, wanted: Wanted, world: World) -> dict[str, str]:
+def _strangers(api: ZoneApi, desired: DesiredState, world: World) -> dict[str, str]:
     """What answers at addresses for nodes that neither a node nor a server uses."""
     taken = {node.spec.address for node in world.nodes}
     taken |= {member.server.address for member in world.members}
-    free = [a for addresses in wanted.slots.values() for a in addresses if a not in taken]
-    hosts = [Host(address, address) for address in free]
-    answers = on_each(hosts, lambda host: api.raft_status(wanted.endpoint(host.address)))
+    free = [a for addresses in desired.slots.values() for a in addresses if a not in taken]
+    hosts = [SshTarget(address, address) for address in free]
+    answers = on_each(hosts, lambda host: api.raft_status(desired.endpoint(host.address)))
     found = {}
     for host, answer in answers.items():
         if isinstance(answer, RaftStatus):

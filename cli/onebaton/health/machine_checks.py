@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from onebaton.config.inventory import is_accepted
 from onebaton.health.check import (
-    Case,
+    DoctorInputs,
     Result,
     Verdict,
     blocker,
@@ -41,7 +41,7 @@ CLOCK_S = 2.0
 
 
 @check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
-def machines(case: Case) -> Iterator[Result]:
+def machines(case: DoctorInputs) -> Iterator[Result]:
     """Every machine can be examined over ssh."""
     yield from from_gate(gates.machines_seen(case.situation))
     yield from not_examined(case)
@@ -51,7 +51,7 @@ def machines(case: Case) -> Iterator[Result]:
 @check(
     "hooks", because="a hook that fails for a wrong interface leaves the zone without its address"
 )
-def hooks(case: Case) -> Iterator[Result]:
+def hooks(case: DoctorInputs) -> Iterator[Result]:
     """The Raft hooks are there and move the virtual IP."""
     foreign = {member.host.name for member in case.members if member.node is None}
     commands, silent = set(), []
@@ -97,7 +97,7 @@ def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Res
         )
 
 
-def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> Iterator[Result]:
+def _unlike(name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool) -> Iterator[Result]:
     """Compare a machine's hook with that of new nodes, which must move the same virtual IPs.
 
     :param foreign: onebaton did not make the machine: its interfaces and prefixes may be other
@@ -106,10 +106,10 @@ def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> It
     if hook.command is None:
         return
     arguments = " ".join(hook.arguments) or "empty"
-    has, needs = hook.vips, wanted.vips
+    has, needs = hook.vips, desired.vips
     if foreign:
         has, needs = (tuple(("", a.partition("/")[0]) for _, a in vips) for vips in (has, needs))
-    kept = {address.partition("/")[0] for _, address in wanted.vips}
+    kept = {address.partition("/")[0] for _, address in desired.vips}
     lost = [address for _, address in hook.vips if address.partition("/")[0] not in kept]
     if lost:
         yield blocker(
@@ -118,7 +118,7 @@ def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> It
             "Name every virtual IP in the configuration: zone.vip and zone.more_vips.",
         )
     elif hook.arguments[:1] != (hook.role,) or set(has) != set(needs):
-        expected = " ".join([hook.role, *(word for vip in wanted.vips for word in vip)])
+        expected = " ".join([hook.role, *(word for vip in desired.vips for word in vip)])
         yield blocker(
             f"the {hook.role}'s hook on {name} does not move the virtual IP",
             f"ARGUMENTS are {arguments}, not {expected}",
@@ -126,9 +126,9 @@ def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> It
             "configuration.",
         )
     command = hook.command.removeprefix(f"{HOOKS}/")
-    if foreign and command not in (VENDORS_HOOK, wanted.command):
+    if foreign and command not in (VENDORS_HOOK, desired.command):
         yield blocker(
-            f"{name} has a hook of its own, and new nodes would have {wanted.command}",
+            f"{name} has a hook of its own, and new nodes would have {desired.command}",
             f"COMMAND of RAFT_{hook.role.upper()}_HOOK is {hook.command}",
             "Name it in zone.hook. If new nodes do not need it, let COMMAND be raft/vip.sh there.",
         )
@@ -138,7 +138,7 @@ def _unlike(name: str, hook: RaftHook, wanted: RaftHook, *, foreign: bool) -> It
     "hook-rights",
     because="without `sudo -n ip address` the leader's hook cannot take the virtual IP",
 )
-def hook_rights(case: Case) -> Iterator[Result]:
+def hook_rights(case: DoctorInputs) -> Iterator[Result]:
     """The user oneadmin may change addresses."""
     addresses = ", ".join(address for _, address in case.hook.vips)
     for name, machine in case.machines.items():
@@ -154,7 +154,7 @@ def hook_rights(case: Case) -> Iterator[Result]:
 
 
 @check("sudo", because="the leader's hook starts OneFlow, OneGate and HEM by sudo", blocks=False)
-def sudo(case: Case) -> Iterator[Result]:
+def sudo(case: DoctorInputs) -> Iterator[Result]:
     """The user oneadmin may use sudo."""
     for name, machine in case.machines.items():
         if not machine.may_sudo:
@@ -168,7 +168,7 @@ def sudo(case: Case) -> Iterator[Result]:
 
 
 @check("disk", because="a leader whose database is gone may go on leading")
-def disk(case: Case) -> Iterator[Result]:
+def disk(case: DoctorInputs) -> Iterator[Result]:
     """The disks have room for the databases."""
     sizes = {}
     for name, free in case.facts(lambda facts: facts.disk_free_bytes).items():
@@ -190,7 +190,7 @@ def disk(case: Case) -> Iterator[Result]:
 
 
 @check("datastores", because="new servers lack what is on an old machine's own disk")
-def datastores(case: Case) -> Iterator[Result]:
+def datastores(case: DoctorInputs) -> Iterator[Result]:
     """No machine holds images that exist only there."""
     yield from from_gate(gates.nothing_only_there(case.situation))
     yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
@@ -198,7 +198,7 @@ def datastores(case: Case) -> Iterator[Result]:
 
 
 @check("clock", because="a clock that jumps by more than the election timeout starts an election")
-def clock(case: Case) -> Iterator[Result]:
+def clock(case: DoctorInputs) -> Iterator[Result]:
     """The clocks agree, and are synchronised."""
     # A jump cannot be seen before it happens: NTP sets a clock once it has measured the error. But
     # if two clocks differ and one of them is synchronised, the other will be set.
@@ -212,7 +212,7 @@ def clock(case: Case) -> Iterator[Result]:
             "timedatectl says NTPSynchronized=no",
             "Install chrony or systemd-timesyncd, and let it reach its servers on UDP port 123.",
         )
-    election_timeout_s = case.situation.wanted.oned.election_timeout_ms / 1000
+    election_timeout_s = case.situation.desired.oned.election_timeout_ms / 1000
     if any(synchronised.values()) and apart_s > election_timeout_s:
         yield blocker(
             f"the clock of a machine is about to be set by {apart_s:.1f} s",
@@ -231,7 +231,7 @@ def clock(case: Case) -> Iterator[Result]:
     because="hosts that report to one server lose contact when it is replaced",
     blocks=False,
 )
-def monitor_address(case: Case) -> Iterator[Result]:
+def monitor_address(case: DoctorInputs) -> Iterator[Result]:
     """The hosts send their monitoring to an address that stays."""
     for name, machine in case.machines.items():
         if machine.monitor_address != case.monitored_at:
@@ -249,7 +249,7 @@ def monitor_address(case: Case) -> Iterator[Result]:
     because="a change that was made on one machine only is lost with it",
     blocks=False,
 )
-def config_drift(case: Case) -> Iterator[Result]:
+def config_drift(case: DoctorInputs) -> Iterator[Result]:
     """The file oned.conf is the same on all machines."""
     digests = {name: dict(machine.config_digests) for name, machine in case.machines.items()}
     known = {name: statements for name, statements in digests.items() if statements}
@@ -266,7 +266,7 @@ def config_drift(case: Case) -> Iterator[Result]:
 
 
 @check("own-configuration", because="a new node begins with the files of its image")
-def own_configuration(case: Case) -> Iterator[Result]:
+def own_configuration(case: DoctorInputs) -> Iterator[Result]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
     if isinstance(changes, Unknown):
@@ -275,12 +275,12 @@ def own_configuration(case: Case) -> Iterator[Result]:
             "it is unknown whether changed files fit the new image", changes.reason, way_out
         )
         return
-    accepted = case.situation.wanted.cut.accepted
+    accepted = case.situation.desired.cut.accepted
     for change in changes:
         if change.blocks(accepted):
             yield blocker(
                 f"a change of {change.path} does not fit the new image",
-                f"{change.what}: {change.misfit}",
+                f"{change.what}: {change.conflict}",
                 "Make it in a script of image.scripts and bake again; or let it be lost: "
                 f"`onebaton rollout --accept-loss {change.path}`",
             )
@@ -288,10 +288,10 @@ def own_configuration(case: Case) -> Iterator[Result]:
 
 
 @check("inventory", because="a new node has only what its image and the section inventory give it")
-def inventory(case: Case) -> Iterator[Result]:
+def inventory(case: DoctorInputs) -> Iterator[Result]:
     """Everything that was added to the machines has a fate."""
     foreign = {member.host.name for member in case.members if member.node is None}
-    accepted = case.situation.wanted.cut.accepted
+    accepted = case.situation.desired.cut.accepted
     for one in case.checkup.undecided:
         # On its own nodes onebaton only warns: their operator knows that they are replaced.
         blocks = one.is_lost and not foreign.isdisjoint(one.servers)
@@ -314,7 +314,7 @@ def inventory(case: Case) -> Iterator[Result]:
     because="a follower forwards nothing to a leader that joined after its start",
     blocks=False,
 )
-def known_servers(case: Case) -> Iterator[Result]:
+def known_servers(case: DoctorInputs) -> Iterator[Result]:
     """Every follower knows all servers."""
     restart = "Restart opennebula.service there while all servers are healthy, one at a time."
     silent = []
@@ -350,7 +350,7 @@ def known_servers(case: Case) -> Iterator[Result]:
 
 
 @check("leftovers", because="a masked or disabled unit does not start after a reboot", blocks=False)
-def leftovers(case: Case) -> Iterator[Result]:
+def leftovers(case: DoctorInputs) -> Iterator[Result]:
     """No interrupted step left anything behind."""
     for name, machine in case.machines.items():
         if machine.leftovers:

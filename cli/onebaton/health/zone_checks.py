@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from onebaton.health.check import (
-    Case,
+    DoctorInputs,
     Result,
     Verdict,
     blocker,
@@ -42,7 +42,7 @@ NAMED = 5
 
 
 @check("leader", because="two leaders mean a split zone, and without a leader all writes fail")
-def leader(case: Case) -> Iterator[Result]:
+def leader(case: DoctorInputs) -> Iterator[Result]:
     """Exactly one server leads."""
     yield from from_gate(gates.one_leader(case.situation))
     found = case.situation.leader
@@ -56,7 +56,7 @@ def leader(case: Case) -> Iterator[Result]:
     "quorum",
     because="every listed server counts for the majority, and a new one counts as dead at first",
 )
-def quorum(case: Case) -> Iterator[Result]:
+def quorum(case: DoctorInputs) -> Iterator[Result]:
     """A majority of the listed servers is healthy."""
     yield from from_gate(gates.quorum_holds(case.situation))
     if case.situation.leader is None and case.situation.handing_over is None:
@@ -68,7 +68,7 @@ def quorum(case: Case) -> Iterator[Result]:
     "members",
     because="a roll that began with one server in error has cost a zone its quorum for good",
 )
-def members(case: Case) -> Iterator[Result]:
+def members(case: DoctorInputs) -> Iterator[Result]:
     """Every server is healthy."""
     found = gates.unhealthy(case.situation)
     yield from from_gate(what for member, what in found if member.health is not Health.LAGGING)
@@ -79,7 +79,7 @@ def members(case: Case) -> Iterator[Result]:
     "lag",
     because="a follower that lacks purged records of the log looks healthy and never catches up",
 )
-def lag(case: Case) -> Iterator[Result]:
+def lag(case: DoctorInputs) -> Iterator[Result]:
     """Every follower is level with the leader."""
     found = gates.unhealthy(case.situation)
     yield from from_gate(what for member, what in found if member.health is Health.LAGGING)
@@ -94,7 +94,7 @@ def lag(case: Case) -> Iterator[Result]:
     "term",
     because="a removed server or a copy that still runs can ask for votes and depose the leader",
 )
-def term(case: Case) -> Iterator[Result]:
+def term(case: DoctorInputs) -> Iterator[Result]:
     """The term does not change and is the same on all servers."""
     yield from from_gate(gates.same_term(case.situation))
     risen, silent, terms = [], [], set()
@@ -119,7 +119,7 @@ def term(case: Case) -> Iterator[Result]:
 
 
 @check("views", because="a server does not learn of members that were added after its start")
-def views(case: Case) -> Iterator[Result]:
+def views(case: DoctorInputs) -> Iterator[Result]:
     """All servers list the same zone."""
     leads, readings = case.situation.leader, case.checkup.readings
     if leads is not None and leads.server.id in readings:
@@ -142,7 +142,7 @@ def views(case: Case) -> Iterator[Result]:
 
 
 @check("strays", because="a removed server that still runs deposes the leader again and again")
-def strays(case: Case) -> Iterator[Result]:
+def strays(case: DoctorInputs) -> Iterator[Result]:
     """No oned runs outside of the zone."""
     yield from from_gate(gates.no_strays(case.situation))
     world, ours = case.situation.world, {node.spec.address for node in case.situation.world.nodes}
@@ -158,7 +158,7 @@ def strays(case: Case) -> Iterator[Result]:
 
 
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
-def log(case: Case) -> Iterator[Result]:
+def log(case: DoctorInputs) -> Iterator[Result]:
     """No server skipped a record of the log."""
     yield from from_gate(gates.log_whole(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
@@ -167,7 +167,7 @@ def log(case: Case) -> Iterator[Result]:
 
 
 @check("vip", because="a leader that is cut off keeps the address while the next one takes it too")
-def vip(case: Case) -> Iterator[Result]:
+def vip(case: DoctorInputs) -> Iterator[Result]:
     """The leader's machine alone holds the virtual IP."""
     yield from from_gate(gates.one_vip(case.situation))
     world = case.situation.world
@@ -183,7 +183,7 @@ def vip(case: Case) -> Iterator[Result]:
     "secrets",
     because="a server with another one_auth answers with term 4294967295 and deposes the leader",
 )
-def secrets(case: Case) -> Iterator[Result]:
+def secrets(case: DoctorInputs) -> Iterator[Result]:
     """All servers have the same secrets."""
     yield from from_gate(gates.secrets_seen(case.situation))
     digests = case.facts(lambda facts: facts.secret_digest)
@@ -201,7 +201,7 @@ def secrets(case: Case) -> Iterator[Result]:
 
 
 @check("schema", because="oned starts only on exactly the schema that it was built for")
-def schema(case: Case) -> Iterator[Result]:
+def schema(case: DoctorInputs) -> Iterator[Result]:
     """All databases have one schema."""
     schemas = case.facts(lambda facts: facts.schema)
     if len(set(schemas.values())) > 1:
@@ -218,7 +218,7 @@ def schema(case: Case) -> Iterator[Result]:
     "encoding",
     because="onebaton replays log records and migrates rows in the database's character set",
 )
-def encoding(case: Case) -> Iterator[Result]:
+def encoding(case: DoctorInputs) -> Iterator[Result]:
     """The connections of oned have the character set of its database."""
     for name, machine in case.machines.items():
         used, stored = machine.encoding, machine.database_charset
@@ -238,7 +238,7 @@ def encoding(case: Case) -> Iterator[Result]:
     because="different versions should run together only for the time of a roll",
     blocks=False,
 )
-def versions(case: Case) -> Iterator[Result]:
+def versions(case: DoctorInputs) -> Iterator[Result]:
     """All servers run the version that is installed."""
     installed = {m.server.name: m.version for m in case.members if m.version is not None}
     if len(set(installed.values())) > 1:
@@ -264,7 +264,7 @@ def versions(case: Case) -> Iterator[Result]:
 @check(
     "grpc", because="followers refuse gRPC calls for a leader without ENDPOINT_GRPC", blocks=False
 )
-def grpc(case: Case) -> Iterator[Result]:
+def grpc(case: DoctorInputs) -> Iterator[Result]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
     speaking = [member for member in case.members if speaks_grpc(member.version or "")]
     for member in speaking:
@@ -280,9 +280,9 @@ def grpc(case: Case) -> Iterator[Result]:
 @check(
     "target", because="a roll cannot change the database schema, and OpenNebula has no downgrade"
 )
-def target(case: Case) -> Iterator[Result]:
+def target(case: DoctorInputs) -> Iterator[Result]:
     """The zone can be rolled to the wanted image."""
-    image = case.situation.wanted.image
+    image = case.situation.desired.image
     if not case.baked:
         yield warning(
             f"there is no image of OpenNebula {image.version} to roll to",
@@ -297,7 +297,7 @@ def target(case: Case) -> Iterator[Result]:
 
 
 @check("places", because="OpenNebula adds a second server of the same name without a warning")
-def places(case: Case) -> Iterator[Result]:
+def places(case: DoctorInputs) -> Iterator[Result]:
     """No server or node has the new nodes' names and addresses."""
     yield from from_gate(gates.places_free(case.situation))
     addresses = list_values(spec.address for spec in case.situation.targets)
@@ -305,13 +305,13 @@ def places(case: Case) -> Iterator[Result]:
 
 
 @check("size", because="a zone of two servers needs both of them")
-def size(case: Case) -> Iterator[Result]:
+def size(case: DoctorInputs) -> Iterator[Result]:
     """One server can stop without stopping the zone."""
     yield from from_gate(gates.large_enough(case.situation))
-    listed, wanted = len(case.members), case.situation.wanted.size
-    if listed < wanted:
+    listed, desired = len(case.members), case.situation.desired.size
+    if listed < desired:
         yield warning(
-            f"the zone has {listed} of {wanted} servers",
+            f"the zone has {listed} of {desired} servers",
             str(case.situation.quorum),
             "`onebaton rollout` brings it to its size.",
         )
@@ -321,13 +321,13 @@ def size(case: Case) -> Iterator[Result]:
 @check(
     "under-way", because="a rollout would mistake a machine that is being replaced for a new one"
 )
-def under_way(case: Case) -> Iterator[Result]:
+def under_way(case: DoctorInputs) -> Iterator[Result]:
     """No other change has to be finished first."""
     world, change = case.situation.world, case.under_way
     if change.run:
         way_out = "Wait for its end: there is one run at a time."
         yield blocker("a run is under way", change.run, way_out)
-    for found in change.against_rollout(case.situation.wanted, world):
+    for found in change.against_rollout(case.situation.desired, world):
         yield blocker(found.what, found.evidence, found.way_out)
     yield seen(change.describe(world) or "nothing is half-done")
 
@@ -335,7 +335,7 @@ def under_way(case: Case) -> Iterator[Result]:
 @check(
     "seeds", because="the leader keeps only LOG_RETENTION records, and never sends a whole database"
 )
-def seeds(case: Case) -> Iterator[Result]:
+def seeds(case: DoctorInputs) -> Iterator[Result]:
     """No server runs on a database that cannot catch up."""
     yield from from_gate(gates.seeds_replaceable(case.situation))
     yield seen("no database has to be copied again")
@@ -346,7 +346,7 @@ def seeds(case: Case) -> Iterator[Result]:
     because="operations in flight at a change of leader are lost by design",
     blocks=False,
 )
-def transients(case: Case) -> Iterator[Result]:
+def transients(case: DoctorInputs) -> Iterator[Result]:
     """No operation on a VM or an image is in flight."""
     listed = case.checkup.transients
     if listed is None:
@@ -371,20 +371,20 @@ def transients(case: Case) -> Iterator[Result]:
     yield seen(f"{listed.looked_at} active VMs and images looked at")
 
 
-def _settings_unseen(case: Case) -> Iterator[Result]:
+def _settings_unseen(case: DoctorInputs) -> Iterator[Result]:
     if case.situation.world.settings is None:
         yield from unknown(["the zone"], "one.system.config of the leader gave no answer")
 
 
 @check("zone-state", because="a disabled zone refuses writes, addserver and delserver")
-def zone_state(case: Case) -> Iterator[Result]:
+def zone_state(case: DoctorInputs) -> Iterator[Result]:
     """The zone is enabled."""
     yield from from_gate(gates.enabled(case.situation))
     yield seen(f"STATE of zone {case.situation.world.zone.id}")
 
 
 @check("federation", because="a federated zone has rules of its own")
-def federation(case: Case) -> Iterator[Result]:
+def federation(case: DoctorInputs) -> Iterator[Result]:
     """The zone is not federated."""
     yield from from_gate(gates.standalone(case.situation))
     yield from _settings_unseen(case)
@@ -396,7 +396,7 @@ def federation(case: Case) -> Iterator[Result]:
     "xmlrpc-timeout",
     because="with XMLRPC_TIMEOUT_MS 0 one dead server keeps all others from an election",
 )
-def xmlrpc_timeout(case: Case) -> Iterator[Result]:
+def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
     """Calls between servers have a deadline."""
     yield from from_gate(gates.settings_seen(case.situation))
     timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
@@ -415,10 +415,10 @@ def xmlrpc_timeout(case: Case) -> Iterator[Result]:
     "election-timeout",
     because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts elections without need",
 )
-def election_timeout(case: Case) -> Iterator[Result]:
+def election_timeout(case: DoctorInputs) -> Iterator[Result]:
     """No server starts an election while the leader is healthy."""
     yield from from_gate(gates.steering(case.situation))
-    wanted_ms = case.situation.wanted.oned.election_timeout_ms
+    wanted_ms = case.situation.desired.oned.election_timeout_ms
     settings = case.situation.world.settings
     zone_wide_ms = settings.broadcast_timeout_ms if settings is not None else BROADCAST_MS
     timeouts = {m.host.name: m.facts.election_timeout_ms for m in case.members if m.facts}
@@ -448,7 +448,7 @@ def election_timeout(case: Case) -> Iterator[Result]:
     "log-window",
     because="a database copy that lags by more than LOG_RETENTION records never catches up",
 )
-def log_window(case: Case) -> Iterator[Result]:
+def log_window(case: DoctorInputs) -> Iterator[Result]:
     """A new server can catch up after the database was copied to it."""
     yield from from_gate(gates.log_window(case.situation))
     yield from _settings_unseen(case)
@@ -460,7 +460,7 @@ def log_window(case: Case) -> Iterator[Result]:
 
 
 @check("logdb", because="the whole logdb is copied to each new server", blocks=False)
-def logdb(case: Case) -> Iterator[Result]:
+def logdb(case: DoctorInputs) -> Iterator[Result]:
     """The log is purged."""
     settings = case.situation.world.settings
     sizes, silent = [], []

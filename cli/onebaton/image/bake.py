@@ -23,7 +23,7 @@ from onebaton.image.recipe import (
     Recipe,
     ingredients,
     is_local,
-    local_folder,
+    local_directory,
     login_of,
     node_template,
     operators_scripts,
@@ -128,7 +128,7 @@ class PackerBuilder:
         folder = self._folder / short
         variables = dict(self._platform.variables(recipe, tag))
         if is_local(self._image.repository):
-            variables["package_folder"] = str(local_folder(self._image.repository))
+            variables["package_folder"] = str(local_directory(self._image.repository))
         self._stage(folder, recipe, files, packer)
         try:
             packer.validate(folder, variables)
@@ -159,9 +159,9 @@ class PackerBuilder:
         own = {**operators_scripts(image), baked.ARCHIVE: baked.pack(self._fates)}
         self._reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(image.repository, image.packages, image.version)
-        wanted = tuple((package.name, package.version) for package in selection.wanted)
+        desired = tuple((package.name, package.version) for package in selection.desired)
         files = {**ingredients(image, platform.kind, selection.version), **own}
-        files[TEMPLATE] = node_template(image, platform.kind, wanted, script_order(files))
+        files[TEMPLATE] = node_template(image, platform.kind, desired, script_order(files))
         digests = {name: hashlib.sha256(content).hexdigest() for name, content in files.items()}
         for package in selection.release:
             digests[f"repository/{package.filename.removeprefix('./')}"] = package.sha256
@@ -169,7 +169,7 @@ class PackerBuilder:
             version=image.version,
             platform=platform.kind,
             base=base,
-            packages=wanted,
+            packages=desired,
             ingredients=tuple(sorted(digests.items())),
         )
         return recipe, files
@@ -257,7 +257,7 @@ class TrialFailedError(StepFailedError):
         )
 
 
-class Tried(NamedTuple):
+class TrialResult(NamedTuple):
     """What the trial of an image found.
 
     :param schema: which its ``oned`` requires.
@@ -270,7 +270,7 @@ class Tried(NamedTuple):
     packages: Mapping[str, str]
 
 
-def run_trial(node: TrialNode, recipe: Recipe) -> Tried:
+def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
     """Check a booted image, and start its ``oned``.
 
     :raises TrialFailedError: naming everything that is wrong.
@@ -289,7 +289,7 @@ def run_trial(node: TrialNode, recipe: Recipe) -> Tried:
     if problems or schema is None:
         raise TrialFailedError(problems)
     packages = dict(map(str.split, facts.get("package", ())))
-    return Tried(schema, b64decode("".join(facts.get("configuration", ()))), packages)
+    return TrialResult(schema, b64decode("".join(facts.get("configuration", ()))), packages)
 
 
 def read_facts(output: str) -> dict[str, list[str]]:

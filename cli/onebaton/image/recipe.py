@@ -100,17 +100,17 @@ class Package:
 class Selection:
     """Packages of one version, chosen from a repository for an image; ordered by name.
 
-    :param wanted: the configured packages, and :data:`MIGRATORS` if the repository has it.
+    :param desired: the configured packages, and :data:`MIGRATORS` if the repository has it.
     :param release: all packages of that version: the wanted ones may depend on any of them.
     """
 
-    wanted: tuple[Package, ...]
+    desired: tuple[Package, ...]
     release: tuple[Package, ...]
 
     @property
     def version(self) -> str:
         """The version of all these packages, with Debian's revision."""
-        return self.wanted[0].version
+        return self.desired[0].version
 
 
 def is_local(repository: RepositoryConfig) -> bool:
@@ -141,7 +141,7 @@ def with_login(repository: RepositoryConfig, login: Secret | None) -> Repository
     return repository.model_copy(update={"url": urlunsplit(parts._replace(netloc=netloc))})
 
 
-def local_folder(repository: RepositoryConfig) -> Path:
+def local_directory(repository: RepositoryConfig) -> Path:
     path = repository.url.removeprefix("file:")
     # file:///folder has an empty host name before its path.
     return Path(path.removeprefix("//")).expanduser().absolute()
@@ -179,9 +179,9 @@ def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> 
         )
     newest = max(complete, key=Version)
     chosen = {package.name: package for package in release if package.version == newest}
-    wanted = {*names, MIGRATORS} & chosen.keys()
+    desired = {*names, MIGRATORS} & chosen.keys()
     return Selection(
-        wanted=tuple(chosen[name] for name in sorted(wanted)),
+        desired=tuple(chosen[name] for name in sorted(desired)),
         release=tuple(chosen[name] for name in sorted(chosen)),
     )
 
@@ -192,9 +192,9 @@ def read_index(repository: RepositoryConfig) -> tuple[Package, ...]:
     :raises ConfigError: if the repository or its index is not there, or the index is damaged.
     :raises UnavailableError: if the repository does not answer.
     """
-    if is_local(repository) and not local_folder(repository).is_dir():
+    if is_local(repository) and not local_directory(repository).is_dir():
         raise ConfigError(
-            f"there is no package repository at {local_folder(repository)}",
+            f"there is no package repository at {local_directory(repository)}",
             resolution="Set `image.repository.url` in cluster.yaml to a folder with a Debian "
             "package repository, or to its https address.",
         )
@@ -270,7 +270,7 @@ def _versions_of(name: str, packages: Iterable[Package]) -> str:
 
 def _read(repository: RepositoryConfig, path: str) -> bytes | None:
     """Read a file of a local repository; ``None`` if there is none."""
-    file = local_folder(repository) / path
+    file = local_directory(repository) / path
     try:
         return file.read_bytes()
     except (FileNotFoundError, NotADirectoryError):
@@ -349,14 +349,14 @@ def debian_packages(platform: str) -> tuple[str, ...]:
 def node_template(
     image: ImageConfig,
     platform: str,
-    wanted: Sequence[tuple[str, str]],
+    desired: Sequence[tuple[str, str]],
     scripts: Sequence[str],
     *,
     plugins: bool = False,
 ) -> bytes:
     """Render the Packer template.
 
-    :param wanted: packages with exact versions.
+    :param desired: packages with exact versions.
     :param scripts: paths in the build folder, in the order in which they run.
     :param plugins: use options that only Packer 1.7 and later have; without them Packer 1.6.6 can
         read the template too.
@@ -366,7 +366,7 @@ def node_template(
         {
             "version": image.version,
             "local_repository": is_local(image.repository),
-            "packages": [f"{name}={version}" for name, version in wanted],
+            "packages": [f"{name}={version}" for name, version in desired],
             "scripts": scripts,
             "plugins": plugins,
         },

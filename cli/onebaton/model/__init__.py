@@ -4,16 +4,23 @@ Everything here is immutable. Times are seconds since the epoch, in UTC, unless 
 otherwise; log indexes and terms are Raft's.
 """
 
-from onebaton.model.cutover import Batch, OnedbRun, Prior, PriorPhase, Written, is_table
+from onebaton.model.cutover import (
+    Batch,
+    CutoverPhase,
+    CutoverRecord,
+    OnedbRun,
+    WritesSinceCut,
+    is_table,
+)
 from onebaton.model.facts import (
     HOOKS,
     VENDORS_HOOK,
-    Ahead,
-    AheadStage,
     ConfigChange,
     Examination,
     FrontEndFacts,
     LogPosition,
+    PremigratedCopy,
+    PremigrationStage,
     RaftHook,
     Undecided,
     Unknown,
@@ -24,12 +31,12 @@ from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema, short_name
 from onebaton.model.node import (
     MACHINES,
     ClonePhase,
-    Host,
     Node,
     NodeSpec,
     NodeState,
     Preview,
     RecordedChange,
+    SshTarget,
     StateIdentity,
     machine_of,
     node_at,

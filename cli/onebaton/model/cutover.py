@@ -11,7 +11,7 @@ from onebaton.model.image import Schema
 from onebaton.model.zone import Zone
 
 
-class PriorPhase(Enum):
+class CutoverPhase(Enum):
     """How far a cut-over is."""
 
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
@@ -23,7 +23,7 @@ class PriorPhase(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Prior:
+class CutoverRecord:
     """The old generation of a cut-over, as it was when it served.
 
     :param node: name of the new node that leads, or will lead.
@@ -43,7 +43,7 @@ class Prior:
     version: str | None
     image_digest: str
     way: str
-    phase: PriorPhase
+    phase: CutoverPhase
     began_at: float
     cut_index: int | None = None
     served_at: float | None = None
@@ -81,7 +81,7 @@ class Batch:
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class WritesSinceCut:
     """What was written since a log index, read from the log.
 
     :param first_at: when the first record was applied; ``None`` if there is none.

@@ -44,7 +44,7 @@ class LogPosition:
     passed_over: int | None = None
 
 
-class AheadStage(Enum):
+class PremigrationStage(Enum):
     """How far a node is with a copy of the zone that is migrated ahead of a cut-over."""
 
     #: The warm copy is set aside; its migrated one is not complete.
@@ -58,13 +58,13 @@ class AheadStage(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ahead:
+class PremigratedCopy:
     """What a node holds besides its own database on the way to a cut-over.
 
     :param warm: log position of the warm copy (the zone's schema); ``None`` if unreadable.
     """
 
-    stage: AheadStage
+    stage: PremigrationStage
     warm: LogPosition | None
 
 
@@ -92,7 +92,8 @@ class FrontEndFacts:
     :param known_servers: the servers that its ``oned`` knows, each as ``Server.known_as``. It
         reads them at its start, and learns of no later ones.
     :param waiting: how far its ``oned`` is as a waiting server; ``None`` if it is none.
-    :param asks_nobody: it was started outside of the zone, and can ask no server for a vote.
+    :param has_no_voting_peers: it was started outside of the zone, and can ask no server for a
+        vote.
     :param disk_free_bytes: where MariaDB keeps its data.
     :param local_datastores: files lie under ``/var/lib/one/datastores`` on the machine's own disk:
         they would be lost with it.
@@ -116,11 +117,11 @@ class FrontEndFacts:
     database_bytes: int = 0
     election_timeout_ms: int | None = None
     local_datastores: bool = False
-    ahead: Ahead | None = None
+    ahead: PremigratedCopy | None = None
     parked_at: float | None = None
     cluster: str | None = None
     waiting: WaitingState | None = None
-    asks_nobody: bool = False
+    has_no_voting_peers: bool = False
     lacks_vips: tuple[str, ...] = ()
 
 
@@ -130,12 +131,12 @@ class ConfigChange:
 
     :param path: of the file.
     :param what: what was done to it, in a few words.
-    :param misfit: why the change does not fit the next release; empty if it is carried over.
+    :param conflict: why the change does not fit the next release; empty if it is carried over.
     """
 
     path: str
     what: str
-    misfit: str = ""
+    conflict: str = ""
 
     def blocks(self, accepted: Collection[str]) -> bool:
         """Whether it does not fit, and may not be lost either.
@@ -143,7 +144,7 @@ class ConfigChange:
         :param accepted: files whose changes may be lost, or folders above them.
         """
         path = PurePosixPath(self.path)
-        return bool(self.misfit) and not any(path.is_relative_to(one) for one in accepted)
+        return bool(self.conflict) and not any(path.is_relative_to(one) for one in accepted)
 
     def __str__(self) -> str:
         return f"{self.path}: {self.what}"

@@ -10,7 +10,7 @@ from onebaton.model.zone import Server
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Host:
+class SshTarget:
     """Where a node is reached: its name (for people) and its address (for ssh).
 
     :param identity: of the machine: a later one at the same address has another. Its ssh host key
@@ -56,8 +56,8 @@ class Node:
     instance: str = ""
 
     @property
-    def host(self) -> Host:
-        return Host(self.spec.name, self.spec.address, self.instance)
+    def host(self) -> SshTarget:
+        return SshTarget(self.spec.name, self.spec.address, self.instance)
 
 
 def node_at(address: str, nodes: Iterable[Node]) -> Node | None:
@@ -66,14 +66,14 @@ def node_at(address: str, nodes: Iterable[Node]) -> Node | None:
     return max(there, key=lambda node: node.state is NodeState.RUNNING, default=None)
 
 
-def machine_of(server: Server, nodes: Sequence[Node]) -> Host:
+def machine_of(server: Server, nodes: Sequence[Node]) -> SshTarget:
     """The machine of a server, under a name that no other machine has."""
     node = node_at(server.address, nodes)
     if node is not None:
         return node.host
     if any(other.spec.name == server.name for other in nodes):
-        return Host(server.address, server.address)
-    return Host(server.name, server.address)
+        return SshTarget(server.address, server.address)
+    return SshTarget(server.name, server.address)
 
 
 @dataclass(frozen=True, slots=True)

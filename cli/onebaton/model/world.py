@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from onebaton.model.cutover import Prior, PriorPhase
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.facts import FrontEndFacts
-from onebaton.model.node import Host, Node
+from onebaton.model.node import Node, SshTarget
 from onebaton.model.zone import OnedSettings, Quorum, RaftState, RaftStatus, Server, Zone, majority
 
 
@@ -50,10 +50,10 @@ class Member:
         return self.facts.package_version if self.facts is not None else None
 
     @property
-    def host(self) -> Host:
+    def host(self) -> SshTarget:
         if self.node is not None:
             return self.node.host
-        return Host(self.server.name, self.server.address, "")
+        return SshTarget(self.server.name, self.server.address, "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +63,8 @@ class World:
     :param settings: of the leader.
     :param node_facts: of nodes without a server in the zone, by node name.
     :param records_per_second: growth of the leader's log while it was observed.
-    :param prior: the old generation of the last cut-over. While it is ``CUTTING`` and no server
-        answers at the virtual IP, ``zone`` and ``members`` are taken from it.
+    :param last_cutover: the old generation of the last cut-over. While it is ``CUTTING`` and no
+        server answers at the virtual IP, ``zone`` and ``members`` are taken from it.
     :param read_at: when the last member had answered, on the monotonic clock.
     :param unseen: why machines could not be examined, by name.
     :param vip_problem: why nobody answers at the virtual IP although the leader's machine holds it.
@@ -76,7 +76,7 @@ class World:
     settings: OnedSettings | None
     node_facts: dict[str, FrontEndFacts] = field(default_factory=dict)
     records_per_second: float = 0.0
-    prior: Prior | None = None
+    last_cutover: CutoverRecord | None = None
     read_at: float | None = field(default=None, compare=False)
     unseen: dict[str, str] = field(default_factory=dict)
     vip_problem: str = field(default="", compare=False)
@@ -121,16 +121,16 @@ class World:
     @property
     def cutting(self) -> bool:
         """A cut-over has begun: the old servers are stopped, or being stopped."""
-        return self.prior is not None and self.prior.phase is PriorPhase.CUTTING
+        return self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
 
     @property
     def kept_servers(self) -> tuple[Server, ...]:
         """Servers of the old generation, as long as a cut-over can be taken back."""
-        if self.prior is None or self.prior.phase is PriorPhase.FINAL:
+        if self.last_cutover is None or self.last_cutover.phase is CutoverPhase.FINAL:
             return ()
-        return self.prior.zone.servers
+        return self.last_cutover.zone.servers
 
-    def why_unseen(self, host: Host) -> str:
+    def why_unseen(self, host: SshTarget) -> str:
         return self.unseen.get(host.name, f"no answer over ssh at {host.address}")
 
     @property

@@ -4,7 +4,7 @@ import os
 from functools import partial
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import meanwhile
 from onebaton.process import Pipe
@@ -15,7 +15,7 @@ TIMEOUT_S = 60.0
 
 def read_archive(
     ssh: Ssh,
-    source: Host,
+    source: SshTarget,
     script: str,
     what: str,
     *,

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from onebaton import shell
 from onebaton.config.inventory import InventoryConfig
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.ssh import Ssh
 
@@ -31,11 +31,11 @@ def is_link_directory(path: str) -> bool:
 
 
 def read_paths(
-    ssh: Ssh, sources: Sequence[Host], paths: Iterable[str], wanted: Callable[[str], bool]
+    ssh: Ssh, sources: Sequence[SshTarget], paths: Iterable[str], desired: Callable[[str], bool]
 ) -> bytes:
     """One archive of these paths from all machines. If several have a file, the first one counts.
 
-    :param wanted: says whether a file below them belongs in it.
+    :param desired: says whether a file below them belongs in it.
     """
     stdin = "".join(f"{path}\n" for path in _with_rpm_places(paths)).encode()
     script = shell.script("node/pack_files.sh")
@@ -43,10 +43,10 @@ def read_paths(
         read_archive(ssh, host, script, f"reading files of {host.name}", stdin=stdin)
         for host in sources
     )
-    return merge(archives, wanted)
+    return merge(archives, desired)
 
 
-def read_carried(ssh: Ssh, sources: Sequence[Host], fates: InventoryConfig) -> bytes:
+def read_carried(ssh: Ssh, sources: Sequence[SshTarget], fates: InventoryConfig) -> bytes:
     """The archive of the carried files; empty if there are none."""
     if not fates.carried or not sources:
         return b""
@@ -62,7 +62,7 @@ def _with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
             yield _RPM_AUTHORITIES
 
 
-def merge(archives: Iterable[bytes], wanted: Callable[[str], bool]) -> bytes:
+def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
     """One archive of the wanted members of several, under their Debian paths."""
     packed, seen = io.BytesIO(), set[str]()
     with tarfile.open(fileobj=packed, mode="w") as merged:
@@ -71,7 +71,7 @@ def merge(archives: Iterable[bytes], wanted: Callable[[str], bool]) -> bytes:
                 for member in tar:
                     path = debian_path(f"/{member.name}")
                     is_plain = member.isfile() or member.isdir() or member.issym()
-                    if path in seen or not is_plain or not wanted(path):
+                    if path in seen or not is_plain or not desired(path):
                         continue
                     seen.add(path)
                     content = tar.extractfile(member) if member.isfile() else None
@@ -80,7 +80,7 @@ def merge(archives: Iterable[bytes], wanted: Callable[[str], bool]) -> bytes:
     return packed.getvalue()
 
 
-def write_carried(ssh: Ssh, target: Host, archive: bytes, fates: InventoryConfig) -> None:
+def write_carried(ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig) -> None:
     """Put an archive of :func:`read_carried` in place."""
     units = fates.baked_names("unit")
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:

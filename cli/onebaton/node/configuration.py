@@ -178,17 +178,17 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
         if present is None:
             what, file = "removed", None
             is_same = original and new and original.content == new.content
-            misfit = "" if is_same else "the image has another version of it"
-            removed += [] if misfit else [name]
+            conflict = "" if is_same else "the image has another version of it"
+            removed += [] if conflict else [name]
         elif present.link:
-            what, file, misfit = f"link to {present.text}", present, ""
+            what, file, conflict = f"link to {present.text}", present, ""
         elif name not in edited.digests:
             what, file = "added", present if new is None else None
-            misfit = "" if new is None else "the image has another file of this name"
+            conflict = "" if new is None else "the image has another file of this name"
         else:
-            what, misfit, file = _carry(name, original, present, new, name in edited.migrated)
+            what, conflict, file = _carry(name, original, present, new, name in edited.migrated)
         if what:
-            changes.append(ConfigChange(f"/{name}", what, misfit))
+            changes.append(ConfigChange(f"/{name}", what, conflict))
         if file is not None:
             files[_BASIS.get(name, name)] = file
     for source, place, *_ in map(str.split, edited.mounts):

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from onebaton import shell
 from onebaton.config.inventory import DeclaredConfig
 from onebaton.errors import StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
 TIMEOUT_S = 60.0
 
 
-def apply_declared(ssh: Ssh, target: Host, declared: DeclaredConfig) -> None:
+def apply_declared(ssh: Ssh, target: SshTarget, declared: DeclaredConfig) -> None:
     """Apply all of it; this may be repeated. A mount may need a name, and a link a mount."""
     lists = (declared.hosts, declared.routes, declared.nameservers, declared.search)
     if any(lists) or declared.time_servers:
@@ -42,7 +42,7 @@ def apply_declared(ssh: Ssh, target: Host, declared: DeclaredConfig) -> None:
         )
 
 
-def mount(ssh: Ssh, target: Host, lines: Sequence[str]) -> None:
+def mount(ssh: Ssh, target: SshTarget, lines: Sequence[str]) -> None:
     """Mount these lines of fstab(5), now and at each boot."""
     try:
         ssh.run(

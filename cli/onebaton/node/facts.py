@@ -13,14 +13,14 @@ from onebaton import shell
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model import (
-    Ahead,
-    AheadStage,
     Examination,
     FrontEndFacts,
-    Host,
+    PremigratedCopy,
+    PremigrationStage,
     RaftHook,
     Schema,
     Secret,
+    SshTarget,
     Unknown,
     WaitingState,
 )
@@ -40,7 +40,7 @@ PASSWORD = "DB/PASSWD"  # noqa: S105 - the name of a setting
 T = TypeVar("T")
 
 
-def ask_each(hosts: Sequence[Host], ask: Callable[[Host], T]) -> dict[str, T | Unknown]:
+def ask_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
     """The answer of each machine by its name."""
     return {
         host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
@@ -105,7 +105,7 @@ def parse_facts(output: str) -> FrontEndFacts:
     if "position" in values:
         position = position_of(values["position"].split())
         schema = Schema(shared=values["shared"], local=values["local"])
-    asks_nobody = int(values.get("nobody", 0)) > 0 or "outside" in values
+    has_no_voting_peers = int(values.get("nobody", 0)) > 0 or "outside" in values
     is_masked = values["LoadState"] == "masked" or values["retired"] == "yes"
     return FrontEndFacts(
         # systemd may take seconds to clean up after a killed oned. A masked one does not come back.
@@ -119,7 +119,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         database=position,
         schema=schema,
         secret_digest=values["secrets"] or None,
-        known_servers=frozenset(values["next" if asks_nobody else "known"].split()),
+        known_servers=frozenset(values["next" if has_no_voting_peers else "known"].split()),
         disk_free_bytes=int(values["free"]),
         database_bytes=int(values["size"]),
         local_datastores=values.get("stores") == "local",
@@ -127,17 +127,19 @@ def parse_facts(output: str) -> FrontEndFacts:
         ahead=_ahead(values),
         cluster=values.get("cluster") or None,
         parked_at=float(values["parked"]) if values.get("parked") else None,
-        asks_nobody=asks_nobody,
+        has_no_voting_peers=has_no_voting_peers,
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
 
 
-def _ahead(values: Mapping[str, str]) -> Ahead | None:
+def _ahead(values: Mapping[str, str]) -> PremigratedCopy | None:
     if "ahead" not in values:
         return None
     # While the seeded tables are being moved to the warm database, it has no position.
     warm = values.get("warm", "")
-    return Ahead(AheadStage(values["ahead"]), position_of(warm.split()) if warm else None)
+    return PremigratedCopy(
+        PremigrationStage(values["ahead"]), position_of(warm.split()) if warm else None
+    )
 
 
 # For the doctor
@@ -151,11 +153,11 @@ class Examiner:
     config: ClusterConfig
     clock: Clock
 
-    def examine(self, hosts: Sequence[Host]) -> dict[str, Examination | Unknown]:
+    def examine(self, hosts: Sequence[SshTarget]) -> dict[str, Examination | Unknown]:
         """Examine all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._examine)
 
-    def _examine(self, host: Host) -> Examination:
+    def _examine(self, host: SshTarget) -> Examination:
         zone = self.config.zone
         script = shell.script(
             "node/examine.sh",
@@ -218,7 +220,7 @@ def files_script() -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Configured:
+class NodeConfiguration:
     """A machine's configuration files as they are now.
 
     :param settings: of ``oned.conf``, those that onebaton sets, without passwords, e.g.
@@ -244,11 +246,11 @@ class Configurations:
     ssh: Ssh
     config: ClusterConfig
 
-    def read(self, hosts: Sequence[Host]) -> dict[str, Configured | Unknown]:
+    def read(self, hosts: Sequence[SshTarget]) -> dict[str, NodeConfiguration | Unknown]:
         """Read those of all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._read)
 
-    def _read(self, host: Host) -> Configured:
+    def _read(self, host: SshTarget) -> NodeConfiguration:
         done = self.ssh.run(host, files_script(), timeout_s=60, what="reading configuration files")
         return understand(host.name, lambda: parse_configured(done.stdout))
 
@@ -265,7 +267,7 @@ class Configurations:
         return {name: value for name, value in found.items() if name not in free}
 
 
-def parse_configured(output: str) -> Configured:
+def parse_configured(output: str) -> NodeConfiguration:
     """Read the output of :func:`files_script`."""
     lines = [line.split("\t", 2) for line in output.splitlines()]
     if lines[-1] != ["end"]:
@@ -280,7 +282,7 @@ def parse_configured(output: str) -> Configured:
 
     settings = _settings(found["decided"][""])
     monitor = _settings(found["network"][""], "monitord.conf")
-    return Configured(
+    return NodeConfiguration(
         settings=tuple(sorted((k, v) for k, v in settings.items() if k != PASSWORD)),
         statements=of("statement"),
         packaged=of("packaged"),

@@ -9,10 +9,10 @@ from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model import (
     ConfigChange,
     FrontEndFacts,
-    Host,
     LogPosition,
     Secret,
     Server,
+    SshTarget,
     Unknown,
     Zone,
 )
@@ -60,21 +60,21 @@ class SshFrontEnds(OnedService, FrontEnds):
     password: Secret | None
     seeding: Seeding
 
-    def facts(self, host: Host) -> FrontEndFacts:
+    def facts(self, host: SshTarget) -> FrontEndFacts:
         script = facts_script(vips=self._vips, database=self.config.database.name)
         done = self.ssh.run(host, script, timeout_s=FACTS_TIMEOUT_S, what="looking at the machine")
         return understand(host.name, lambda: parse_facts(done.stdout))
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
+    def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         return ask_each(hosts, self.facts)
 
-    def wait_ready(self, host: Host, *, timeout_s: float) -> None:
+    def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         booted = "timeout 5 systemctl is-system-running --wait || true"
         script = f"{shell.script('node/sql.sh')}{booted}\nsql -e 'DO 1'"
         poll = partial(self._poll_boot, host, script)
         wait_for(f"{host.name} to be ready", poll, self.clock, self.reporter, timeout_s=timeout_s)
 
-    def _poll_boot(self, host: Host, script: str) -> Pending | None:
+    def _poll_boot(self, host: SshTarget, script: str) -> Pending | None:
         try:
             done = self.ssh.run(
                 host, script, timeout_s=FACTS_TIMEOUT_S, what="waiting for the boot", check=False
@@ -86,7 +86,7 @@ class SshFrontEnds(OnedService, FrontEnds):
             return Pending(f"the boot is {state or 'not over'}")
         return None if done.status == 0 else Pending("MariaDB does not answer")
 
-    def read_files(self, host: Host, others: Sequence[Host] = ()) -> FrontEndFiles:
+    def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:
         """Read what a backup needs besides the database.
 
         :param others: machines that may have further carried files; theirs count first.
@@ -94,7 +94,9 @@ class SshFrontEnds(OnedService, FrontEnds):
         carried_files = carried.read_carried(self.ssh, [*others, host], self.config.fates)
         return FrontEndFiles(read_secrets(self.ssh, host), self._copier.read(host), carried_files)
 
-    def write_files(self, files: FrontEndFiles, target: Host, *, accepted: Collection[str]) -> None:
+    def write_files(
+        self, files: FrontEndFiles, target: SshTarget, *, accepted: Collection[str]
+    ) -> None:
         """Put secrets and other files in place that were read on another node.
 
         :param accepted: as for :meth:`inherit_configuration`, which says what it raises.
@@ -103,13 +105,13 @@ class SshFrontEnds(OnedService, FrontEnds):
         self._apply_inventory(files.carried, target)
         self._copier.write(files.configuration, [target], accepted)
 
-    def secret_digest(self, host: Host) -> str | None:
+    def secret_digest(self, host: SshTarget) -> str | None:
         return read_digest(self.ssh, host)
 
-    def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
         copy_secrets(self.ssh, source, targets, self._vips.split())
 
-    def set_password(self, host: Host, user: str, password: Secret) -> None:
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         write_auth(self.ssh, host, user, password)
 
     # What an operator changed
@@ -118,19 +120,19 @@ class SshFrontEnds(OnedService, FrontEnds):
     def _copier(self) -> ConfigurationCopier:
         return ConfigurationCopier(self.ssh, self.config, self.reporter)
 
-    def changed_configuration(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         return self._copier.compare(host, image)
 
     def inherit_configuration(
-        self, source: Host, targets: Sequence[Host], *, accepted: Collection[str]
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
     ) -> None:
         self._copier.copy(source, targets, accepted)
 
-    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         archive = carried.read_carried(self.ssh, sources, self.config.fates)
         on_all(targets, partial(self._apply_inventory, archive))
 
-    def _apply_inventory(self, archive: bytes, target: Host) -> None:
+    def _apply_inventory(self, archive: bytes, target: SshTarget) -> None:
         # The files come first: a mount may need its credentials.
         if archive:
             carried.write_carried(self.ssh, target, archive, self.config.fates)
@@ -138,14 +140,19 @@ class SshFrontEnds(OnedService, FrontEnds):
 
     # The database
 
-    def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         self.seeding.seed(self.config.database.name, source, targets, timeout_s=timeout_s)
 
-    def log_position(self, host: Host) -> LogPosition:
+    def log_position(self, host: SshTarget) -> LogPosition:
         return raft_log.position(self._db(host))
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
+        self,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        up_to: int | None = None,
+        keep_list: bool = False,
     ) -> int:
         warn = self.reporter.warn
         with self._db(target).write_session(timeout_s=SHIP_TIMEOUT_S) as session:
@@ -153,25 +160,25 @@ class SshFrontEnds(OnedService, FrontEnds):
                 self._db(source), session, warn=warn, up_to=up_to, keep_list=keep_list
             )
 
-    def stored_zone(self, host: Host) -> Zone:
+    def stored_zone(self, host: SshTarget) -> Zone:
         return object_xml.read_zone(self._db(host))
 
-    def table_checksums(self, host: Host) -> tuple[LogPosition, raft_log.Sums]:
+    def table_checksums(self, host: SshTarget) -> tuple[LogPosition, raft_log.Sums]:
         return raft_log.of_one(self._db(host))
 
     def checksums_at_equal_index(
-        self, one: Host, other: Host
+        self, one: SshTarget, other: SshTarget
     ) -> tuple[tuple[LogPosition, raft_log.Sums], tuple[LogPosition, raft_log.Sums]]:
         return raft_log.of_two(self._db(one), self._db(other))
 
-    def create_database(self, host: Host) -> None:
+    def create_database(self, host: SshTarget) -> None:
         create_database(host, self._db(host))
 
     # Configuration
 
     def configure(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server_id: int,
         election_timeout_ms: int,
@@ -187,7 +194,9 @@ class SshFrontEnds(OnedService, FrontEnds):
             servers=servers,
         )
 
-    def unreached(self, source: Host, target: Host, ports: Sequence[int]) -> tuple[int, ...]:
+    def unreached(
+        self, source: SshTarget, target: SshTarget, ports: Sequence[int]
+    ) -> tuple[int, ...]:
         answering = find_answering(
             self.ssh,
             source,
@@ -199,7 +208,7 @@ class SshFrontEnds(OnedService, FrontEnds):
         found = {port for _, port in answering}
         return tuple(port for port in ports if port not in found)
 
-    def note_known(self, host: Host, servers: Sequence[Server]) -> None:
+    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
         learn = f"{shell.script('node/unit.sh')}learn_servers"
         lines = [learn for server in servers if server.address == host.address]
         # A server that onebaton has not started, or that waits outside of the zone, has no file.
@@ -209,6 +218,6 @@ class SshFrontEnds(OnedService, FrontEnds):
             lines.append(f"sed -i 's/{server.known_as}\\b/{listed}/' {KNOWN_SERVERS}")
         self._run(host, "\n".join(lines), "noting what oned knows")
 
-    def note_parked(self, host: Host, at: float | None) -> None:
+    def note_parked(self, host: SshTarget, at: float | None) -> None:
         script = shell.script("node/note_parked.sh", at="" if at is None else f"{at:.3f}")
         self._run(host, script, "noting that it is parked")

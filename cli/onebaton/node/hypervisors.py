@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.model import Host, Hypervisor
+from onebaton.model import Hypervisor, SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Hypervisors
@@ -45,13 +45,13 @@ class SshHypervisors(Hypervisors):
     database: str
     port: int
 
-    def outdated(self, leader: Host, *, every: bool = False) -> tuple[Hypervisor, ...]:
+    def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:
         script = shell.script("node/hypervisors.sh", database=self.database)
         what = "looking for hypervisors with other drivers"
         done = self.ssh.run(leader, script, timeout_s=LOOK_TIMEOUT_S, what=what)
         return understand(leader.name, lambda: find_outdated(done.stdout, every=every))
 
-    def update(self, leader: Host, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
+    def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         script = shell.script(
             "node/sync_hypervisors.sh",
             ids=",".join(str(one.id) for one in chosen),
@@ -63,7 +63,7 @@ class SshHypervisors(Hypervisors):
         return done.stdout.strip() != "failed"
 
 
-def find_strays(ssh: Ssh, frontend: Host, database: str) -> tuple[str, ...]:
+def find_strays(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:
     """Say which virtual machines are elsewhere than a front-end's database says, a sentence each.
 
     Asks the hypervisors of libvirt. If one cannot be asked, a sentence says so; no error is raised.

@@ -7,7 +7,7 @@ from onebaton import shell
 from onebaton.config.inventory import is_accepted
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import ConfigChange, Host
+from onebaton.model import ConfigChange, SshTarget
 from onebaton.node import configuration, onecfg
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.configuration import Edited, Files, pack_files, read_edited, read_files
@@ -27,7 +27,7 @@ class ConfigurationCopier:
     config: ClusterConfig
     reporter: Reporter
 
-    def read(self, host: Host) -> bytes:
+    def read(self, host: SshTarget) -> bytes:
         """The output of ``changed_configuration.sh``."""
         vips = " ".join(vip.address for vip in self.config.zone.vips)
         script = shell.script("node/changed_configuration.sh", vips=vips)
@@ -35,7 +35,7 @@ class ConfigurationCopier:
             self.ssh, host, script, f"reading the configuration files of {host.name}"
         )
 
-    def compare(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+    def compare(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         """See ``FrontEnds.changed_configuration``."""
         edited = self._understand(host.name, self.read(host))
         fresh = understand(host.name, lambda: read_files(image))
@@ -43,7 +43,9 @@ class ConfigurationCopier:
         changes = configuration.inherit(edited, fresh).changes
         return tuple(onecfg.preview(change, migrated) for change in changes)
 
-    def copy(self, source: Host, targets: Sequence[Host], accepted: Collection[str]) -> None:
+    def copy(
+        self, source: SshTarget, targets: Sequence[SshTarget], accepted: Collection[str]
+    ) -> None:
         """See ``FrontEnds.inherit_configuration``."""
         try:
             archive = self.read(source)
@@ -60,9 +62,9 @@ class ConfigurationCopier:
     def write(
         self,
         archive: bytes,
-        targets: Sequence[Host],
+        targets: Sequence[SshTarget],
         accepted: Collection[str],
-        source: Host | None = None,
+        source: SshTarget | None = None,
     ) -> None:
         """Make the changes in an archive of :meth:`read` on the targets.
 
@@ -87,7 +89,7 @@ class ConfigurationCopier:
         if lost := [one for one in found.changes if one.blocks(accepted)]:
             raise RefusedError(
                 f"changed configuration files of {origin} do not fit the new image",
-                details=[f"{one}: {one.misfit}" for one in lost],
+                details=[f"{one}: {one.conflict}" for one in lost],
                 resolution=configuration.WAY_OUT,
             )
         if not found.files and not found.removed:
@@ -99,11 +101,16 @@ class ConfigurationCopier:
                 target, script, stdin=pack_files(found.files), timeout_s=TIMEOUT_S, what=what
             )
         for change in found.changes:
-            if not change.misfit:
+            if not change.conflict:
                 self.reporter.note(f"carried over to {names}: {change}")
 
     def _migrate(
-        self, edited: Edited, fresh: Files, source: Host, target: Host, accepted: Collection[str]
+        self,
+        edited: Edited,
+        fresh: Files,
+        source: SshTarget,
+        target: SshTarget,
+        accepted: Collection[str],
     ) -> Edited:
         """Take the changes to the target's release, with its ``onecfg``."""
         migrated = onecfg.list_migrated(edited, fresh, accepted)
@@ -127,7 +134,7 @@ class ConfigurationCopier:
         return rebased
 
     def _mount(
-        self, lines: Sequence[str], targets: Sequence[Host], accepted: Collection[str]
+        self, lines: Sequence[str], targets: Sequence[SshTarget], accepted: Collection[str]
     ) -> None:
         lines = [line for line in lines if not is_accepted(_item(line), accepted)]
         if lines:

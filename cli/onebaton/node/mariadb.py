@@ -16,7 +16,7 @@ from typing import NoReturn, Protocol
 
 from onebaton import shell
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import ONED_RUNS, Ssh, explain_status
 from onebaton.process import Completed, Pipe, ProgramError
 
@@ -146,7 +146,7 @@ class Session(Client):
 
 
 class NodeDatabase(Database):
-    def __init__(self, ssh: Ssh, host: Host, name: str) -> None:
+    def __init__(self, ssh: Ssh, host: SshTarget, name: str) -> None:
         self._ssh = ssh
         self._host = host
         self.name = name

@@ -159,22 +159,22 @@ def merge(packaged: str, managed: str) -> str:
     Each replaces all statements of its name, at the place of the first, or is added at the end.
     Attributes that onebaton does not own are kept.
     """
-    wanted: dict[str, str] = {}
+    desired: dict[str, str] = {}
     for statement in parse(managed, file="the rendered part of oned.conf"):
         if statement.name not in MANAGED:
             raise ConfigSyntaxError(
                 f"the rendered part of oned.conf sets {statement.name}, which is not managed",
                 resolution=f"Let the template set nothing but {', '.join(MANAGED)}.",
             )
-        wanted[statement.name] = managed[statement.start : statement.end]
+        desired[statement.name] = managed[statement.start : statement.end]
     statements = parse(packaged, file="oned.conf")
     first = {statement.name: statement for statement in reversed(statements)}
     merged = packaged
     for statement in reversed(statements):
-        if statement.name in wanted:
-            new = wanted[statement.name] if statement is first[statement.name] else ""
+        if statement.name in desired:
+            new = desired[statement.name] if statement is first[statement.name] else ""
             merged = merged[: statement.start] + new + merged[statement.end :]
-    missing = [text for name, text in wanted.items() if name not in first]
+    missing = [text for name, text in desired.items() if name not in first]
     if missing:
         merged = merged.rstrip("\n") + "\n\n" + "\n\n".join(missing) + "\n"
     written = settings(merged, file="oned.conf")
@@ -321,13 +321,13 @@ def _attribute_edits(
 
     :returns: ``None`` if that version differs in them too.
     """
-    old, wanted, new = map(_attributes, (before, after, there))
-    changed = {key for key in {*old, *wanted} if old.get(key) != wanted.get(key)}
-    fits = all(key in wanted and key in new and new[key] == old.get(key) for key in changed)
+    old, desired, new = map(_attributes, (before, after, there))
+    changed = {key for key in {*old, *desired} if old.get(key) != desired.get(key)}
+    fits = all(key in desired and key in new and new[key] == old.get(key) for key in changed)
     if not changed or not fits:
         return None
     places = dict(reversed(there.attributes))
-    return [(places[key].start, places[key].end, quote(wanted[key])) for key in changed]
+    return [(places[key].start, places[key].end, quote(desired[key])) for key in changed]
 
 
 def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str) -> str:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
 #: Lines that are read of each machine if no time is given.
@@ -43,7 +43,7 @@ class LogLine(NamedTuple):
 
 def read_logs(
     ssh: Ssh,
-    machines: Sequence[Host],
+    machines: Sequence[SshTarget],
     *,
     lines: int = LINES,
     since: float | None = None,
@@ -67,7 +67,7 @@ def read_logs(
     #: ``None`` marks the end of one machine's log.
     said: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
 
-    def listen(host: Host) -> None:
+    def listen(host: SshTarget) -> None:
         timeout_s = FOLLOW_S if follow else READ_S
         try:
             with ssh.pipe(host, script, stdin=False, timeout_s=timeout_s) as pipe:

@@ -412,8 +412,8 @@ def _settled(position: LogPosition) -> bool:
 def _sums(session: Session, *, but: Collection[str] = ()) -> Sums:
     what = "comparing tables"
     names = [name for (name,) in session.rows(_TABLES_SQL, what=what) if name not in but]
-    wanted = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
-    sums = _read_sums(session.rows(_checksum_sql(wanted), what=what)) if wanted else {}
+    desired = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
+    sums = _read_sums(session.rows(_checksum_sql(desired), what=what)) if desired else {}
     if "system_attributes" in names:
         sums["system_attributes"] = int(session.rows(_ATTRIBUTES_SQL, what=what)[0][0])
     return sums

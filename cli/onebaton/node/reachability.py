@@ -4,14 +4,14 @@ from collections.abc import Iterable
 
 from onebaton import shell
 from onebaton.model import (
-    Host,
+    SshTarget,
 )
 from onebaton.node.ssh import Ssh
 
 
 def find_answering(
     ssh: Ssh,
-    host: Host,
+    host: SshTarget,
     places: Iterable[tuple[str, int]],
     *,
     patience_s: float,

@@ -6,8 +6,8 @@ from functools import partial
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import (
-    Host,
     Secret,
+    SshTarget,
 )
 from onebaton.node.archives import read_archive
 from onebaton.node.service import SHORT_TIMEOUT_S
@@ -17,7 +17,7 @@ from onebaton.parallel import on_all
 SECRETS_TIMEOUT_S = 60.0
 
 
-def write_auth(ssh: Ssh, host: Host, user: str, password: Secret) -> None:
+def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
     """Write ``one_auth`` for a new zone's first start, and give oneadmin an ssh key."""
     if "\n" in password.reveal() or not password.reveal():
         raise RefusedError(
@@ -29,12 +29,12 @@ def write_auth(ssh: Ssh, host: Host, user: str, password: Secret) -> None:
     ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
 
 
-def read_secrets(ssh: Ssh, host: Host) -> bytes:
+def read_secrets(ssh: Ssh, host: SshTarget) -> bytes:
     script = shell.script("node/pack_secrets.sh")
     return read_archive(ssh, host, script, f"reading the secrets of {host.name}")
 
 
-def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: Host) -> str | None:
+def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: SshTarget) -> str | None:
     """Unpack an archive of secrets; returns their digest."""
     done = ssh.run(
         target,
@@ -46,7 +46,7 @@ def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: Host) ->
     return done.stdout.strip() or None
 
 
-def read_digest(ssh: Ssh, host: Host) -> str | None:
+def read_digest(ssh: Ssh, host: SshTarget) -> str | None:
     script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
     return (
         ssh.run(host, script, timeout_s=SHORT_TIMEOUT_S, what="reading a digest").stdout.strip()
@@ -54,7 +54,9 @@ def read_digest(ssh: Ssh, host: Host) -> str | None:
     )
 
 
-def copy_secrets(ssh: Ssh, source: Host, targets: Sequence[Host], vips: Sequence[str]) -> None:
+def copy_secrets(
+    ssh: Ssh, source: SshTarget, targets: Sequence[SshTarget], vips: Sequence[str]
+) -> None:
     packed = read_secrets(ssh, source)
     digest = read_digest(ssh, source)
     for target, written in on_all(targets, partial(write_secrets, ssh, packed, vips)).items():

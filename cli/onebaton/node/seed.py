@@ -19,7 +19,7 @@ from onebaton.errors import (
     OnebatonError,
     StepFailedError,
 )
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.mariadb import harmless
 from onebaton.node.raft_log import POSITION_SQL
 from onebaton.node.ssh import ONED_RUNS, Ssh
@@ -45,7 +45,7 @@ TELL_S = 0.5
 
 class Seeding(Protocol):
     def seed(
-        self, database: str, source: Host, targets: Sequence[Host], *, timeout_s: float
+        self, database: str, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float
     ) -> None:
         """Copy the source's database into a new one on every target.
 
@@ -58,7 +58,7 @@ class Seeding(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Looked:
+class SeedFacts:
     """What the machines said before a seed changes anything.
 
     :param charset: of the source; ``oned`` needs the same (docs/opennebula.md, "Schema").
@@ -78,8 +78,8 @@ class Looked:
 
 
 def look(
-    ssh: Ssh, database: str, source: Host, targets: Sequence[Host], *, source_ssh: Ssh
-) -> Looked:
+    ssh: Ssh, database: str, source: SshTarget, targets: Sequence[SshTarget], *, source_ssh: Ssh
+) -> SeedFacts:
     """Ask the source for its database, and all machines for the programs that they lack.
 
     :raises RefusedError: if ``oned`` runs on a target.
@@ -98,10 +98,10 @@ def look(
         host.name: [line.removeprefix("no ") for line in lines if line.startswith("no ")]
         for host, lines in found.items()
     }
-    return Looked(charset, collation, int(size), lacking)
+    return SeedFacts(charset, collation, int(size), lacking)
 
 
-def look_at(ssh: Ssh, host: Host, source_database: str = "") -> list[str]:
+def look_at(ssh: Ssh, host: SshTarget, source_database: str = "") -> list[str]:
     """The lines of ``look_before_seed.sh``; RefusedError if ``oned`` runs on a target."""
     script = shell.script("node/look_before_seed.sh", source_database=source_database)
     return ssh.run(host, script, timeout_s=30, what="looking before a seed").stdout.splitlines()
@@ -119,7 +119,7 @@ def dump_script(
 
 
 def load_script(
-    database: str, looked: Looked, source: str, *, via: Literal["pipe", "parts", "file"]
+    database: str, looked: SeedFacts, source: str, *, via: Literal["pipe", "parts", "file"]
 ) -> str:
     """The script that loads a dump of the node named ``source`` into a new database."""
     return shell.script(
@@ -180,7 +180,7 @@ def too_late(what: str, timeout_s: float, sent: int, more: Sequence[str] = ()) -
 
 def require_all_seeded(
     source: str,
-    targets: Sequence[Host],
+    targets: Sequence[SshTarget],
     problems: Mapping[str, str],
     more: Sequence[str],
     *,

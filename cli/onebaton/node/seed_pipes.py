@@ -17,7 +17,7 @@ from onebaton import process
 from onebaton.errors import (
     StepFailedError,
 )
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.process import Pipe
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     pass
 from onebaton.node.seed import (
     TELL_S,
-    Looked,
+    SeedFacts,
     Seeding,
     dump_script,
     end_of_source,
@@ -135,7 +135,7 @@ class SeedByPipes(Seeding):
     pace_mib_s: float | None = None
 
     def seed(
-        self, database: str, source: Host, targets: Sequence[Host], *, timeout_s: float
+        self, database: str, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float
     ) -> None:
         if not targets:
             return
@@ -151,7 +151,7 @@ class SeedByPipes(Seeding):
         database: str,
         name: str,
         dumping: AbstractContextManager[Pipe],
-        target: Host,
+        target: SshTarget,
         *,
         timeout_s: float,
     ) -> None:
@@ -163,7 +163,7 @@ class SeedByPipes(Seeding):
         """
         look_at(self.ssh, target)
         # The script corrects the character set once it sees the tables.
-        unknown = Looked("utf8mb4", "utf8mb4_general_ci", 0, {})
+        unknown = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {})
         load = load_script(database, unknown, name, via="file")
         self.fill(name, dumping, [target], load, timeout_s=timeout_s)
 
@@ -171,7 +171,7 @@ class SeedByPipes(Seeding):
         self,
         source: str,
         dumping: AbstractContextManager[Pipe],
-        targets: Sequence[Host],
+        targets: Sequence[SshTarget],
         load: str,
         *,
         timeout_s: float,
@@ -208,7 +208,7 @@ class SeedByPipes(Seeding):
 class Dump(Protocol):
     """A copy of a zone's database that was kept; ``str`` names it in messages."""
 
-    def load(self, way: SeedByPipes, database: str, target: Host, *, timeout_s: float) -> None:
+    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
         """Load it into a new database on a target."""
 
 
@@ -221,7 +221,7 @@ class DumpFile(Dump):
     def __str__(self) -> str:
         return f"the dump {self.path}"
 
-    def load(self, way: SeedByPipes, database: str, target: Host, *, timeout_s: float) -> None:
+    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
         way.load(database, self.path.name, _unpack(self.path), target, timeout_s=timeout_s)
 
 

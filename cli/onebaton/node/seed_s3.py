@@ -22,7 +22,7 @@ from onebaton.errors import (
     RefusedError,
     UnavailableError,
 )
-from onebaton.model import Host, Secret
+from onebaton.model import Secret, SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import map_limited
 from onebaton.ports import Reporter
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from onebaton.state.aws_session import S3Service
 from onebaton.node.seed import (
     TELL_S,
-    Looked,
+    SeedFacts,
     Seeding,
     dump_script,
     end_of_source,
@@ -169,7 +169,7 @@ class S3Passage:
 
 
 @dataclass(slots=True)
-class Taker:
+class PartLoader:
     """The script that loads the parts on one target.
 
     :ivar parts: the source's line for each part in the bucket, then whether the dump is complete.
@@ -225,7 +225,7 @@ class SeedInParts(Seeding):
     part_bytes: int = PART_BYTES
 
     def seed(
-        self, database: str, source: Host, targets: Sequence[Host], *, timeout_s: float
+        self, database: str, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float
     ) -> None:
         """See :class:`Seeding`. Besides:
 
@@ -244,12 +244,12 @@ class SeedInParts(Seeding):
         try:
             with contextlib.ExitStack() as stack:
 
-                def start(host: Host, script: str) -> Pipe:
+                def start(host: SshTarget, script: str) -> Pipe:
                     pipe = self.ssh.pipe(host, script, stdin=True, timeout_s=timeout_s)
                     return stack.enter_context(pipe)
 
                 giver = start(source, dump)
-                takers = [Taker(host.name, start(host, load)) for host in targets]
+                takers = [PartLoader(host.name, start(host, load)) for host in targets]
                 total, more = self._pass(giver, takers, source.name, deadline, what)
                 problems = {}
                 for taker in takers:
@@ -273,7 +273,7 @@ class SeedInParts(Seeding):
             )
 
     def _pass(
-        self, giver: Pipe, takers: Sequence[Taker], source: str, deadline: float, what: str
+        self, giver: Pipe, takers: Sequence[PartLoader], source: str, deadline: float, what: str
     ) -> tuple[int, list[str]]:
         """Have all parts sent and loaded; returns the bytes sent, and problems of the source."""
         key = Secret(token_hex(32))
@@ -322,7 +322,7 @@ def _say(pipe: Pipe, text: bytes) -> None:
         pipe.stdin.flush()
 
 
-def _require_programs(looked: Looked) -> None:
+def _require_programs(looked: SeedFacts) -> None:
     lacking = {
         name: [program for program in programs if program != "zstd"]
         for name, programs in looked.lacking.items()

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from onebaton import shell
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
-from onebaton.model import GRPC_PORT, Host, Server, WaitingState
+from onebaton.model import GRPC_PORT, Server, SshTarget, WaitingState
 from onebaton.node import object_xml, raft_log
 from onebaton.node.mariadb import NodeDatabase, sql
 from onebaton.node.oned_log import hide_secrets
@@ -56,12 +56,12 @@ class OnedService:
         """All virtual IPs, as scripts take them."""
         return " ".join(vip.address for vip in self.config.zone.vips)
 
-    def _db(self, host: Host) -> NodeDatabase:
+    def _db(self, host: SshTarget) -> NodeDatabase:
         return NodeDatabase(self.ssh, host, self.config.database.name)
 
     # Starting oned
 
-    def start(self, host: Host, *, timeout_s: float) -> None:
+    def start(self, host: SshTarget, *, timeout_s: float) -> None:
         for attempt in range(1, START_ATTEMPTS + 1):
             seen = self._try_start(host, timeout_s)
             if seen is None:
@@ -71,7 +71,7 @@ class OnedService:
             if attempt == START_ATTEMPTS:
                 raise self._failed_start(host, seen)
 
-    def _try_start(self, host: Host, timeout_s: float) -> Mapping[str, str] | None:
+    def _try_start(self, host: SshTarget, timeout_s: float) -> Mapping[str, str] | None:
         """Start the unit and wait for its API; the unit's state if ``oned`` ends instead."""
         script = shell.script("node/start.sh", address=host.address)
         self._run_slow(host, script, "starting opennebula.service")
@@ -88,7 +88,7 @@ class OnedService:
         return wait_for(what, poll, self.clock, self.reporter, timeout_s=timeout_s)
 
     def start_waiting(
-        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
+        self, host: SshTarget, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
         database = self._db(host)
         lists = (future, object_xml.held(server)) if future else ()
@@ -117,7 +117,7 @@ class OnedService:
         self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)
 
     def wait_admissible(
-        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+        self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
         deadline = self.clock.monotonic() + timeout_s
         script = shell.script("node/look_waiting.sh", seconds=3)
@@ -139,10 +139,10 @@ class OnedService:
             self.cut_off_leader(host, drain_s=0.0)
             raise self._failed_start(host, seen)
 
-    def admit(self, host: Host, *, term: int) -> None:
+    def admit(self, host: SshTarget, *, term: int) -> None:
         self._run(host, shell.script("node/admit.sh", term=term), "admitting oned to the zone")
 
-    def restart_alone(self, host: Host, server: Server) -> None:
+    def restart_alone(self, host: SshTarget, server: Server) -> None:
         database = self._db(host)
         alone = object_xml.statement(database, (server,), enabled=False)
         # The row is for the election. The record comes after any that would list others again.
@@ -157,7 +157,7 @@ class OnedService:
         stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
         self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
 
-    def _look(self, host: Host) -> dict[str, str]:
+    def _look(self, host: SshTarget) -> dict[str, str]:
         """What ``look_start.sh`` prints."""
         script = shell.script("node/look_start.sh", port=self.config.zone.port)
         printed = self._run(host, script, "looking at opennebula.service")
@@ -165,7 +165,7 @@ class OnedService:
         # Older versions of systemd leave out empty values.
         return {"Job": "", "Result": "", **pairs}
 
-    def _failed_start(self, host: Host, seen: Mapping[str, str]) -> StepFailedError:
+    def _failed_start(self, host: SshTarget, seen: Mapping[str, str]) -> StepFailedError:
         """Say why a start failed."""
         said = self._run(host, LOG_SCRIPT, "reading oned.log")
         resolution = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
@@ -185,7 +185,7 @@ class OnedService:
 
     # Stopping oned
 
-    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
+    def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         self.reporter.progress(f"waiting for oned on {host.name} to stop")
         if mask:
             self.cut_off_leader(host, drain_s=DRAIN_S)
@@ -194,10 +194,10 @@ class OnedService:
             script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=sigterm_s)
             self._end(host, script, timeout_s)
 
-    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+    def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         self._cut_off(host, drain_s, "end_at_once")
 
-    def _cut_off(self, host: Host, drain_s: float, ending: str) -> None:
+    def _cut_off(self, host: SshTarget, drain_s: float, ending: str) -> None:
         look_s = 0.03  # one look for unanswered requests, with the pause after it
         script = shell.script(
             "node/cut_off.sh",
@@ -211,12 +211,12 @@ class OnedService:
         )
         self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
 
-    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
+    def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         # All are stopped at the same time: the observation before has opened the ssh connections.
         after_s = f"{drain_s + AFTER_DRAIN_S:.3f}"
         follower = shell.script("node/freeze.sh", vips=self._vips, after_s=after_s)
 
-        def end(host: Host) -> None:
+        def end(host: SshTarget) -> None:
             if host == leader:
                 self._cut_off(host, drain_s, "end_in_outage")
             else:
@@ -243,13 +243,15 @@ class OnedService:
             "same command again.",
         )
 
-    def _end(self, host: Host, script: str, timeout_s: float) -> None:
+    def _end(self, host: SshTarget, script: str, timeout_s: float) -> None:
         self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
-    def _run(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> str:
+    def _run(self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None) -> str:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
 
-    def _run_slow(self, host: Host, script: str, what: str, *, stdin: bytes | None = None) -> None:
+    def _run_slow(
+        self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None
+    ) -> None:
         """Run a script that reloads systemd, which is slow on a machine where a start is."""
         timeout_s = SHORT_TIMEOUT_S + self.config.rollout.timeouts.start_s
         self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what)

@@ -11,9 +11,9 @@ from onebaton.config.schema import ClusterConfig
 from onebaton.errors import RefusedError
 from onebaton.model import (
     HOOKS,
-    Host,
     Secret,
     Server,
+    SshTarget,
 )
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import NodeDatabase, literal
@@ -21,7 +21,7 @@ from onebaton.node.service import SHORT_TIMEOUT_S
 from onebaton.node.ssh import Ssh
 
 
-def create_database(host: Host, database: NodeDatabase) -> None:
+def create_database(host: SshTarget, database: NodeDatabase) -> None:
     name = database.name
     tables = database.administer(
         f"SELECT COUNT(*) FROM information_schema.tables "  # noqa: S608 - a checked name
@@ -43,7 +43,7 @@ def create_database(host: Host, database: NodeDatabase) -> None:
 def write_configuration(
     ssh: Ssh,
     config: ClusterConfig,
-    host: Host,
+    host: SshTarget,
     *,
     password: Secret | None,
     server_id: int,

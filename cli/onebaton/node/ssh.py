@@ -31,7 +31,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.process import Completed, Pipe, ProgramError
 
 #: ``ssh`` itself ends with this status when there is no connection (ssh(1), EXIT STATUS).
@@ -84,7 +84,7 @@ class Ssh:
 
     def run(
         self,
-        host: Host,
+        host: SshTarget,
         script: str,
         *,
         stdin: str | bytes | None = None,
@@ -122,7 +122,9 @@ class Ssh:
         return done
 
     @contextlib.contextmanager
-    def pipe(self, host: Host, script: str, *, stdin: bool, timeout_s: float) -> Iterator[Pipe]:
+    def pipe(
+        self, host: SshTarget, script: str, *, stdin: bool, timeout_s: float
+    ) -> Iterator[Pipe]:
         """Start a bash script on a host for streaming; it is ended when the block is left.
 
         :param stdin: give it a standard input.
@@ -142,7 +144,7 @@ class Ssh:
                     process.run(argv, timeout_s=5, check=False)
         shutil.rmtree(self._sockets, ignore_errors=True)
 
-    def _connect(self, host: Host) -> None:
+    def _connect(self, host: SshTarget) -> None:
         """Open the host's master connection, unless there is one."""
         socket = self._socket(host)
         with self._locks.setdefault(socket, threading.Lock()):
@@ -166,7 +168,7 @@ class Ssh:
             if done.status != 0:
                 raise self._unreachable(host, log.read_text(errors="replace"))
 
-    def _learn_key(self, host: Host) -> None:
+    def _learn_key(self, host: SshTarget) -> None:
         with self._known_hosts.open("a+") as file:
             file.seek(0)
             if any(line.startswith(f"{_alias(host)} ") for line in file):
@@ -174,7 +176,7 @@ class Ssh:
             if key := self._host_key(host.identity):
                 file.write(f"{_alias(host)} {key}\n")
 
-    def _unreachable(self, host: Host, stderr: str) -> OnebatonError:
+    def _unreachable(self, host: SshTarget, stderr: str) -> OnebatonError:
         reasons = [line.strip() for line in stderr.splitlines() if line.strip()]
         if "HOST IDENTIFICATION HAS CHANGED" in stderr or "Host key verification" in stderr:
             return RefusedError(
@@ -200,7 +202,7 @@ class Ssh:
             "same command again.",
         )
 
-    def _argv(self, host: Host, script: str, timeout_s: float) -> list[str]:
+    def _argv(self, host: SshTarget, script: str, timeout_s: float) -> list[str]:
         """The command that runs a script, through the host's master connection."""
         self._connect(host)
         # The script runs with the same low priority as this process, if that has one.
@@ -211,12 +213,12 @@ class Ssh:
         options = [*self._options(host), "-o", "ControlMaster=no"]
         return ["ssh", *options, self._target(host), shlex.join(words)]
 
-    def _shown(self, host: Host, script: str) -> tuple[str, ...]:
+    def _shown(self, host: SshTarget, script: str) -> tuple[str, ...]:
         """The command as messages show it: without the control socket, and with scripts by name."""
         words = ("ssh", *self._identity(host), self._target(host), *self._sudo)
         return (*words, shell.shorten(script))
 
-    def _identity(self, host: Host) -> list[str]:
+    def _identity(self, host: SshTarget) -> list[str]:
         settings = {
             "UserKnownHostsFile": _path_word(self._known_hosts),
             "HostKeyAlias": _alias(host),
@@ -225,7 +227,7 @@ class Ssh:
         }
         return [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
 
-    def _options(self, host: Host) -> list[str]:
+    def _options(self, host: SshTarget) -> list[str]:
         settings = {
             "ControlPath": self._socket(host),
             "BatchMode": "yes",
@@ -244,15 +246,15 @@ class Ssh:
         words = [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
         return ["-T", *self._identity(host), *words]
 
-    def _target(self, host: Host) -> str:
+    def _target(self, host: SshTarget) -> str:
         return f"{self._config.user}@{host.address}"
 
-    def _socket(self, host: Host) -> Path:
+    def _socket(self, host: SshTarget) -> Path:
         named = f"{host.name}|{host.identity}|{host.address}".encode()
         return self._sockets / hashlib.sha256(named).hexdigest()[:12]
 
 
-def explain_status(done: Completed, host: Host, what: str) -> OnebatonError:  # noqa: PLR0911 - one for each status
+def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError:  # noqa: PLR0911 - one for each status
     match done.status:
         case 94:  # of write_conf.sh
             return StepFailedError(
@@ -307,7 +309,7 @@ def _sweep(folder: Path) -> None:
                 shutil.rmtree(left)
 
 
-def _alias(host: Host) -> str:
+def _alias(host: SshTarget) -> str:
     """The name under which a host's key is remembered."""
     name = f"{host.name}-{host.identity}" if host.identity else host.name
     # Names come from the zone and may hold any character.

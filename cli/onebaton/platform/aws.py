@@ -23,7 +23,7 @@ from onebaton.errors import (
     RefusedError,
     UnavailableError,
 )
-from onebaton.model import Host, Image, Node, NodeSpec, NodeState
+from onebaton.model import Image, Node, NodeSpec, NodeState, SshTarget
 from onebaton.platform.aws_images import (
     CLUSTER,
     TAG,
@@ -185,7 +185,7 @@ class RemoteShell(Protocol):
     """Runs scripts on machines over ssh."""
 
     def run(
-        self, host: Host, script: str, *, timeout_s: float, what: str, check: bool = True
+        self, host: SshTarget, script: str, *, timeout_s: float, what: str, check: bool = True
     ) -> Completed:
         """Run a shell script on a machine, as root."""
 
@@ -195,7 +195,7 @@ class AwsTrial:
     """Implements :class:`~onebaton.ports.TrialNode` on an instance."""
 
     ssh: RemoteShell
-    host: Host
+    host: SshTarget
 
     def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:
         # The ssh layer's shell stops at the first command that fails; these scripts must go on.
@@ -303,8 +303,8 @@ class AwsPlatform(TerraformPlatform):
         """
 
         def look(client: EC2Client) -> tuple[str, str]:
-            wanted = [named("resource-id", machine), named("key", HOST_KEY)]
-            for tag in client.describe_tags(Filters=wanted)["Tags"]:
+            desired = [named("resource-id", machine), named("key", HOST_KEY)]
+            for tag in client.describe_tags(Filters=desired)["Tags"]:
                 return tag["Value"], ""
             console = client.get_console_output(InstanceId=machine, Latest=True).get("Output", "")
             return "", ["", *_PRINTED_KEY.findall(console)][-1]
@@ -383,7 +383,7 @@ class AwsPlatform(TerraformPlatform):
 
         return self._ec2.call("make a security group for a trial", make)
 
-    def _start_trial(self, name: str, ami: str, group: str) -> Host:
+    def _start_trial(self, name: str, ami: str, group: str) -> SshTarget:
         """Start an instance with the files that a node's first boot needs."""
         settings = self._settings
         disk = {
@@ -394,7 +394,7 @@ class AwsPlatform(TerraformPlatform):
             **({"KmsKeyId": key} if (key := settings.volumes.kms_key_id) else {}),
         }
 
-        def run(client: EC2Client) -> Host:
+        def run(client: EC2Client) -> SshTarget:
             # boto3 adds a token to the request, so that a retry does not start a second machine.
             (made,) = client.run_instances(
                 ImageId=ami,
@@ -409,7 +409,7 @@ class AwsPlatform(TerraformPlatform):
                 BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item] # a plain dict with boto3's keys
                 TagSpecifications=self._trial_tags(name, "instance", "volume", "network-interface"),
             )["Instances"]
-            return Host(name, made["PrivateIpAddress"], made["InstanceId"])
+            return SshTarget(name, made["PrivateIpAddress"], made["InstanceId"])
 
         return self._ec2.call(f"boot {ami} for a trial", run)
 
@@ -478,16 +478,16 @@ class AwsPlatform(TerraformPlatform):
             return "is not in this account and region, or cannot be used"
         return f"is not the one that was chosen, which is {found}"
 
-    def _subnets(self, wanted: Sequence[NodeSpec]) -> dict[str, str]:
+    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         found, wrong = {}, {}
-        for spec in wanted:
+        for spec in desired:
             address = IPv4Address(spec.address)
             subnet = next((s for s in self._settings.subnets if address in s.cidr), None)
             if subnet is None:
                 wrong[spec.address] = "is in none of platform.subnets"
             else:
                 found[spec.address] = subnet.id
-        require_addresses(wanted, wrong)
+        require_addresses(desired, wrong)
         return found
 
     def _variables(self) -> dict[str, object]:
@@ -525,7 +525,7 @@ class AwsPlatform(TerraformPlatform):
     def _require_room(
         self,
         inventory: Inventory,  # noqa: ARG002 - EC2 itself refuses addresses that are in use
-        wanted: Sequence[NodeSpec],
+        desired: Sequence[NodeSpec],
         todo: Difference,  # noqa: ARG002 - the routes decide, whatever is to be made
     ) -> None:
         """Refuse to make a clone in a VPC that has a route to production.
@@ -534,7 +534,7 @@ class AwsPlatform(TerraformPlatform):
         gateway forwards packets by the table of its own subnet.
         """
         fence = self._fence
-        if fence is None or not wanted:
+        if fence is None or not desired:
             return
 
         def tables(client: EC2Client) -> list[RouteTableTypeDef]:

@@ -250,15 +250,15 @@ class AwsBuild:
     @cached_property
     def _source(self) -> ImageTypeDef:
         """The newest AMI that matches ``platform.source_ami``."""
-        wanted = self._settings.source_ami
+        desired = self._settings.source_ami
         found = self._ec2.call(
             "look for the source AMI",
-            lambda ec2: list(_images(ec2, wanted.owner, named("name", wanted.name))),
+            lambda ec2: list(_images(ec2, desired.owner, named("name", desired.name))),
         )
         fit = [image for image in found if image.get("State") == "available"]
         if not fit:
             raise ConfigError(
-                f"there is no AMI {wanted.name!r} of {wanted.owner} in this region",
+                f"there is no AMI {desired.name!r} of {desired.owner} in this region",
                 resolution="Correct `platform.source_ami` (and `platform.region`) in cluster.yaml; "
                 "aws ec2 describe-images shows what there is.",
             )

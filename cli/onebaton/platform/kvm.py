@@ -13,7 +13,7 @@ from typing import Any
 from onebaton import process
 from onebaton.config import schema
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import Host, Node, NodeState
+from onebaton.model import Node, NodeState, SshTarget
 from onebaton.parallel import on_each
 from onebaton.platform.module import ModulePlatform, Seen
 from onebaton.templates import part
@@ -118,7 +118,7 @@ class KvmPlatform(ModulePlatform):
         """
         told = self._terraform.outputs().get("nodes") or {}
         places = {name: told[name]["host"] for name in nodes}
-        hosts = {host: Host(host, host) for host in (*self._hosts, *places.values())}
+        hosts = {host: SshTarget(host, host) for host in (*self._hosts, *places.values())}
         answers = on_each([*hosts.values()], lambda host: list_machines(host.name, self._cluster))
         found: dict[str, Seen] = {}
         for host, answer in answers.items():

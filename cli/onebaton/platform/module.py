@@ -25,7 +25,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import Host, Image, Node, NodeSpec, NodeState, RecordedChange, Schema
+from onebaton.model import Image, Node, NodeSpec, NodeState, RecordedChange, Schema, SshTarget
 from onebaton.parallel import on_all
 from onebaton.platform import disks
 from onebaton.platform.nodes import (
@@ -285,8 +285,8 @@ class ModulePlatform(TerraformPlatform):
         found = _digest(file, file.stat().st_mtime_ns)
         return None if found == digest else f"is not the one that was chosen; it has {found}"
 
-    def _subnets(self, wanted: Sequence[NodeSpec]) -> dict[str, str]:
-        require_addresses(wanted, {})
+    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
+        require_addresses(desired, {})
         return {}
 
     def _variables(self) -> dict[str, object]:
@@ -398,7 +398,7 @@ class ModulePlatform(TerraformPlatform):
         return self._vanished[1]
 
     def _require_room(
-        self, inventory: Inventory, wanted: Sequence[NodeSpec], todo: Difference
+        self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
         if inventory.unknown:
             raise RefusedError(
@@ -410,7 +410,7 @@ class ModulePlatform(TerraformPlatform):
         # An inventory may be wrong, and a machine with a living node's address would be fatal.
         gone = {n for n, node in inventory.lost.items() if node.state is NodeState.VANISHED}
         absent = gone | {spec.name for spec in todo.create}
-        hosts = [Host(s.name, s.address) for s in wanted if s.name in todo.made & absent]
+        hosts = [SshTarget(s.name, s.address) for s in desired if s.name in todo.made & absent]
         there = [host for host, answers in on_all(hosts, self._answers).items() if answers]
         if there:
             raise RefusedError(
@@ -419,7 +419,7 @@ class ModulePlatform(TerraformPlatform):
                 resolution="See which machines these are, and whether platform.inventory is right.",
             )
 
-    def _answers(self, host: Host) -> bool:
+    def _answers(self, host: SshTarget) -> bool:
         """Whether an ssh server answers at a machine's address."""
         with contextlib.suppress(OSError):
             place = host.address, self._ssh_port

@@ -191,7 +191,7 @@ class Difference:
 
 
 def difference(
-    inventory: Inventory, wanted: Sequence[NodeSpec], subnets: Mapping[str, str]
+    inventory: Inventory, desired: Sequence[NodeSpec], subnets: Mapping[str, str]
 ) -> Difference:
     """Compare the existing nodes with the wanted ones.
 
@@ -201,7 +201,7 @@ def difference(
     known = {*inventory.machines, *inventory.lost, *recorded}
     create: list[NodeSpec] = []
     replace: dict[str, str] = {}
-    for spec in sorted(wanted, key=lambda spec: spec.name):
+    for spec in sorted(desired, key=lambda spec: spec.name):
         machine = inventory.machines.get(spec.name)
         if spec.name not in known:
             create.append(spec)
@@ -215,13 +215,13 @@ def difference(
         create=tuple(create),
         replace=replace,
         adopt=tuple(name for name in sorted(inventory.machines) if inventory.unrecorded(name)),
-        destroy=tuple(sorted(known - {spec.name for spec in wanted})),
+        destroy=tuple(sorted(known - {spec.name for spec in desired})),
         gone=frozenset(
             name
             for name in known - set(inventory.machines)
             if inventory.sees_losses or inventory.machine_address(name) not in inventory.recorded
         ),
-        remove=() if wanted else inventory.shared,
+        remove=() if desired else inventory.shared,
     )
 
 
@@ -233,7 +233,7 @@ def _why_lost(inventory: Inventory, name: str) -> str:
     return "its creation had failed" if failed else "it vanished"
 
 
-def require_addresses(wanted: Sequence[NodeSpec], problems: Mapping[str, str]) -> None:
+def require_addresses(desired: Sequence[NodeSpec], problems: Mapping[str, str]) -> None:
     """Check that no two nodes have the same address.
 
     :param problems: other reasons why an address cannot be used, in words, by address.
@@ -241,7 +241,7 @@ def require_addresses(wanted: Sequence[NodeSpec], problems: Mapping[str, str]) -
     """
     holders: dict[IPv4Address, str] = {}
     found = []
-    for spec in wanted:
+    for spec in desired:
         address = IPv4Address(spec.address)
         if spec.address in problems:
             found.append(f"{spec.name}: {address} {problems[spec.address]}")
@@ -378,7 +378,7 @@ class TerraformPlatform(ABC):
         """Ask the platform for the existing nodes, and Terraform for its state."""
 
     @abstractmethod
-    def _subnets(self, wanted: Sequence[NodeSpec]) -> dict[str, str]:
+    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         """Find the subnets of the wanted nodes, by their addresses.
 
         :raises ConfigError: naming every address that cannot be used.
@@ -386,7 +386,7 @@ class TerraformPlatform(ABC):
 
     @abstractmethod
     def _require_room(
-        self, inventory: Inventory, wanted: Sequence[NodeSpec], todo: Difference
+        self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
         """Check for obstacles, such as an address in use; raises RefusedError if there are any."""
 
@@ -414,25 +414,25 @@ class TerraformPlatform(ABC):
     def nodes(self) -> tuple[Node, ...]:
         return self._inventory().nodes()
 
-    def pending(self, wanted: Sequence[NodeSpec]) -> tuple[str, ...]:
-        return self._difference(wanted)[1].lines()
+    def pending(self, desired: Sequence[NodeSpec]) -> tuple[str, ...]:
+        return self._difference(desired)[1].lines()
 
-    def preview(self, wanted: Sequence[NodeSpec]) -> Preview:
-        inventory, todo = self._difference(wanted)
+    def preview(self, desired: Sequence[NodeSpec]) -> Preview:
+        inventory, todo = self._difference(desired)
         if not todo.lines() or todo.adopt:
             # Machines to take over must be in Terraform's state before it can plan, and a preview
             # must not change that state.
             return Preview(todo.lines())
-        with self._planned(inventory, wanted, todo) as plan:
+        with self._planned(inventory, desired, todo) as plan:
             return Preview(todo.lines(), plan.changes)
 
     def recorded(self) -> StateIdentity | None:
         return self._terraform.recorded()
 
-    def apply(self, wanted: Sequence[NodeSpec]) -> None:
-        """Make the cluster's nodes exactly ``wanted``.
+    def apply(self, desired: Sequence[NodeSpec]) -> None:
+        """Make the cluster's nodes exactly ``desired``.
 
-        A wanted node that is stopped stays stopped. If ``wanted`` is empty, shared resources such
+        A wanted node that is stopped stays stopped. If ``desired`` is empty, shared resources such
         as the network are removed too.
 
         :raises ConfigError: if an address cannot be used.
@@ -442,21 +442,21 @@ class TerraformPlatform(ABC):
         """
         self.check()
         self._wait_for_terminations()
-        inventory, todo = self._difference(wanted)
+        inventory, todo = self._difference(desired)
         lines = todo.lines()
         if not lines:
             return
         if todo.adopt:
             self._take_over(inventory, todo)
-            inventory, todo = self._difference(wanted)
+            inventory, todo = self._difference(desired)
         if todo.lines():
-            with self._planned(inventory, wanted, todo) as plan:
+            with self._planned(inventory, desired, todo) as plan:
                 self._require_as_announced(plan, inventory, todo)
                 self._remove_leftovers(inventory)
                 self._terraform.apply(plan, timeout_s=self._apply_s)
-        if not wanted:
+        if not desired:
             self._remove_shared()
-        self._verify(wanted, todo)
+        self._verify(desired, todo)
         for line in lines:
             self._reporter.note(f"done: {line}")
 
@@ -466,13 +466,13 @@ class TerraformPlatform(ABC):
     def label_image(self, image: Image) -> None:  # noqa: B027 - not all platforms can
         """See ``Platform.label_image``."""
 
-    def _difference(self, wanted: Sequence[NodeSpec]) -> tuple[Inventory, Difference]:
+    def _difference(self, desired: Sequence[NodeSpec]) -> tuple[Inventory, Difference]:
         """Find out what must be done, and check that it is possible."""
-        subnets = self._subnets(wanted)
+        subnets = self._subnets(desired)
         inventory = self._inventory()
-        todo = difference(inventory, wanted, subnets)
-        self._require_room(inventory, wanted, todo)
-        new = [spec for spec in wanted if spec.name in todo.made]
+        todo = difference(inventory, desired, subnets)
+        self._require_room(inventory, desired, todo)
+        new = [spec for spec in desired if spec.name in todo.made]
         for name, digest in sorted({(spec.image, spec.image_digest) for spec in new}):
             self._require_image(name, digest)
         return inventory, todo
@@ -514,13 +514,13 @@ class TerraformPlatform(ABC):
             self._terraform.apply(plan, timeout_s=self._apply_s)
 
     def _planned(
-        self, inventory: Inventory, wanted: Sequence[NodeSpec], todo: Difference
+        self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> AbstractContextManager[SavedPlan]:
-        subnets = self._subnets(wanted)
+        subnets = self._subnets(desired)
         self._terraform.prepare()
-        missing = inventory.missing if wanted else ()
+        missing = inventory.missing if desired else ()
         return self._plan(
-            {spec: subnets.get(spec.address, "") for spec in wanted},
+            {spec: subnets.get(spec.address, "") for spec in desired},
             replace=[*self._replaced(inventory, todo), *missing],
         )
 
@@ -551,7 +551,7 @@ class TerraformPlatform(ABC):
             self._reporter.progress(f"removing {identity}, which the node {name} left")
             self._remove_leftover(identity)
 
-    def _verify(self, wanted: Sequence[NodeSpec], todo: Difference) -> None:
+    def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
         """Check that exactly the wanted nodes exist, and that new machines run.
 
         :raises StepFailedError: naming every node that is missing, left over or stopped.
@@ -560,11 +560,11 @@ class TerraformPlatform(ABC):
         def settled() -> Pending | None:
             inventory = self._inventory()
             found = {node.spec: node.state for node in inventory.nodes()}
-            names = {spec.name for spec in wanted}
+            names = {spec.name for spec in desired}
             wrong = [
                 *(f"{name} still exists" for name in inventory.unknown if name not in names),
-                *(f"{spec.name} is missing" for spec in wanted if spec not in found),
-                *(f"{spec.name} is still there" for spec in found if spec not in set(wanted)),
+                *(f"{spec.name} is missing" for spec in desired if spec not in found),
+                *(f"{spec.name} is still there" for spec in found if spec not in set(desired)),
                 *(
                     f"{spec.name} ended right after its start"
                     for spec, state in found.items()

@@ -176,7 +176,7 @@ def parse_routes(text: str) -> tuple[tuple[str, IPv4Network], ...]:
     return tuple(found)
 
 
-def check_addresses(wanted: Sequence[NodeSpec], subnet: IPv4Network) -> None:
+def check_addresses(desired: Sequence[NodeSpec], subnet: IPv4Network) -> None:
     """Check that the nodes' addresses can be used; raises ConfigError naming those that cannot."""
     reserved = {
         subnet.network_address: "is the subnet's own address",
@@ -184,13 +184,13 @@ def check_addresses(wanted: Sequence[NodeSpec], subnet: IPv4Network) -> None:
         subnet.broadcast_address: "is the subnet's broadcast address",
     }
     wrong = {}
-    for spec in wanted:
+    for spec in desired:
         address = IPv4Address(spec.address)
         if address not in subnet:
             wrong[spec.address] = f"is not in {subnet}"
         elif address in reserved:
             wrong[spec.address] = reserved[address]
-    require_addresses(wanted, wrong)
+    require_addresses(desired, wrong)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,11 +219,11 @@ class WantedNetwork:
         :raises RefusedError: if its name or subnet is in use, or it is not fenced but must be.
         """
         name, subnet = self.name, self.subnet
-        is_there = False
+        exists = False
         for network in networks:
             subnets = ", ".join(map(str, network.subnets))
             if network.name == name and is_ours(network.labels, self.cluster):
-                is_there = True
+                exists = True
                 if self.fenced and not network.internal:
                     raise RefusedError(
                         f"this cluster's network {name} has a way out, and must not have one",
@@ -249,7 +249,7 @@ class WantedNetwork:
                 )
         bridges = {network.interface for network in networks}
         for interface, route in routes:
-            if not is_there and interface not in bridges and route.overlaps(subnet):
+            if not exists and interface not in bridges and route.overlaps(subnet):
                 raise RefusedError(
                     f"the subnet {subnet} is in use by this machine's {interface}",
                     details=[f"it has a route to {route}"],
@@ -449,15 +449,15 @@ class PodmanPlatform(TerraformPlatform):
             return None
         return f"is not the one that was chosen; it has the digest {' or '.join(present)}"
 
-    def _subnets(self, wanted: Sequence[NodeSpec]) -> dict[str, str]:
-        check_addresses(wanted, self._network.subnet)
+    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
+        check_addresses(desired, self._network.subnet)
         return {}
 
     def _require_room(
-        self, inventory: Inventory, wanted: Sequence[NodeSpec], todo: Difference
+        self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
         containers = self._containers()
-        if wanted:
+        if desired:
             self._network.check(
                 self._networks(),
                 parse_routes(ROUTES.read_text("ascii")),
@@ -479,7 +479,7 @@ class PodmanPlatform(TerraformPlatform):
                 resolution="Take them off that network, then run the same command again.",
             )
         taken = self._addresses_on_network(guests)
-        for spec in wanted:
+        for spec in desired:
             if spec.address in taken:
                 raise RefusedError(
                     f"the address {spec.address} of node {spec.name} is in use",

@@ -24,7 +24,7 @@ import tomli_w
 from onebaton import process
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.ports import Reporter
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 if TYPE_CHECKING:
     from onebaton.image.packer import Packer
@@ -126,7 +126,7 @@ class Podman:
         for path in _system_files():
             merge(merged, _toml(path))
         merge(merged, settings)
-        kept, name = FolderStore(self._folder), "containers.conf"
+        kept, name = DirectoryStore(self._folder), "containers.conf"
         text = tomli_w.dumps(merged).encode()
         if kept.read(name) != text:
             kept.write(name, text)

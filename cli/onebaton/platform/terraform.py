@@ -550,7 +550,7 @@ def locked(text: str, folder: Path | None) -> LockedError:
 
     :param folder: the working folder, if the lock remains when that run dies; else ``None``.
     """
-    wanted = ("ID:", "Operation:", "Who:", "Created:")
+    desired = ("ID:", "Operation:", "Who:", "Created:")
     lines = [line.strip(" \t│") for line in text.splitlines()]
     way_out = "Wait until that run has ended, then run the same command again."
     if folder is not None:
@@ -560,6 +560,6 @@ def locked(text: str, folder: Path | None) -> LockedError:
         )
     return LockedError(
         "Terraform's state is locked by another run",
-        details=[line for line in lines if line.startswith(wanted)],
+        details=[line for line in lines if line.startswith(desired)],
         resolution=way_out,
     )

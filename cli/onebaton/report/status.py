@@ -4,20 +4,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from types import MappingProxyType
 
-from onebaton.backup.backup import Latest
+from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
 from onebaton.model import (
-    AheadStage,
     ClonePhase,
+    CutoverPhase,
     Member,
     Node,
-    PriorPhase,
+    PremigrationStage,
     Vip,
     World,
     short_name,
 )
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import AT_REST, UnderWay, kept_generation, not_at_rest
+from onebaton.rollout.progress import AT_REST, PendingChanges, kept_generation, not_at_rest
 from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
@@ -137,13 +137,13 @@ def status_view(
     world: World,
     vip: Vip,
     observed_at: float,
-    under_way: UnderWay = AT_REST,
+    under_way: PendingChanges = AT_REST,
     revoked: Mapping[str, str] = MappingProxyType({}),
     *,
     clones: Sequence[Clone] = (),
     itself: Clone | None = None,
     waiting: Waiting | None = None,
-    backup: Latest | None = None,
+    backup: LatestBackup | None = None,
 ) -> StatusView:
     """Describe the zone and its nodes as observed.
 
@@ -164,7 +164,7 @@ def status_view(
         for node in world.nodes
     )
     notes = [label(itself, observed_at)] if itself is not None else []
-    notes += kept_generation(world.prior)
+    notes += kept_generation(world.last_cutover)
     if change := under_way.describe(world):
         notes.append(change)
     if waiting is not None:
@@ -194,7 +194,7 @@ def status_view(
     )
 
 
-def restorable(backup: Latest) -> str:
+def restorable(backup: LatestBackup) -> str:
     """Say up to when the zone can be restored, and whether that was tried."""
     text = f"restorable as of {moment(backup.holds_until)} UTC"
     if not backup.drill:
@@ -226,22 +226,22 @@ def _member_row(member: Member) -> MemberRow:
 
 #: Roles of nodes with a copy of the zone that is migrated before the cut-over.
 _AHEAD = {
-    AheadStage.WARM: "being migrated ahead",
-    AheadStage.MIGRATED: "migrated ahead",
-    AheadStage.HELD: "held stand-by",
-    AheadStage.RELEASED: "",
+    PremigrationStage.WARM: "being migrated ahead",
+    PremigrationStage.MIGRATED: "migrated ahead",
+    PremigrationStage.HELD: "held stand-by",
+    PremigrationStage.RELEASED: "",
 }
 
 
 def _role(node: Node, world: World) -> str:
-    prior = world.prior
-    if prior is not None and prior.phase is not PriorPhase.FINAL:
-        was_there = any(server.address == node.spec.address for server in prior.zone.servers)
-        if was_there and prior.phase is PriorPhase.SERVED:
+    last_cutover = world.last_cutover
+    if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
+        was_there = any(server.address == node.spec.address for server in last_cutover.zone.servers)
+        if was_there and last_cutover.phase is CutoverPhase.SERVED:
             return "kept for rollback"
         if was_there:
             return "being cut over"
-        if prior.phase is PriorPhase.CUTTING and prior.node == node.spec.name:
+        if last_cutover.phase is CutoverPhase.CUTTING and last_cutover.node == node.spec.name:
             return "taking over"
     facts = world.node_facts.get(node.spec.name)
     if facts is not None and facts.oned_active and facts.waiting is not None:

@@ -291,10 +291,10 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     blockers, unknown = found[Verdict.BLOCKER], found[Verdict.UNKNOWN]
     passed = found[Verdict.OK]
     joined = [*_by_machine(unknown, told=" ".join(row.what for row in blockers))]
-    in_the_way = sum(row.blocks for row in (*blockers, *joined))
+    blocking = sum(row.blocks for row in (*blockers, *joined))
     things = {0: "nothing stands", 1: "one thing stands"}
     yield Line(
-        f"zone {view.zone_name}: {things.get(in_the_way, f'{in_the_way} things stand')} in the way "
+        f"zone {view.zone_name}: {things.get(blocking, f'{blocking} things stand')} in the way "
         f"of a rollout to OpenNebula {view.to_version}",
         "bold red" if view.blocked else "bold green",
     )

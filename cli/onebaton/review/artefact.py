@@ -33,7 +33,7 @@ class Votes:
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ListedServer:
     """A server in the zone's list; ``id`` is ``None`` until it has joined."""
 
     id: int | None
@@ -50,7 +50,7 @@ class Waypoint:
     """
 
     leader: str | None
-    members: tuple[Listed, ...]
+    members: tuple[ListedServer, ...]
     schema: str | None
 
 
@@ -144,7 +144,7 @@ class PlannedFinding:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class PlanOptions:
     """Options that the plan depends on: the rollout takes them from here."""
 
     version: str | None
@@ -165,7 +165,7 @@ class Artefact:
     onebaton: str
     created_at: float
     expires_at: float
-    asked: Asked
+    asked: PlanOptions
     title: str
     strategy: str
     cut_way: CutWay | None

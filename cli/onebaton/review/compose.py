@@ -16,8 +16,7 @@ from onebaton.model import (
 from onebaton.planner import describe_roll
 from onebaton.review.artefact import (
     Artefact,
-    Asked,
-    Listed,
+    ListedServer,
     PlannedFinding,
     PlannedGap,
     PlannedImage,
@@ -25,11 +24,12 @@ from onebaton.review.artefact import (
     PlannedPlatform,
     PlannedRehearsal,
     PlannedStep,
+    PlanOptions,
     Votes,
     Waypoint,
 )
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import Situation, Wanted, schema_of
+from onebaton.rollout.situation import DesiredState, Situation, schema_of
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap
@@ -42,12 +42,12 @@ AFTER_ELECTION_S = 0.3
 
 
 def compose(
-    wanted: Wanted,
+    desired: DesiredState,
     world: World,
     plan: Plan,
     *,
     onebaton: str,
-    asked: Asked,
+    asked: PlanOptions,
     settings: Mapping[str, str],
     channel: str | None,
     platform: str,
@@ -59,13 +59,13 @@ def compose(
     expires_at: float,
 ) -> Artefact:
     """Put together a plan and what it was decided on; ``preview`` is for :func:`first_nodes`."""
-    situation = Situation(wanted, world)
-    view = describe_roll(wanted, world, plan, dated=True)
+    situation = Situation(desired, world)
+    view = describe_roll(desired, world, plan, dated=True)
     cuts = situation.cutting or situation.changes_schema
-    found = wanted.cut.rehearsal if cuts else None
-    image = wanted.image
+    found = desired.cut.rehearsal if cuts else None
+    image = desired.image
     return Artefact(
-        zone=wanted.zone,
+        zone=desired.zone,
         onebaton=onebaton,
         created_at=created_at,
         expires_at=expires_at,
@@ -107,7 +107,7 @@ def compose(
         if found is not None
         else None,
         losses=tuple(PlannedLoss(*loss) for loss in sorted(found.losses.items())) if found else (),
-        gaps=tuple(_gaps(wanted, plan)),
+        gaps=tuple(_gaps(desired, plan)),
         findings=tuple(
             PlannedFinding(one.check, one.verdict, one.what, one.evidence, one.way_out)
             for one in findings
@@ -122,7 +122,7 @@ def waypoint_of(world: World) -> Waypoint:
     servers = sorted((m.server for m in world.members), key=lambda server: server.endpoint)
     return Waypoint(
         leader=world.leader.server.name if world.leader is not None else None,
-        members=tuple(Listed(server.id, server.name, server.endpoint) for server in servers),
+        members=tuple(ListedServer(server.id, server.name, server.endpoint) for server in servers),
         schema=_schema_text(schema_of(world)),
     )
 
@@ -152,15 +152,15 @@ def _steps(situation: Situation, plan: Plan) -> Iterator[PlannedStep]:
             after=_votes(transition.after),
             zone=replace(zone, members=tuple(members)),
         )
-        situation = Situation(situation.wanted, world)
+        situation = Situation(situation.desired, world)
 
 
 def _votes(quorum: Quorum) -> Votes:
     return Votes(quorum.voters, quorum.healthy, quorum.needed)
 
 
-def _gaps(wanted: Wanted, plan: Plan) -> Iterator[PlannedGap]:
-    steered_s = wanted.steered_timeout_ms / 1000
+def _gaps(desired: DesiredState, plan: Plan) -> Iterator[PlannedGap]:
+    steered_s = desired.steered_timeout_ms / 1000
     for step in plan.steps:
         if isinstance(step, HandOver):
             yield PlannedGap(
@@ -170,7 +170,7 @@ def _gaps(wanted: Wanted, plan: Plan) -> Iterator[PlannedGap]:
                 f"up to {AFTER_ELECTION_S:g} s until the virtual IP has moved",
             )
         if isinstance(step, CutOver):
-            found = wanted.cut.rehearsal
+            found = desired.cut.rehearsal
             seconds = found.outage_s(step.way) if found is not None else None
             if seconds is None:
                 yield PlannedGap(step.id, None, "it was not rehearsed")

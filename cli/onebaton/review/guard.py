@@ -20,9 +20,9 @@ from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
 from onebaton.errors import RefusedError
-from onebaton.model import PriorPhase, StateIdentity, World, short_name
+from onebaton.model import CutoverPhase, StateIdentity, World, short_name
 from onebaton.ports import Clock, Store
-from onebaton.review.artefact import Artefact, Listed, Waypoint
+from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.plan_file import PlanFile
 from onebaton.review.settings import changed_settings
@@ -55,7 +55,7 @@ class Deviation:
 
 
 @dataclass(frozen=True, slots=True)
-class Around:
+class PlanInputs:
     """What a plan was decided on besides the zone, as it is now.
 
     :param known: the plan's image is in the catalogue.
@@ -104,14 +104,14 @@ def _between(planned: Waypoint, seen: Waypoint) -> Iterator[Deviation]:
         yield Deviation("schema of the zone", f"{planned.schema}", f"{seen.schema}")
 
 
-def _describe(server: Listed | None) -> str:
+def _describe(server: ListedServer | None) -> str:
     if server is None:
         return "none"
     return server.name if server.id is None else f"server {server.id} ({server.name})"
 
 
-def changed_around(
-    artefact: Artefact, now: Around, *, state: StateIdentity | None
+def changed_inputs(
+    artefact: Artefact, now: PlanInputs, *, state: StateIdentity | None
 ) -> Iterator[Deviation]:
     """What changed besides the zone.
 
@@ -218,7 +218,7 @@ class PlanGuard:
     """
 
     def __init__(
-        self, file: PlanFile, store: Store, look: Callable[[], Around], clock: Clock, again: str
+        self, file: PlanFile, store: Store, look: Callable[[], PlanInputs], clock: Clock, again: str
     ) -> None:
         self._artefact = file.artefact
         self._digest = file.digest
@@ -228,7 +228,7 @@ class PlanGuard:
         self._clock = clock
         self._again = again
         self._use: Use | None = None
-        self._around: Around | None = None
+        self._around: PlanInputs | None = None
         self._stage = ""
         self._just_looked = False
 
@@ -320,10 +320,10 @@ class PlanGuard:
             # If the zone changed, the message lists everything else that changed as well.
             self._around = now = self._look()
             state = self._expected_state(now)
-            found = [*found, *zone, *changed_around(self._artefact, now, state=state)]
+            found = [*found, *zone, *changed_inputs(self._artefact, now, state=state)]
         self._refuse([*found])
 
-    def _expected_state(self, now: Around) -> StateIdentity | None:
+    def _expected_state(self, now: PlanInputs) -> StateIdentity | None:
         """Terraform's state when the plan was made, or as its last step left it."""
         if self._use is None:
             return self._artefact.platform.state
@@ -354,7 +354,7 @@ def _kind(step: Step) -> str:
 
 
 def _cutting(world: World) -> bool:
-    return world.prior is not None and world.prior.phase is PriorPhase.CUTTING
+    return world.last_cutover is not None and world.last_cutover.phase is CutoverPhase.CUTTING
 
 
 def _busy(world: World) -> bool:

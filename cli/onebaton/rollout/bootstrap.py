@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from onebaton.model import (
-    Host,
     NodeState,
     OnedSettings,
     Server,
+    SshTarget,
     World,
     short_name,
 )
@@ -41,12 +41,12 @@ from onebaton.rollout.plan import (
     provision,
     restart,
 )
-from onebaton.rollout.situation import Situation, Wanted, parked
+from onebaton.rollout.situation import DesiredState, Situation, parked
 from onebaton.rollout.steps.proof import wait_leads_alone
 from onebaton.rollout.steps.step import (
     SOLO_ID,
-    Site,
     Step,
+    StepContext,
     booted,
     host_named,
     leading_alone,
@@ -55,16 +55,16 @@ from onebaton.rollout.steps.step import (
 )
 
 
-def plan_bootstrap(wanted: Wanted, world: World) -> Plan:
+def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
     """Plan the steps that are left until the wanted zone runs.
 
     :raises RefusedError: if another zone lives at those addresses, if nodes of another image
         are in the way, or if the zone is in a state that a bootstrap does not leave behind.
     """
-    situation = Situation(wanted, replace(world, prior=None))
+    situation = Situation(desired, replace(world, last_cutover=None))
     if (recovery := plan_recovery(situation)) is not None:
         return recovery
-    refuse_if_any(wanted.zone, [*_gates(situation)], again="onebaton bootstrap")
+    refuse_if_any(desired.zone, [*_gates(situation)], again="onebaton bootstrap")
     return Plan(tuple(look_ahead(situation, lambda now: first_of(BOOTSTRAP, now))))
 
 
@@ -75,14 +75,14 @@ def found_zone(situation: Situation) -> Choice | None:
     if situation.leader is not None or others:
         return None
     return provision(situation, (first,), "it is to be the first server") or (
-        Found(first.name),
+        BootstrapFirstServer(first.name),
         "the first server starts alone, and then leads a zone of one",
     )
 
 
 def provision_nodes(situation: Situation) -> Choice | None:
     """Provision all wanted nodes before the first server starts."""
-    return provision(situation, situation.waiting, f"runs {situation.wanted.image.version}")
+    return provision(situation, situation.waiting, f"runs {situation.desired.image.version}")
 
 
 BOOTSTRAP: tuple[Rule, ...] = (
@@ -95,7 +95,7 @@ BOOTSTRAP: tuple[Rule, ...] = (
 
 
 def _gates(situation: Situation) -> Iterator[Finding]:
-    if situation.wanted.revoked:
+    if situation.desired.revoked:
         yield revoked(situation)
     yield from enabled(situation)
     yield from standalone(situation)
@@ -182,7 +182,7 @@ SECRETS_TO_COME = "to be made by the first server"
 
 
 @dataclass(frozen=True, slots=True)
-class Found(Step):
+class BootstrapFirstServer(Step):
     """Start a zone's first server: alone, then listed as server 0, then leading.
 
     After an interruption it continues where it was; an existing database is kept.
@@ -198,9 +198,9 @@ class Found(Step):
         return f"create the zone on {self.node}"
 
     def world_after(self, situation: Situation) -> World:
-        world, timeout_ms = situation.world, situation.wanted.oned.election_timeout_ms
+        world, timeout_ms = situation.world, situation.desired.oned.election_timeout_ms
         spec = spec_named(situation, self.node)
-        server = Server(0, spec.name, situation.wanted.endpoint(spec.address))
+        server = Server(0, spec.name, situation.desired.endpoint(spec.address))
         facts = replace(booted(situation), secret_digest=SECRETS_TO_COME)
         first = leading_alone(situation, server, facts, index=0, steered=False)
         settings = world.settings or OnedSettings(
@@ -209,35 +209,35 @@ class Found(Step):
         others = {name: f for name, f in world.node_facts.items() if name != spec.name}
         return with_members(replace(world, node_facts=others, settings=settings), (first,))
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Create database and secret, start alone, add it to the list, restart it as a member."""
         host = host_named(world, self.node)
-        endpoint, facts = site.endpoint(host.address), site.frontends.facts(host)
+        endpoint, facts = ctx.endpoint(host.address), ctx.frontends.facts(host)
         server_id = facts.server_id
         if facts.database is None:
-            site.frontends.apply_inventory((), [host])
-            site.frontends.create_database(host)
-            site.frontends.set_password(host, *site.credentials())
+            ctx.frontends.apply_inventory((), [host])
+            ctx.frontends.create_database(host)
+            ctx.frontends.set_password(host, *ctx.credentials())
             server_id = None
         if server_id is None or server_id == SOLO_ID:
-            _start_as(site, host, SOLO_ID)
-            server_id = site.wait_for(
+            _start_as(ctx, host, SOLO_ID)
+            server_id = ctx.wait_for(
                 f"{self.node} to answer alone",
-                lambda: site.api.add_server(endpoint, self.node, endpoint),
-                timeout_s=site.timeouts.start_s,
+                lambda: ctx.api.add_server(endpoint, self.node, endpoint),
+                timeout_s=ctx.timeouts.start_s,
             )
-        if site.frontends.facts(host).server_id != server_id:
+        if ctx.frontends.facts(host).server_id != server_id:
             # A server that was started alone becomes a member only by a restart.
-            site.frontends.stop(host, mask=False, timeout_s=site.timeouts.stop_s)
-        _start_as(site, host, server_id, Server(server_id, self.node, endpoint))
+            ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
+        _start_as(ctx, host, server_id, Server(server_id, self.node, endpoint))
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Wait until it leads, holds the virtual IP alone, and accepts a write."""
-        wait_leads_alone(site, host_named(world, self.node))
+        wait_leads_alone(ctx, host_named(world, self.node))
 
 
-def _start_as(site: Site, host: Host, server_id: int, *servers: Server) -> None:
-    if not site.frontends.facts(host).oned_active:
-        site.configure(host, server_id, servers)
+def _start_as(ctx: StepContext, host: SshTarget, server_id: int, *servers: Server) -> None:
+    if not ctx.frontends.facts(host).oned_active:
+        ctx.configure(host, server_id, servers)
     # An interrupted run may have begun the start.
-    site.frontends.start(host, timeout_s=site.timeouts.start_s)
+    ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s)

@@ -23,14 +23,14 @@ from onebaton.model import Health, World
 from onebaton.ports import Clock, Reporter, ZoneApi
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.runner import Chronicle, Clearance
+from onebaton.rollout.runner import Clearance, RunRecorder
 from onebaton.rollout.stage_progress import Progress, Soak, Waiting
 from onebaton.rollout.stages import CUT, IN_A_WINDOW, Itinerary, itinerary
 from onebaton.state.store import Note
 from onebaton.views import StageRow
 
 
-def unsettled(world: World) -> str | None:
+def find_instability(world: World) -> str | None:
     """Why the zone is not healthy; ``None`` if it is."""
     if not world.zone.enabled:
         return "the zone is disabled"
@@ -72,7 +72,7 @@ QUIET_S = 600.0
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """What :class:`Boundaries` has to know of a run.
+    """What :class:`StageBoundaries` has to know of a run.
 
     :param image_digest: of the wanted image.
     :param again: the command that continues the run with the same options.
@@ -91,14 +91,14 @@ class Run:
 
 
 @dataclass(slots=True)
-class Boundaries:
+class StageBoundaries:
     """What happens between the stages of one run: hooks, soaks, approvals, windows and notices.
 
     :param check_cloud: makes the checks of the cloud that are due, and says whether there were any.
     """
 
     run: Run
-    chronicle: Chronicle
+    recorder: RunRecorder
     settings: StagesConfig
     note: Note[Progress]
     observe: Callable[[], World]
@@ -119,10 +119,10 @@ class Boundaries:
         :raises InterruptedRunError: if the operator asked to stop.
         """
         way = itinerary(world, plan, self.run.image_digest)
-        if way.must_go_on:
+        if way.must_continue:
             return Clearance.GO
         if self.check_cloud(way) or any(self._leave(stage, way) for stage in way.over):
-            return Clearance.LOOK_AGAIN
+            return Clearance.OBSERVE_AGAIN
         if way.ahead and self.run.until in way.over:
             return self._stop(way)
         # Only the stage begun last may need a soak: those of earlier ones are over, or were
@@ -130,7 +130,7 @@ class Boundaries:
         entered = self._progress.entered
         last = entered[-1].stage if entered else None
         if last is not None and last in way.over and self._watch(last, world):
-            return Clearance.LOOK_AGAIN
+            return Clearance.OBSERVE_AGAIN
         return self._enter(way.ahead[0], way) if way.ahead else Clearance.GO
 
     # After a stage
@@ -144,7 +144,7 @@ class Boundaries:
         self.reporter.note(text)
         self._run_hook("after", stage)
         self.note.save(replace(progress, ended=(*progress.ended, stage)))
-        self.chronicle.stages.append(StageRow(self.clock.now(), stage, "over", text))
+        self.recorder.stages.append(StageRow(self.clock.now(), stage, "over", text))
         self._tell("stage", stage, text)
         return stage in self.settings.hooks.after
 
@@ -173,7 +173,7 @@ class Boundaries:
         self.reporter.note(text)
         progress = self._progress
         self.note.save(replace(progress, soaked=(*progress.soaked, stage), soak=None))
-        self.chronicle.stages.append(StageRow(self.clock.now(), stage, "soaked", text))
+        self.recorder.stages.append(StageRow(self.clock.now(), stage, "soaked", text))
         return True
 
     def _begin_soak(self, stage: Stage, world: World) -> Soak:
@@ -192,7 +192,7 @@ class Boundaries:
         return soak
 
     def _require_healthy(self, soak: Soak, world: World) -> None:
-        problem, (leader, term) = unsettled(world), _leading(world)
+        problem, (leader, term) = find_instability(world), _leading(world)
         if problem is None and (leader, term) != (soak.leader, soak.term):
             problem = (
                 f"{leader} leads in term {term}, and {soak.leader} led in term {soak.term} when it "
@@ -226,7 +226,7 @@ class Boundaries:
             self._begin(stage, way)
             if stage in self.settings.hooks.before:
                 # The world may have changed while the hook ran.
-                return Clearance.LOOK_AGAIN
+                return Clearance.OBSERVE_AGAIN
         return self._wait_for_operations(stage, way) if changes_leader else Clearance.GO
 
     def _begin(self, stage: Stage, way: Itinerary) -> None:
@@ -236,9 +236,9 @@ class Boundaries:
         if approval is not None and approval.stage == stage:
             text = f"{stage} was approved by {approval.by}"
             self.reporter.note(text)
-            self.chronicle.stages.append(StageRow(approval.at, stage, "approved", text))
+            self.recorder.stages.append(StageRow(approval.at, stage, "approved", text))
         self.note.save(progress.entering(stage, now, way.step_ids))
-        self.chronicle.stages.append(StageRow(now, stage, "entered", f"the stage {stage} begins"))
+        self.recorder.stages.append(StageRow(now, stage, "entered", f"the stage {stage} begins"))
 
     def _wait_for_operations(self, stage: Stage, way: Itinerary) -> Clearance:
         """Wait for operations that a change of the leader would kill; ask if they take too long."""
@@ -271,7 +271,7 @@ class Boundaries:
                 f"leader would kill: {running}"
             )
             self.clock.sleep(min(rest_s, WATCH_EVERY_S))
-            clearance = Clearance.LOOK_AGAIN
+            clearance = Clearance.OBSERVE_AGAIN
         return clearance
 
     def _needs_approval(self, stage: Stage, way: Itinerary) -> bool:
@@ -298,15 +298,15 @@ class Boundaries:
     def _wait(self, stage: Stage, way: Itinerary, *why: str) -> Clearance:
         self._ask(stage, way)
         text = f"waits for an approval before the stage {stage}"
-        self.chronicle.stages.append(StageRow(self.clock.now(), stage, "waiting", text))
-        self.chronicle.ending, self.chronicle.go_on = "waiting", self.run.approving
-        self.chronicle.said = (
+        self.recorder.stages.append(StageRow(self.clock.now(), stage, "waiting", text))
+        self.recorder.ending, self.recorder.go_on = "waiting", self.run.approving
+        self.recorder.said = (
             text,
             *why,
             way.describe_wait(),
             f"left to do: {'; '.join(map(str, way.plan.steps))}",
         )
-        self._tell("waiting", stage, *self.chronicle.said)
+        self._tell("waiting", stage, *self.recorder.said)
         return Clearance.STOP
 
     def _ask(self, stage: Stage, way: Itinerary) -> None:
@@ -314,13 +314,13 @@ class Boundaries:
         progress, since = self._progress, self.clock.now()
         if progress.waiting is not None and progress.waiting.steps == way.step_ids:
             since = progress.waiting.since
-        waiting = Waiting(stage, self.chronicle.run, since, way.step_ids, self.run.approving)
+        waiting = Waiting(stage, self.recorder.run, since, way.step_ids, self.run.approving)
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
     def _stop(self, way: Itinerary) -> Clearance:
-        self.chronicle.ending, self.chronicle.go_on = "stopped", self.run.beyond
+        self.recorder.ending, self.recorder.go_on = "stopped", self.run.beyond
         left = len(way.ahead)
-        self.chronicle.said = (
+        self.recorder.said = (
             f"stopped after the stage {self.run.until}, as asked: {left} "
             f"{'step is' if left == 1 else 'steps are'} left",
             way.describe_wait(),
@@ -348,7 +348,7 @@ class Boundaries:
             "ONEBATON_MOMENT": moment,
             "ONEBATON_STAGE": stage,
             "ONEBATON_ZONE": self.run.zone,
-            "ONEBATON_RUN": self.chronicle.run,
+            "ONEBATON_RUN": self.recorder.run,
             "ONEBATON_VERSION": self.run.version,
         }
         what = f"the hook {moment} the stage {stage}"
@@ -363,7 +363,7 @@ class Boundaries:
 
     def _tell(self, event: Event, stage: Stage, text: str, *details: str) -> None:
         run, now = self.run, self.clock.now()
-        self.notify(Notice(event, run.zone, self.chronicle.run, now, text, stage, details))
+        self.notify(Notice(event, run.zone, self.recorder.run, now, text, stage, details))
 
     @property
     def _progress(self) -> Progress:

@@ -8,20 +8,22 @@ from collections.abc import Sequence
 
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
-from onebaton.model import Host, Hypervisor
+from onebaton.model import Hypervisor, SshTarget
 from onebaton.ports import Hypervisors
-from onebaton.rollout.runner import Chronicle, Outcome, stop_on_signals
-from onebaton.rollout.steps.step import Site, leader_of
+from onebaton.rollout.runner import Outcome, RunRecorder, stop_on_signals
+from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.views import StepRow
 
 
-def tell_outdated(site: Site, hypervisors: Hypervisors, *, every: bool = False) -> tuple[str, ...]:
+def report_outdated(
+    ctx: StepContext, hypervisors: Hypervisors, *, every: bool = False
+) -> tuple[str, ...]:
     """Say how to update hypervisors that have drivers of another release, if there are any.
 
     :param every: after a rollback: the old database does not know of any update since the cut.
     """
     try:
-        leader = leader_of(site.observe()).host
+        leader = leader_of(ctx.observe()).host
         count = len(hypervisors.outdated(leader, every=every))
     except OnebatonError as error:
         return (f"which drivers the hypervisors have is not known: {error.message}",)
@@ -37,10 +39,10 @@ def tell_outdated(site: Site, hypervisors: Hypervisors, *, every: bool = False) 
 
 
 def update_drivers(
-    site: Site,
+    ctx: StepContext,
     hypervisors: Hypervisors,
     settings: HypervisorsConfig,
-    chronicle: Chronicle,
+    recorder: RunRecorder,
     *,
     every: bool = False,
 ) -> tuple[Outcome, tuple[str, ...]]:
@@ -48,13 +50,13 @@ def update_drivers(
 
     The first ^C stops after the wave under way, the second one at once.
 
-    :param every: as for :func:`tell_outdated`. If one fails, its whole wave is named then.
+    :param every: as for :func:`report_outdated`. If one fails, its whole wave is named then.
     """
-    clock, reporter = site.clock, site.reporter
+    clock, reporter = ctx.clock, ctx.reporter
     started_at, begin = clock.now(), clock.monotonic()
     outcome: Outcome
     try:
-        leader = leader_of(site.observe()).host
+        leader = leader_of(ctx.observe()).host
         found = hypervisors.outdated(leader, every=every)
         if not found:
             return "done", ()
@@ -83,11 +85,11 @@ def update_drivers(
         reporter.warn(notes[0])
     seconds = clock.monotonic() - begin
     what = "update the drivers of hypervisors"
-    chronicle.steps.append(StepRow("sync:hypervisors", what, started_at, seconds, outcome))
+    recorder.steps.append(StepRow("sync:hypervisors", what, started_at, seconds, outcome))
     return outcome, notes
 
 
-def _describe_update(count: int, left: Sequence[Hypervisor], leader: Host) -> tuple[str, ...]:
+def _describe_update(count: int, left: Sequence[Hypervisor], leader: SshTarget) -> tuple[str, ...]:
     """Say that all are updated; or which still have other drivers, and how to try them again."""
     if not left:
         return (f"hypervisors with new drivers: {count}",)

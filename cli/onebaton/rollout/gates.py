@@ -14,7 +14,13 @@ from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
 from onebaton.model import UNKNOWN_SCHEMA, Health, Member, Node, machine_of, version_key
-from onebaton.rollout.situation import Situation, machine_gone, parked, passed_over, put_away
+from onebaton.rollout.situation import (
+    Situation,
+    is_stopped_and_masked,
+    machine_gone,
+    parked,
+    passed_over,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +90,7 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
 
 def _how_to_unmask(situation: Situation) -> str:
     """How to start servers that onebaton has stopped for good, or parked."""
-    masked = [m.host.name for m in situation.world.members if put_away(m)]
+    masked = [m.host.name for m in situation.world.members if is_stopped_and_masked(m)]
     if not masked:
         return ""
     return (
@@ -189,14 +195,14 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
 
 def large_enough(situation: Situation) -> Iterator[Finding]:
     """The zone has more than one server, before and after: of two voters none can be stopped."""
-    listed, wanted = len(situation.world.members), situation.wanted.size
+    listed, desired = len(situation.world.members), situation.desired.size
     if situation.growing or situation.swaps:
         # For a swap, in_place checks the size.
         return
-    if min(listed, wanted) == 1 and (situation.old or listed != wanted):
+    if min(listed, desired) == 1 and (situation.old or listed != desired):
         yield Finding(
             "a zone of one server cannot be rolled",
-            f"{listed} server{'s' * (listed != 1)} listed, {wanted} wanted; of two voters both "
+            f"{listed} server{'s' * (listed != 1)} listed, {desired} wanted; of two voters both "
             "are needed, so if one stops, the other cannot be elected",
             "A roll needs at least three servers, before and after it. For a single server there "
             "is the planned outage: stop it, move its database to the new node, start that one.",
@@ -205,10 +211,10 @@ def large_enough(situation: Situation) -> Iterator[Finding]:
 
 def steering(situation: Situation) -> Iterator[Finding]:
     """The steered election timeout is short enough to win, and at least two heartbeats long."""
-    settings, wanted = situation.world.settings, situation.wanted
+    settings, desired = situation.world.settings, situation.desired
     if settings is None or not situation.old_leads:
         return
-    steered = wanted.steered_timeout_ms
+    steered = desired.steered_timeout_ms
     if steered < 2 * settings.broadcast_timeout_ms:
         yield Finding(
             "the steered election timeout would depose healthy leaders",
@@ -216,10 +222,10 @@ def steering(situation: Situation) -> Iterator[Finding]:
             f"Set rollout.steered_election_timeout_ms to {2 * settings.broadcast_timeout_ms} "
             "or more.",
         )
-    if steered >= wanted.oned.election_timeout_ms:
+    if steered >= desired.oned.election_timeout_ms:
         yield Finding(
             "the steered election timeout would not win the election",
-            f"{steered} ms, and the other servers' is {wanted.oned.election_timeout_ms} ms",
+            f"{steered} ms, and the other servers' is {desired.oned.election_timeout_ms} ms",
             "Set rollout.steered_election_timeout_ms below oned.election_timeout_ms.",
         )
 
@@ -230,9 +236,9 @@ def steering(situation: Situation) -> Iterator[Finding]:
 def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
     """Unhealthy members that block a rollout, each with what is wrong with it."""
     for member in situation.world.members:
-        if parked(member) and not situation.wanted.condemns(member.node, member.server.address):
+        if parked(member) and not situation.desired.replaces(member.node, member.server.address):
             yield member, is_parked(member)
-    limit = situation.wanted.gates.max_lag_records
+    limit = situation.desired.gates.max_lag_records
     for member in situation.down:
         if member is situation.interrupted or member in situation.exchanged or parked(member):
             continue
@@ -257,7 +263,7 @@ def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
 
 
 def _how_to_heal(situation: Situation, member: Member) -> str:
-    if situation.swaps and put_away(member):
+    if situation.swaps and is_stopped_and_masked(member):
         return (
             "A swap stopped this server. You can start it again: `systemctl unmask opennebula && "
             "systemctl start opennebula`."
@@ -305,7 +311,7 @@ def log_whole(situation: Situation) -> Iterator[Finding]:
         record = passed_over(member)
         if record is None:
             continue
-        going = situation.wanted.condemns(member.node, member.server.address)
+        going = situation.desired.replaces(member.node, member.server.address)
         if going or parked(member) or member is situation.interrupted:
             continue
         # Harmless in an old follower: the new servers were seeded from others, and it will not
@@ -354,7 +360,7 @@ def machines_seen(situation: Situation) -> Iterator[Finding]:
     """All machines answer over ssh: one that does not may hold the VIP, and cannot be stopped."""
     for member in situation.world.members:
         # A condemned server that does not lead is removed by destroying its machine.
-        going = situation.wanted.condemns(member.node) and not member.is_leader
+        going = situation.desired.replaces(member.node) and not member.is_leader
         if member.facts is None and situation.counts(member) and not going:
             why = situation.world.why_unseen(member.host)
             remedy = (
@@ -447,11 +453,11 @@ def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
 
 def same_schema(situation: Situation) -> Iterator[Finding]:
     """The wanted image has the zone's database schema: ``oned`` starts on no other."""
-    required = situation.wanted.image.schema
+    required = situation.desired.image.schema
     if required == UNKNOWN_SCHEMA:
         yield Finding(
             "the database schema of the wanted image is unknown",
-            f"{situation.wanted.image.short} was never asked for it",
+            f"{situation.desired.image.short} was never asked for it",
             "Bake it again (`onebaton bake --force`).",
         )
         return
@@ -465,7 +471,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
             others.setdefault(str(member.facts.schema), []).append(member.server.name)
     if others:
         seen = "; ".join(f"{', '.join(names)}: {schema}" for schema, names in others.items())
-        version = situation.wanted.image.version
+        version = situation.desired.image.version
         yield Finding(
             "the wanted image has another database schema: this is a cut-over, not a roll",
             f"{seen}; {version} requires {required}",
@@ -488,16 +494,16 @@ def not_revoked(situation: Situation) -> Iterator[Finding]:
 
     Without a leader this does not count: the zone serves only after the hand-over is finished.
     """
-    if situation.wanted.revoked and situation.leader is not None:
+    if situation.desired.revoked and situation.leader is not None:
         yield revoked(situation)
 
 
 def revoked(situation: Situation) -> Finding:
     """The finding for a revoked image."""
-    image = situation.wanted.image
+    image = situation.desired.image
     return Finding(
         f"the image {image.short} was revoked",
-        situation.wanted.revoked,
+        situation.desired.revoked,
         f"Bake {image.version} again (`onebaton bake`), or choose another version. A rollout "
         "to it that is half-done is taken back by `onebaton abort`.",
     )
@@ -505,13 +511,13 @@ def revoked(situation: Situation) -> Finding:
 
 def not_older(situation: Situation) -> Iterator[Finding]:
     """The wanted image is not older than the zone: OpenNebula cannot be downgraded."""
-    wanted = situation.wanted.image.version
+    desired = situation.desired.image.version
     running = {m.version: m.server.name for m in situation.world.members if m.version is not None}
-    newest = max(running, key=version_key, default=wanted)
-    if version_key(newest) > version_key(wanted):
+    newest = max(running, key=version_key, default=desired)
+    if version_key(newest) > version_key(desired):
         yield Finding(
             "the wanted image is older than the zone",
-            f"{running[newest]} runs {newest}, the image has {wanted}",
+            f"{running[newest]} runs {newest}, the image has {desired}",
             f"Bake {newest} or later.",
         )
 
@@ -547,10 +553,10 @@ def places_free(situation: Situation) -> Iterator[Finding]:
 
 def addresses_enough(situation: Situation) -> Iterator[Finding]:
     """Every wanted node has an address."""
-    if len(situation.targets) < situation.wanted.size:
+    if len(situation.targets) < situation.desired.size:
         yield Finding(
             f"network.generations.{situation.slot} has too few addresses",
-            f"{len(situation.targets)} of {situation.wanted.size}",
+            f"{len(situation.targets)} of {situation.desired.size}",
             "Add addresses there in the configuration.",
         )
 
@@ -575,7 +581,7 @@ def places_kept(situation: Situation) -> Iterator[Finding]:
 
 def nothing_kept(situation: Situation) -> Iterator[Finding]:
     """No generation of an earlier cut-over is kept: a second one would end the way back to it."""
-    ours = {address for slot in situation.wanted.slots.values() for address in slot}
+    ours = {address for slot in situation.desired.slots.values() for address in slot}
     kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
     if kept:
         yield Finding(
@@ -593,7 +599,7 @@ def strays(situation: Situation) -> Iterator[tuple[Node, Finding]]:
     listed = {m.server.address for m in situation.world.members}
     for node in situation.world.nodes:
         facts = situation.world.node_facts.get(node.spec.name)
-        if node.spec.address in listed or facts is None or facts.asks_nobody:
+        if node.spec.address in listed or facts is None or facts.has_no_voting_peers:
             continue
         if facts.oned_active:
             finding = Finding(
@@ -628,7 +634,7 @@ def no_strays(situation: Situation) -> Iterator[Finding]:
 def same_schema_only(situation: Situation) -> Iterator[Finding]:
     """A swap does not change the schema: a cut-over keeps the old nodes in their places."""
     if situation.swaps and situation.changes_schema:
-        image = situation.wanted.image
+        image = situation.desired.image
         yield Finding(
             "a change of the database schema cannot be swapped",
             f"the zone has schema {situation.schema}, {image.version} requires {image.schema}; the "
@@ -642,7 +648,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
     """For a swap, each server is on a machine of ours, all in places of one generation, and the
     zone has the wanted size."""
     yield from same_schema_only(situation)
-    members, size = situation.world.members, situation.wanted.size
+    members, size = situation.world.members, situation.desired.size
     if len(members) < 3 and situation.old:
         yield Finding(
             f"a zone of {'one server' if len(members) == 1 else 'two servers'} cannot be swapped",
@@ -720,4 +726,4 @@ def require_open(
     """
     counted = (*(gate for gate in GATES if gate not in but), *also)
     found = [finding for gate in counted for finding in gate(situation)]
-    refuse_if_any(situation.wanted.zone, found, again=again)
+    refuse_if_any(situation.desired.zone, found, again=again)

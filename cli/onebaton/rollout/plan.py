@@ -48,9 +48,9 @@ from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
 from onebaton.model import Member, Node, NodeSpec, Quorum
-from onebaton.rollout.situation import Situation, machine_gone, put_away
+from onebaton.rollout.situation import Situation, is_stopped_and_masked, machine_gone
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join, Restart, Restore
+from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.recover import find_recovery
 from onebaton.rollout.steps.retire import Retire, Swap
@@ -163,7 +163,7 @@ def look_ahead(
         if step in seen:
             raise RuntimeError(f"a plan has {step.id} twice: what it does is not as foreseen")
         seen.add(step)
-        following = Situation(situation.wanted, step.world_after(situation))
+        following = Situation(situation.desired, step.world_after(situation))
         during = step.quorum_during(situation)
         transition = Transition(step, why, situation.quorum, during, following.quorum)
         guard(situation, transition)
@@ -192,7 +192,7 @@ def plan_recovery(situation: Situation) -> Plan | None:
     """
     world = situation.world
     places = {spec.address for spec in situation.targets}
-    is_growing = len(world.members) < situation.wanted.size and all(
+    is_growing = len(world.members) < situation.desired.size and all(
         member.server.address in places for member in world.members
     )
     step = find_recovery(world) if is_growing else None
@@ -220,7 +220,11 @@ def swap_stopped(situation: Situation) -> Choice | None:
     for member in situation.old:
         spec = situation.place_of(member)
         if spec is not None and member in situation.exchanged:
-            how = "stopped and masked" if put_away(member) else "down, and its image is given up"
+            how = (
+                "stopped and masked"
+                if is_stopped_and_masked(member)
+                else "down, and its image is given up"
+            )
             return Swap(member.server, spec), f"{member.server.name} is {how}, and a voter"
     return None
 
@@ -250,7 +254,7 @@ def finish_hand_over(situation: Situation) -> Choice | None:
 def delete_stopped(situation: Situation) -> Choice | None:
     """Delete an old server that is stopped and masked: it still counts against the quorum."""
     for member in situation.old:
-        if put_away(member):
+        if is_stopped_and_masked(member):
             why = f"{member.server.name} is stopped and masked, and still a voter"
             return Retire(member.server), why
     return None
@@ -276,7 +280,7 @@ def clear_places(situation: Situation) -> Choice | None:
 
 def clear_the_way(situation: Situation) -> Choice | None:
     """Destroy leftovers that are in the way; one by one, all of them."""
-    if situation.wanted.strategy == "one-by-one":
+    if situation.desired.strategy == "one-by-one":
         return destroy_nodes(situation.leftovers, "it is out of the zone")
     return clear_places(situation)
 
@@ -288,10 +292,10 @@ def thin_out(situation: Situation) -> Choice | None:
 
 def prepare_and_join(situation: Situation) -> Choice | None:
     """Provision and seed new nodes (all at once; one by one, only the next), then join the next."""
-    waiting, version = situation.waiting, situation.wanted.image.version
+    waiting, version = situation.waiting, situation.desired.image.version
     if not waiting:
         return None
-    batch = waiting[:1] if situation.wanted.strategy == "one-by-one" else waiting
+    batch = waiting[:1] if situation.desired.strategy == "one-by-one" else waiting
     return (
         provision(situation, batch, f"new, with {version}; it joins the zone later")
         or seed(situation, batch)
@@ -310,7 +314,7 @@ def restart(situation: Situation) -> Choice | None:
         if member.is_leader or member.facts is None or source is None:
             continue
         timeout_ms = member.facts.election_timeout_ms
-        steered = timeout_ms == situation.wanted.steered_timeout_ms
+        steered = timeout_ms == situation.desired.steered_timeout_ms
         others = (m.server for m in situation.new if m is not member)
         unknown = [s.name for s in others if s.known_as not in member.facts.known_servers]
         chosen = situation.old_leads and member is situation.successor
@@ -346,19 +350,21 @@ def hand_over(situation: Situation) -> Choice | None:
 
 def restore(situation: Situation) -> Choice | None:
     """Restore the usual election timeout for the next start, and remove what a cut-over left."""
-    usual_ms = situation.wanted.oned.election_timeout_ms
+    usual_ms = situation.desired.oned.election_timeout_ms
     for member in situation.new:
         if member.facts is None:
             continue
         seen_ms = member.facts.election_timeout_ms
         if member.facts.ahead is not None:
-            return Restore(member.host.name), "files that only the cut-over needed are still there"
+            return ResetElectionTimeout(
+                member.host.name
+            ), "files that only the cut-over needed are still there"
         if seen_ms is not None and seen_ms != usual_ms:
             why = (
                 f"its oned.conf has an election timeout of {seen_ms} ms, and the zone's is "
                 f"{usual_ms} ms"
             )
-            return Restore(member.host.name), why
+            return ResetElectionTimeout(member.host.name), why
     return None
 
 

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     Node,
     NodeState,
-    Prior,
-    PriorPhase,
     World,
     machine_of,
     node_at,
@@ -20,12 +20,12 @@ from onebaton.model import (
 )
 from onebaton.ports import Store
 from onebaton.rollout.gates import Finding
-from onebaton.rollout.situation import Condemned, Strategy, Wanted
+from onebaton.rollout.situation import DesiredState, Replacement, Strategy
 from onebaton.state.store import Note
 
 
 @dataclass(frozen=True, slots=True)
-class Goal:
+class RolloutRecord:
     """The image that a rollout goes to.
 
     :param image: its name on the platform.
@@ -46,24 +46,27 @@ class Goal:
 
 
 def goal_of(
-    wanted: Wanted, began_at: float, world: World | None = None, before: Goal | None = None
-) -> Goal:
+    desired: DesiredState,
+    began_at: float,
+    world: World | None = None,
+    before: RolloutRecord | None = None,
+) -> RolloutRecord:
     """The note for a rollout to the wanted image.
 
     :param before: the note of an earlier run: if it was the same rollout, its strangers count too.
     """
-    image = wanted.image
+    image = desired.image
     members = world.members if world is not None else ()
     endpoints = tuple(member.server.endpoint for member in members)
     strangers = [*(before.strangers if before and before.digest == image.digest else ())]
     strangers += [f"{m.server.name} ({m.server.address})" for m in members if m.node is None]
-    return Goal(
+    return RolloutRecord(
         image.name,
         image.digest,
         image.version,
         began_at,
         endpoints,
-        wanted.strategy,
+        desired.strategy,
         tuple(dict.fromkeys(strangers)),
     )
 
@@ -75,7 +78,7 @@ def nodes_of(digest: str, world: World) -> list[Node]:
     return [node for node in nodes if node.spec.address not in kept]
 
 
-def half_done(goal: Goal | None, world: World) -> list[Node]:
+def half_done(goal: RolloutRecord | None, world: World) -> list[Node]:
     """Nodes of the goal's image, by name, while the zone also has servers of another image.
 
     Empty once every server runs that image: the steps left then are in the way of nothing else.
@@ -88,28 +91,28 @@ def half_done(goal: Goal | None, world: World) -> list[Node]:
 
 
 @dataclass(frozen=True, slots=True)
-class UnderWay:
+class PendingChanges:
     """Changes that have begun and are not finished, as noted in the cluster's state.
 
     :param goal: of an unfinished rollout.
-    :param condemned: the machine whose replacement is unfinished.
+    :param replacement: the machine whose replacement is unfinished.
     :param run: the command that changes the cluster right now, since when and on which machine;
         empty if none does.
     """
 
-    goal: Goal | None = None
-    condemned: Condemned | None = None
+    goal: RolloutRecord | None = None
+    replacement: Replacement | None = None
     run: str = ""
 
     def half_done(self, world: World) -> str:
         """A sentence on what is half-done and how to go on with it; empty if nothing is."""
-        goal, prior = self.goal, world.prior
-        if prior is not None and world.cutting:
-            if prior.served_at is not None:
+        goal, last_cutover = self.goal, world.last_cutover
+        if last_cutover is not None and world.cutting:
+            if last_cutover.served_at is not None:
                 return _half_done("the way back from the last cut-over", "rollback")
-            return _half_done(f"a cut-over to {prior.node}", "rollout", "rollback")
-        if self.condemned is not None:
-            name = self.condemned.name
+            return _half_done(f"a cut-over to {last_cutover.node}", "rollout", "rollback")
+        if self.replacement is not None:
+            name = self.replacement.name
             return _half_done(f"the replacement of the machine {name}", f"replace {name}")
         if goal is not None and (nodes := half_done(goal, world)):
             way = " by swap" if goal.strategy == "swap" else ""
@@ -122,11 +125,11 @@ class UnderWay:
         """A sentence on the run that is under way, or else on what is half-done; may be empty."""
         return f"a run is under way: {self.run}" if self.run else self.half_done(world)
 
-    def against_rollout(self, wanted: Wanted, world: World) -> Iterator[Finding]:
+    def against_rollout(self, desired: DesiredState, world: World) -> Iterator[Finding]:
         """Unfinished changes that this rollout would disturb."""
-        yield from other_goal(wanted, world, self.goal)
-        if self.condemned is not None:
-            name = self.condemned.name
+        yield from other_goal(desired, world, self.goal)
+        if self.replacement is not None:
+            name = self.replacement.name
             yield Finding(
                 f"the machine {name} is being replaced",
                 "a replacement was begun that did not come to its end",
@@ -134,11 +137,11 @@ class UnderWay:
             )
 
 
-def kept_generation(prior: Prior | None) -> tuple[str, ...]:
+def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
     """Say that the old generation is kept, and which commands end that; nothing if none is."""
-    if prior is None or prior.phase is not PriorPhase.SERVED:
+    if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED:
         return ()
-    names = ", ".join(server.name for server in prior.zone.servers)
+    names = ", ".join(server.name for server in last_cutover.zone.servers)
     return (
         f"the old generation ({names}) is kept: `onebaton rollback` brings it back without what "
         "was written since, `onebaton finalize` gives it up",
@@ -150,7 +153,7 @@ def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
 
     A server of it that runs could accept writes that the zone never gets.
     """
-    if world.prior is None or world.prior.phase is not PriorPhase.SERVED:
+    if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
         return
     members = {member.server.address for member in world.members}
     for server in world.kept_servers:
@@ -169,7 +172,7 @@ def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
 
 
 #: No change is unfinished.
-AT_REST = UnderWay()
+AT_REST = PendingChanges()
 
 
 def _half_done(what: str, forward: str, back: str = "") -> str:
@@ -177,17 +180,19 @@ def _half_done(what: str, forward: str, back: str = "") -> str:
     return f"{what} is half-done: `onebaton {forward}` goes on with it{or_back}"
 
 
-def other_goal(wanted: Wanted, world: World, goal: Goal | None) -> Iterator[Finding]:
+def other_goal(
+    desired: DesiredState, world: World, goal: RolloutRecord | None
+) -> Iterator[Finding]:
     """Refuse while a rollout to another image is half-done, or one to this image by swap when this
     one does not swap, or the other way round."""
     nodes = half_done(goal, world)
     if goal is None or not nodes:
         return
-    if goal.digest == wanted.image.digest:
-        if goal.strategy != wanted.strategy and "swap" in (goal.strategy, wanted.strategy):
+    if goal.digest == desired.image.digest:
+        if goal.strategy != desired.strategy and "swap" in (goal.strategy, desired.strategy):
             yield Finding(
                 f"the rollout was begun as {goal.strategy}, and rollout.strategy is "
-                f"{wanted.strategy}",
+                f"{desired.strategy}",
                 f"to {short_name(goal.image)}, half-done",
                 f"Set rollout.strategy to {goal.strategy} until it is done, or take it back "
                 "(`onebaton abort`).",
@@ -202,18 +207,18 @@ def other_goal(wanted: Wanted, world: World, goal: Goal | None) -> Iterator[Find
         if names
     ]
     yield Finding(
-        f"a rollout to {short_name(goal.image)} is half-done, and {wanted.image.short} is wanted",
+        f"a rollout to {short_name(goal.image)} is half-done, and {desired.image.short} is wanted",
         f"nodes of {goal.digest}: {'; '.join(seen)}",
         f"Go on with that one (`onebaton rollout --version {goal.version}`), or take it back "
         "(`onebaton abort`).",
     )
 
 
-def goals(store: Store) -> Note[Goal]:
+def rollout_note(store: Store) -> Note[RolloutRecord]:
     """The note of the image that a rollout goes to."""
     return Note(
         store,
-        Goal,
+        RolloutRecord,
         key="rollout.json",
         about="the note of the rollout that is under way",
         resolution="Move the file away, then look at `onebaton status`. If all servers run one "
@@ -221,11 +226,11 @@ def goals(store: Store) -> Note[Goal]:
     )
 
 
-def condemnations(store: Store) -> Note[Condemned]:
+def replacement_note(store: Store) -> Note[Replacement]:
     """The note of the machine that is being replaced."""
     return Note(
         store,
-        Condemned,
+        Replacement,
         key="replace.json",
         about="the note of the machine that is being replaced",
         resolution="Move the file away, then look at `onebaton status`. If every server is healthy "
@@ -233,7 +238,7 @@ def condemnations(store: Store) -> Note[Condemned]:
     )
 
 
-def priors(store: Store) -> Note[Prior]:
+def cutover_note(store: Store) -> Note[CutoverRecord]:
     """The record of the last cut-over, kept until it is taken back.
 
     Once a cut-over has begun, the zone no longer shows which server led, which servers there were,
@@ -241,7 +246,7 @@ def priors(store: Store) -> Note[Prior]:
     """
     return Note(
         store,
-        Prior,
+        CutoverRecord,
         key="cutover.json",
         field="prior",
         about="the record of the last cut-over",

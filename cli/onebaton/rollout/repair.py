@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model import (
+    CutoverPhase,
     Member,
     NodeState,
-    PriorPhase,
     World,
     short_name,
 )
@@ -49,14 +49,14 @@ from onebaton.rollout.plan import (
     restart,
     restore,
 )
-from onebaton.rollout.progress import Goal, half_done, nodes_of
+from onebaton.rollout.progress import RolloutRecord, half_done, nodes_of
 from onebaton.rollout.situation import (
-    Condemned,
+    DesiredState,
+    Replacement,
     Situation,
-    Wanted,
     answers,
+    is_stopped_and_masked,
     parked,
-    put_away,
     shares_secrets_and_schema,
 )
 from onebaton.rollout.steps.join import Restart
@@ -74,7 +74,7 @@ def _plan(
     found: Iterable[Finding],
     again: str,
 ) -> Plan:
-    refuse_if_any(situation.wanted.zone, [*found], again=again)
+    refuse_if_any(situation.desired.zone, [*found], again=again)
     return Plan(tuple(look_ahead(situation, choose, require_bearable)))
 
 
@@ -114,7 +114,7 @@ def member_called(world: World, name: str) -> Member:
 # servers are left, because they could not survive a failure; a smaller wanted size lowers that.
 
 
-def plan_abort(given_up: Wanted, world: World) -> Plan:
+def plan_abort(given_up: DesiredState, world: World) -> Plan:
     """Plan to remove what a rollout has brought; empty if there is nothing of it.
 
     :param given_up: what the rollout was to reach.
@@ -126,7 +126,7 @@ def plan_abort(given_up: Wanted, world: World) -> Plan:
     return _plan(situation, next_in_abort, _against_abort(situation), "onebaton abort")
 
 
-def plan_swap_back(former: Wanted, world: World) -> Plan:
+def plan_swap_back(former: DesiredState, world: World) -> Plan:
     """Plan to undo a half-done swap, by a swap to the image that it began with.
 
     There is no other way back, because the old machines are gone. It is safe whichever server
@@ -142,7 +142,7 @@ def plan_swap_back(former: Wanted, world: World) -> Plan:
     return _plan(situation, next_in_roll, (), again)
 
 
-def former_digest(given_up: Wanted, world: World) -> str:
+def former_digest(given_up: DesiredState, world: World) -> str:
     """Digest of the image that a half-done swap began with: the machines not swapped yet have it.
 
     :param given_up: what the swap was to reach.
@@ -165,7 +165,7 @@ def next_in_abort(situation: Situation) -> Choice | None:
     """The next step of an abort; ``None`` if nothing of the new generation is left."""
     leaving = [member for member in situation.world.members if is_new(member, situation)]
     if not leaving:
-        nodes = nodes_of(situation.wanted.image.digest, situation.world)
+        nodes = nodes_of(situation.desired.image.digest, situation.world)
         return destroy_nodes(nodes, "of the generation that is given up")
     # Servers that are down go first, because they weaken the quorum.
     member = min(leaving, key=lambda m: (situation.counts(m), -m.server.id))
@@ -182,13 +182,15 @@ def is_new(member: Member, situation: Situation) -> bool:
     If a run was killed after it destroyed a machine and before it deleted the server, only name and
     address are left to tell: they belong to a generation in which no old node is.
     """
-    digest, node = situation.wanted.image.digest, member.node
+    digest, node = situation.desired.image.digest, member.node
     if node is not None:
         return node.spec.image_digest == digest
     if member.facts is not None or situation.counts(member):
         return False
     others = {n.spec.generation for n in situation.world.nodes if n.spec.image_digest != digest}
-    places = [situation.wanted.specs(slot) for slot in situation.wanted.slots if slot not in others]
+    places = [
+        situation.desired.specs(slot) for slot in situation.desired.slots if slot not in others
+    ]
     where = (member.server.name, member.server.address)
     return any(where == (spec.name, spec.address) for specs in places for spec in specs)
 
@@ -206,12 +208,16 @@ def _against_abort(situation: Situation) -> Iterator[Finding]:
 def not_cut_over(situation: Situation) -> Iterator[Finding]:
     """The zone was not cut over to this image: that is taken back by a rollback, not an abort."""
     yield from no_cut_under_way(situation)
-    prior = situation.world.prior
-    served = prior is not None and prior.phase is PriorPhase.SERVED
-    if served and prior is not None and prior.image_digest == situation.wanted.image.digest:
+    last_cutover = situation.world.last_cutover
+    served = last_cutover is not None and last_cutover.phase is CutoverPhase.SERVED
+    if (
+        served
+        and last_cutover is not None
+        and last_cutover.image_digest == situation.desired.image.digest
+    ):
         yield Finding(
             "the zone was cut over, and the new generation serves",
-            f"{prior.node} took over; the old servers are stopped and masked",
+            f"{last_cutover.node} took over; the old servers are stopped and masked",
             "Take the cut-over back: `onebaton rollback`. It tells what was written since.",
         )
 
@@ -219,8 +225,8 @@ def not_cut_over(situation: Situation) -> Iterator[Finding]:
 def old_leads(situation: Situation) -> Iterator[Finding]:
     """There are old servers, and one of them leads."""
     old = [m for m in situation.world.members if not is_new(m, situation)]
-    stopped = [m.server.name for m in old if put_away(m)]
-    leader, image = situation.leader, situation.wanted.image
+    stopped = [m.server.name for m in old if is_stopped_and_masked(m)]
+    leader, image = situation.leader, situation.desired.image
     if not old and situation.world.members:
         yield Finding(
             f"every server runs {image.short}",
@@ -251,20 +257,26 @@ def old_carries(situation: Situation) -> Iterator[Finding]:
         if parked(member):
             yield is_parked(member)
             continue
-        stopped = "it was stopped and masked to be retired" if put_away(member) else "not healthy"
+        stopped = (
+            "it was stopped and masked to be retired"
+            if is_stopped_and_masked(member)
+            else "not healthy"
+        )
         yield Finding(
             f"the old server {member.server.name} does not serve",
             member.problem or stopped,
-            GO_ON if put_away(member) else f"Repair it. Or: {GO_ON[0].lower()}{GO_ON[1:]}",
+            GO_ON
+            if is_stopped_and_masked(member)
+            else f"Repair it. Or: {GO_ON[0].lower()}{GO_ON[1:]}",
         )
-    needed = min(SURVIVES_ONE, situation.wanted.size)
+    needed = min(SURVIVES_ONE, situation.desired.size)
     if len(old) < needed:
         listed = {m.server.address for m in situation.world.members}
         gone = [
             node.spec.name
             for node in situation.world.nodes
             if node.spec.address not in listed
-            and node.spec.image_digest != situation.wanted.image.digest
+            and node.spec.image_digest != situation.desired.image.digest
             and node.state is NodeState.RUNNING
         ]
         yield Finding(
@@ -283,18 +295,18 @@ def old_carries(situation: Situation) -> Iterator[Finding]:
 # server is parked.
 
 
-def plan_park(wanted: Wanted, world: World, name: str) -> Plan:
+def plan_park(desired: DesiredState, world: World, name: str) -> Plan:
     """Plan to take this server out of service; empty if it is parked already."""
-    situation = Situation(wanted, world)
+    situation = Situation(desired, world)
     if _next_in_parking(situation, name) is None:
         return Plan()
     found = _against_parking(situation, member_called(world, name))
     return _plan(situation, lambda now: _next_in_parking(now, name), found, f"onebaton park {name}")
 
 
-def plan_unpark(wanted: Wanted, world: World, name: str) -> Plan:
+def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
     """Plan to bring this server back into service; empty if it is not parked."""
-    situation = Situation(wanted, world)
+    situation = Situation(desired, world)
     found = _against_unparking(situation, member_called(world, name))
     return _plan(
         situation, lambda now: _next_in_unparking(now, name), found, f"onebaton unpark {name}"
@@ -303,7 +315,7 @@ def plan_unpark(wanted: Wanted, world: World, name: str) -> Plan:
 
 def _next_in_parking(situation: Situation, name: str) -> Choice | None:
     member = member_called(situation.world, name)
-    if parked(member) and put_away(member):
+    if parked(member) and is_stopped_and_masked(member):
         return None
     return Park(member.server), "it keeps its id, and stays a voter that is down"
 
@@ -389,7 +401,7 @@ def _reachable(world: World, member: Member) -> Iterator[Finding]:
 # The old machine is recognised by its instance id, because the new one has the same name.
 
 
-def condemn(world: World, name: str, goal: Goal | None) -> Condemned:
+def begin_replacement(world: World, name: str, goal: RolloutRecord | None) -> Replacement:
     """Note which machine has this name now, to replace it.
 
     :param goal: of an unfinished rollout.
@@ -410,24 +422,24 @@ def condemn(world: World, name: str, goal: Goal | None) -> Condemned:
             resolution="Finish it (`onebaton rollout`) or take it back (`onebaton abort`) first.",
         )
     spec = node.spec
-    return Condemned(spec.name, spec.address, node.instance, spec.image_digest)
+    return Replacement(spec.name, spec.address, node.instance, spec.image_digest)
 
 
-def size_of(world: World, condemned: Condemned) -> int:
+def size_of(world: World, replacement: Replacement) -> int:
     """How many servers the zone had before the replacement, and will have after it."""
-    there = any(m.server.address == condemned.address for m in world.members)
+    there = any(m.server.address == replacement.address for m in world.members)
     return len(world.members) + (not there)
 
 
-def plan_replace(wanted: Wanted, world: World) -> Plan:
+def plan_replace(desired: DesiredState, world: World) -> Plan:
     """Plan to replace the condemned machine.
 
-    :param wanted: the zone on the image that it runs now, with ``condemned`` set.
+    :param desired: the zone on the image that it runs now, with ``replacement`` set.
     """
-    situation = Situation(wanted, world)
-    again = f"onebaton replace {wanted.condemned.name if wanted.condemned else 'NODE'}"
+    situation = Situation(desired, world)
+    again = f"onebaton replace {desired.replacement.name if desired.replacement else 'NODE'}"
     found = [*no_cut_under_way(situation), *_of_one_image(situation)]
-    refuse_if_any(wanted.zone, found, again=again)
+    refuse_if_any(desired.zone, found, again=again)
     without = (places_free, large_enough, one_vip)
     require_open(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
     return _plan(situation, lambda now: first_of(REPLACEMENT, now), (), again)
@@ -441,7 +453,7 @@ def take_out(situation: Situation) -> Choice | None:
     if member.facts is None:
         why = "its machine does not answer: only when it is gone can it not vote"
         return Fence(member.server, member.host.name), why
-    if put_away(member):
+    if is_stopped_and_masked(member):
         return Retire(member.server), "it is stopped and masked, and still a voter"
     return Retire(member.server), "stopped and masked first, so that it forces no election"
 
@@ -453,7 +465,7 @@ def lead_elsewhere(situation: Situation) -> Choice | None:
 
 def clear_the_place(situation: Situation) -> Choice | None:
     """Destroy the condemned machine once its server has left the zone."""
-    gone = [node for node in situation.leftovers if situation.wanted.condemns(node)]
+    gone = [node for node in situation.leftovers if situation.desired.replaces(node)]
     return destroy_nodes(gone, "its place is for the new machine")
 
 
@@ -472,7 +484,11 @@ REPLACEMENT: tuple[Rule, ...] = (
 
 def _condemned(situation: Situation) -> Member | None:
     return next(
-        (m for m in situation.world.members if situation.wanted.condemns(m.node, m.server.address)),
+        (
+            m
+            for m in situation.world.members
+            if situation.desired.replaces(m.node, m.server.address)
+        ),
         None,
     )
 
@@ -483,7 +499,7 @@ def _of_one_image(situation: Situation) -> Iterator[Finding]:
     if others and not situation.cutting:
         yield Finding(
             "not all servers run on nodes of one image, in their places",
-            f"of {situation.wanted.image.short} and size {situation.wanted.size} are not: "
+            f"of {situation.desired.image.short} and size {situation.desired.size} are not: "
             f"{', '.join(others)}",
             "Finish the rollout first: `onebaton rollout`.",
         )

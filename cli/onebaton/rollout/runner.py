@@ -27,7 +27,7 @@ from onebaton.model import World
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
-from onebaton.rollout.steps.step import Site, Step, is_needed
+from onebaton.rollout.steps.step import Step, StepContext, is_needed
 from onebaton.state.journal import Journal
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
@@ -74,7 +74,7 @@ class Clearance(Enum):
     """
 
     GO = "go"
-    LOOK_AGAIN = "look again"
+    OBSERVE_AGAIN = "look again"
     STOP = "stop"
 
 
@@ -85,17 +85,17 @@ class Runner:
     :param reporter: for the run's own messages; steps use that of the site.
     :param decide: plans what is left to do.
     :param stop: set once the operator, or a cancelled pipeline, asked the run to stop.
-    :param hand_back: the command that continues an interrupted run, for messages.
+    :param resume_command: the command that continues an interrupted run, for messages.
     """
 
-    site: Site
+    ctx: StepContext
     reporter: Reporter
     observe: Callable[[], World]
     decide: Callable[[World], Plan]
     journal: Journal
     stop: threading.Event
-    hand_back: str
-    chronicle: "Chronicle"
+    resume_command: str
+    recorder: "RunRecorder"
 
     def run(
         self,
@@ -112,7 +112,7 @@ class Runner:
         :raises RefusedError: if the world changed, or a step is blocked.
         :raises InterruptedRunError: if the operator asked to stop.
         """
-        self.journal.write("begun", text=self.hand_back)
+        self.journal.write("begun", text=self.resume_command)
         previous: Plan | None = None
         compared, compared_at = "", 0.0
         taken, has_failed = 0, False
@@ -126,18 +126,18 @@ class Runner:
                 self.journal.write("interrupted", step=coming.id)
                 raise InterruptedRunError(
                     f"stopped before the next step ({coming}); every step before it is complete",
-                    resolution=f"To go on: {self.hand_back}",
+                    resolution=f"To go on: {self.resume_command}",
                 )
             with self._journalled("stopped between two steps; every step before is complete"):
-                age_s = self.site.clock.monotonic() - compared_at
+                age_s = self.ctx.clock.monotonic() - compared_at
                 if plan.steps and (plan.steps[0].id != compared or age_s > COMPARED_S):
-                    begin = self.site.clock.monotonic()
-                    plan.steps[0].compare(self.site, world)
-                    compared, compared_at = plan.steps[0].id, self.site.clock.monotonic()
+                    begin = self.ctx.clock.monotonic()
+                    plan.steps[0].compare(self.ctx, world)
+                    compared, compared_at = plan.steps[0].id, self.ctx.clock.monotonic()
                     if compared_at - begin > FRESH_S:
                         continue
                 clearance = Clearance.GO if plan.is_urgent else reached(world, plan)
-            if clearance is Clearance.LOOK_AGAIN:
+            if clearance is Clearance.OBSERVE_AGAIN:
                 continue
             if clearance is Clearance.STOP:
                 self.journal.write("stopped", step=plan.steps[0].id if plan.steps else "")
@@ -173,7 +173,7 @@ class Runner:
                 break
             except RefusedError:
                 may_wait = previous is not None and attempt < MAX_OBSERVATIONS
-                if not (may_wait and wait_for_slow_followers(self.site, world)):
+                if not (may_wait and wait_for_slow_followers(self.ctx, world)):
                     raise
         return world, plan
 
@@ -186,27 +186,27 @@ class Runner:
         return False
 
     def _take(self, step: Step, world: World, position: str) -> None:
-        site = self.site
-        started_at, begin = site.clock.now(), site.clock.monotonic()
+        ctx = self.ctx
+        started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
         self.reporter.note(f"{position} {step}")
         outcome: Outcome = "failed"
         proved: str | None = None
         try:
             stopped = f"stopped in the middle of a step, which can be repeated: {step}"
             with self._journalled(stopped, step.id):
-                is_left = is_needed(step, site, world, again=self.hand_back)
+                is_left = is_needed(step, ctx, world, again=self.resume_command)
                 if is_left:
                     self.journal.write("started", step=step.id, text=str(step))
-                    step.apply(site, world)
-                proved = step.verify(site, world)
+                    step.apply(ctx, world)
+                proved = step.verify(ctx, world)
             outcome = "done" if is_left else "skipped"
         except InterruptedRunError:
             outcome = "interrupted"
             raise
         finally:
-            seconds = site.clock.monotonic() - begin
+            seconds = ctx.clock.monotonic() - begin
             row = StepRow(step.id, str(step), started_at, seconds, outcome, proved or "")
-            self.chronicle.steps.append(row)
+            self.recorder.steps.append(row)
         self.journal.write("done", step=step.id, text=str(step))
         self.reporter.note(f"{position} {outcome} in {seconds:.1f} s")
 
@@ -220,7 +220,9 @@ class Runner:
             raise
         except KeyboardInterrupt:
             self.journal.write("interrupted", step=step_id)
-            raise InterruptedRunError(stopped, resolution=f"To go on: {self.hand_back}") from None
+            raise InterruptedRunError(
+                stopped, resolution=f"To go on: {self.resume_command}"
+            ) from None
 
     def _changed(self, previous: Plan, plan: Plan, world: World) -> RefusedError:
         expected, needed = (
@@ -232,12 +234,12 @@ class Runner:
             details=[f"expected next: {expected}", f"needed now: {needed}", *problems],
             resolution=(
                 "Look at it with `onebaton status`. To plan anew from what is seen and go on: "
-                f"{self.hand_back}"
+                f"{self.resume_command}"
             ),
         )
 
 
-class Chronicle:
+class RunRecorder:
     """Records what happens in one run, for its report.
 
     :ivar steps: all steps that were taken, failed ones too.
@@ -275,7 +277,7 @@ class Chronicle:
         if not self._samples or replace(sample, at=self._samples[-1].at) != self._samples[-1]:
             self._samples.append(sample)
 
-    def broken_off(self, error: BaseException, go_on: str) -> None:
+    def record_failure(self, error: BaseException, go_on: str) -> None:
         """Record that the run failed or was interrupted."""
         self.ending, self.problem, self.go_on = "interrupted", ("interrupted",), go_on
         if isinstance(error, OnebatonError):

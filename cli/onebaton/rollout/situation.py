@@ -17,7 +17,7 @@ from onebaton.config.schema import Gates, OnedConfig
 from onebaton.errors import RefusedError
 from onebaton.model import (
     UNKNOWN_SCHEMA,
-    AheadStage,
+    CutoverPhase,
     FrontEndFacts,
     Health,
     Image,
@@ -26,7 +26,7 @@ from onebaton.model import (
     Node,
     NodeSpec,
     NodeState,
-    PriorPhase,
+    PremigrationStage,
     Quorum,
     RaftState,
     Schema,
@@ -64,7 +64,7 @@ def seeding_s(database_bytes: int) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class CutWish:
+class CutoverOptions:
     """How a change of the schema is to be carried out.
 
     :param way: ``auto`` takes the held stand-by if the rehearsal proved it, else the plain way.
@@ -84,7 +84,7 @@ class CutWish:
 
 
 @dataclass(frozen=True, slots=True)
-class Condemned:
+class Replacement:
     """A machine that is to be replaced by a new one with its name, address and image.
 
     :param instance: tells it from the new machine; empty if it vanished.
@@ -97,7 +97,7 @@ class Condemned:
 
 
 @dataclass(frozen=True)
-class Wanted:
+class DesiredState:
     """A zone of ``size`` servers, all on one image.
 
     :param zone: name of the zone; names of its nodes begin with it.
@@ -105,7 +105,7 @@ class Wanted:
         free for the next.
     :param steered_timeout_ms: election timeout of the server that is to lead next.
     :param port: TCP port of ``oned``.
-    :param condemned: a machine that counts as old, whatever it runs.
+    :param replacement: a machine that counts as old, whatever it runs.
     :param given_up: digest of the image that an aborted swap leaves; empty otherwise. Its machines
         are swapped even if they are unhealthy.
     :param revoked: why the image must not be used any more; empty if it may.
@@ -121,18 +121,18 @@ class Wanted:
     oned: OnedConfig
     steered_timeout_ms: int
     port: int = 2633
-    cut: CutWish = CutWish()
-    condemned: Condemned | None = None
+    cut: CutoverOptions = CutoverOptions()
+    replacement: Replacement | None = None
     revoked: str = ""
     given_up: str = ""
     syncs_hypervisors: bool = False
 
-    def condemns(self, node: Node | None, address: str = "") -> bool:
+    def replaces(self, node: Node | None, address: str = "") -> bool:
         """Whether this is the condemned machine.
 
         :param address: of a server; counts if its machine is gone from the platform.
         """
-        one = self.condemned
+        one = self.replacement
         if one is None or node is None:
             return one is not None and address == one.address
         return (node.spec.address, node.instance) == (one.address, one.instance)
@@ -159,7 +159,7 @@ class Wanted:
 # What is seen of one member or machine, whatever is wanted
 
 
-def stage_of(facts: FrontEndFacts) -> AheadStage | None:
+def stage_of(facts: FrontEndFacts) -> PremigrationStage | None:
     """The state of a machine's copy that is migrated ahead; ``None`` if there is none."""
     return facts.ahead.stage if facts.ahead is not None else None
 
@@ -169,7 +169,7 @@ def answers(member: Member) -> bool:
     return member.raft is not None and member.raft.state is not RaftState.SOLO
 
 
-def put_away(member: Member) -> bool:
+def is_stopped_and_masked(member: Member) -> bool:
     """Whether it was seen stopped and masked, so that it cannot start by itself."""
     facts = member.facts
     stopped = facts is not None and not facts.oned_active and facts.oned_masked
@@ -224,13 +224,13 @@ class Situation:
     Neither ever changes, so each property is computed only once.
     """
 
-    wanted: Wanted
+    desired: DesiredState
     world: World
 
     @property
     def swaps(self) -> bool:
         """Whether new machines take over names and addresses, which a cut-over never does."""
-        return self.wanted.strategy == "swap" and not self.cutting
+        return self.desired.strategy == "swap" and not self.cutting
 
     # Nodes
 
@@ -244,20 +244,20 @@ class Situation:
         there = {identity(node.spec) for node in self.world.nodes}
 
         def rank(slot: str) -> tuple[int, int, int, bool, bool, str]:
-            addresses = set(self.wanted.slots[slot])
-            new = [spec for spec in self.wanted.specs(slot) if identity(spec) in there]
+            addresses = set(self.desired.slots[slot])
+            new = [spec for spec in self.desired.specs(slot) if identity(spec) in there]
             members = [spec for spec in new if spec.address in listed]
             taken = len(addresses & listed)
             used = any(n.spec.address in addresses for n in self.world.nodes)
             held = taken if self.swaps else 0
             return (-held, -len(members), -len(new), taken > 0, used, slot)
 
-        return min(self.wanted.slots, key=rank)
+        return min(self.desired.slots, key=rank)
 
     @cached_property
     def targets(self) -> tuple[NodeSpec, ...]:
         """The wanted nodes, in the order in which they are to join."""
-        return self.wanted.specs(self.slot)
+        return self.desired.specs(self.slot)
 
     def node_at(self, address: str) -> Node | None:
         return node_at(address, self.world.nodes)
@@ -266,7 +266,7 @@ class Situation:
         """The platform's node for a wanted one, in any state; ``None`` if another is there."""
         node = self.node_at(spec.address)
         same = node is not None and identity(node.spec) == identity(spec)
-        return node if same and not self.wanted.condemns(node) else None
+        return node if same and not self.desired.replaces(node) else None
 
     def facts_of(self, spec: NodeSpec) -> FrontEndFacts | None:
         member = self.member_of(spec)
@@ -281,11 +281,11 @@ class Situation:
     @cached_property
     def leftovers(self) -> tuple[Node, ...]:
         """Nodes that are neither wanted nor members nor kept, by name."""
-        wanted = {identity(spec) for spec in self.targets}
+        desired = {identity(spec) for spec in self.targets}
         held = {m.server.address for m in self.world.members} | self.kept_addresses
         outside = (n for n in self.world.nodes if n.spec.address not in held)
-        condemns = self.wanted.condemns
-        return tuple(n for n in outside if identity(n.spec) not in wanted or condemns(n))
+        replaces = self.desired.replaces
+        return tuple(n for n in outside if identity(n.spec) not in desired or replaces(n))
 
     @cached_property
     def blocking(self) -> tuple[Node, ...]:
@@ -349,7 +349,7 @@ class Situation:
             return False
         if member.is_leader:
             return True
-        near = member.lag is not None and member.lag <= self.wanted.gates.max_lag_records
+        near = member.lag is not None and member.lag <= self.desired.gates.max_lag_records
         return near and member.raft.state is RaftState.FOLLOWER
 
     def counts(self, member: Member) -> bool:
@@ -380,13 +380,13 @@ class Situation:
     @cached_property
     def changes_schema(self) -> bool:
         """Whether the wanted image needs another schema than the zone's, and so a cut-over."""
-        required = self.wanted.image.schema
+        required = self.desired.image.schema
         return required != UNKNOWN_SCHEMA and self.schema not in (None, required)
 
     @cached_property
     def way(self) -> CutWay:
         """How a change of the schema is carried out; with ``auto``, the rehearsal decides."""
-        cut = self.wanted.cut
+        cut = self.desired.cut
         if cut.way != "auto":
             return cut.way
         return "stand-by" if cut.rehearsal and cut.rehearsal.ahead_proven else "plain"
@@ -414,10 +414,10 @@ class Situation:
         Of two voters both are needed, so there is no quorum until the second one has the whole log.
         This cannot be avoided.
         """
-        prior, members = self.world.prior, len(self.world.members)
-        if prior is None or prior.phase is not PriorPhase.SERVED or self.old:
+        last_cutover, members = self.world.last_cutover, len(self.world.members)
+        if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED or self.old:
             return False
-        return members == 1 < self.wanted.size or len(self.down) == members - 1 == 1
+        return members == 1 < self.desired.size or len(self.down) == members - 1 == 1
 
     # What an interrupted rollout leaves behind
 
@@ -431,9 +431,9 @@ class Situation:
         if any(m.is_leader for m in self.world.members) or len(self.old) != 1:
             return None
         old = self.old[0]
-        size = self.wanted.size - (self.wanted.condemned is not None or self.swaps)
+        size = self.desired.size - (self.desired.replacement is not None or self.swaps)
         complete = len(self.new) == size and all(answers(m) for m in self.new)
-        return old if complete and put_away(old) else None
+        return old if complete and is_stopped_and_masked(old) else None
 
     @cached_property
     def interrupted(self) -> Member | None:
@@ -447,7 +447,7 @@ class Situation:
         if len(self.down) != 1 or self.changes_schema:
             return None
         member = self.down[0]
-        if self.wanted.condemns(member.node, member.server.address):
+        if self.desired.replaces(member.node, member.server.address):
             return member
         if parked(member):
             return None
@@ -456,8 +456,8 @@ class Situation:
             node = self.node_of(spec)
             vanished = node is not None and node.state is NodeState.VANISHED
             return member if vanished or member.facts is not None else None
-        complete = len(self.new) == self.wanted.size
-        return member if put_away(member) and (complete or self.crowded) else None
+        complete = len(self.new) == self.desired.size
+        return member if is_stopped_and_masked(member) and (complete or self.crowded) else None
 
     @cached_property
     def exchanged(self) -> tuple[Member, ...]:
@@ -478,18 +478,18 @@ class Situation:
         node = member.node
         if node is not None and node.state is NodeState.STOPPED:
             return False
-        if put_away(member) or machine_gone(member):
+        if is_stopped_and_masked(member) or machine_gone(member):
             return True
         if node is None:
             return False
-        if node.spec.image_digest == self.wanted.image.digest:
+        if node.spec.image_digest == self.desired.image.digest:
             return member.facts is not None or member.raft is None
-        return node.spec.image_digest == self.wanted.given_up
+        return node.spec.image_digest == self.desired.given_up
 
     @property
     def crowded(self) -> bool:
         """Whether an old member has to leave before the next join (strategy ``one-by-one``)."""
-        return self.wanted.strategy == "one-by-one" and len(self.world.members) > self.wanted.size
+        return self.desired.strategy == "one-by-one" and len(self.world.members) > self.desired.size
 
     # Seeds
 
@@ -517,7 +517,7 @@ class Situation:
         settings = self.world.settings
         if settings is None:
             return None
-        return self.wanted.gates.log_window_share * settings.log_retention
+        return self.desired.gates.log_window_share * settings.log_retention
 
     def in_window(self, position: LogPosition | None) -> bool:
         """Whether the leader still has every record that a database lacks, with room to spare.
@@ -546,8 +546,10 @@ class Situation:
 
         Those were written for the old schema, and must not be replayed on the new one.
         """
-        prior = self.world.prior
-        cut_index = prior.cut_index if prior is not None and not self.cutting else None
+        last_cutover = self.world.last_cutover
+        cut_index = (
+            last_cutover.cut_index if last_cutover is not None and not self.cutting else None
+        )
         whole = cut_index is None or (position is not None and position.last_applied >= cut_index)
         return whole and self.in_window(position)
 
@@ -557,21 +559,28 @@ class Situation:
         Secrets are not compared: some migrators write files beside them (docs/opennebula.md,
         "Migrators").
         """
-        if self.way == "plain" or facts.ahead is None or stage_of(facts) is AheadStage.RELEASED:
+        if (
+            self.way == "plain"
+            or facts.ahead is None
+            or stage_of(facts) is PremigrationStage.RELEASED
+        ):
             return False
         return self._is_good(facts.ahead.warm)
 
     def is_prepared(self, spec: NodeSpec) -> bool:
         """Whether it holds a copy that was migrated ahead and follows the zone."""
         facts = self.facts_of(spec)
-        if facts is None or stage_of(facts) not in (AheadStage.MIGRATED, AheadStage.HELD):
+        if facts is None or stage_of(facts) not in (
+            PremigrationStage.MIGRATED,
+            PremigrationStage.HELD,
+        ):
             return False
-        return facts.schema == self.wanted.image.schema and self.is_seeded(spec)
+        return facts.schema == self.desired.image.schema and self.is_seeded(spec)
 
     def is_held(self, spec: NodeSpec) -> bool:
         """Whether the next release runs on its migrated copy, unable to win an election."""
         facts = self.facts_of(spec)
-        held = facts is not None and facts.oned_active and stage_of(facts) is AheadStage.HELD
+        held = facts is not None and facts.oned_active and stage_of(facts) is PremigrationStage.HELD
         return held and self.is_prepared(spec)
 
 

@@ -21,9 +21,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.config.schema import Stage
-from onebaton.model import Health, Member, PriorPhase, World
+from onebaton.model import CutoverPhase, Health, Member, World
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import put_away
+from onebaton.rollout.situation import is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Provision, Seed
@@ -62,7 +62,7 @@ class Itinerary:
         return tuple(step.id for step in self.plan.steps)
 
     @property
-    def must_go_on(self) -> bool:
+    def must_continue(self) -> bool:
         """Whether the next step must not wait.
 
         True if no server leads, if a cut-over has begun and no new server serves yet, or if the
@@ -72,7 +72,7 @@ class Itinerary:
         if self.world.leader is None or self.world.cutting:
             return True
         return any(
-            _retires(step, self.world, put_away)
+            _retires(step, self.world, is_stopped_and_masked)
             or any(m.health is not Health.HEALTHY for m in _brings_back(step, self.world))
             for step in self.plan.steps[:1]
         )
@@ -97,7 +97,7 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
     :param plan: what is left, planned from ``world``.
     :param image_digest: of the wanted image.
     """
-    steps, leader, prior = plan.steps, world.leader, world.prior
+    steps, leader, last_cutover = plan.steps, world.leader, world.last_cutover
     node = leader.node if leader is not None else None
     new_leads = node is not None and node.spec.image_digest == image_digest
     if any(isinstance(step, Swap) for step in steps) or (
@@ -114,8 +114,8 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
             end = len(works) - works[::-1].index(change)
             ahead = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
             return Itinerary(world, plan, stages, ahead)
-    was_cut = prior is not None and prior.phase is not PriorPhase.FINAL
-    if was_cut and prior is not None and prior.image_digest == image_digest:
+    was_cut = last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL
+    if was_cut and last_cutover is not None and last_cutover.image_digest == image_digest:
         return Itinerary(world, plan, CUT, (CUT[-1],) * len(works))
     return Itinerary(world, plan, ROLL, _assign(works, ROLL))
 
@@ -163,7 +163,7 @@ def _assign(works: Sequence[Stage | None], stages: tuple[Stage, ...]) -> tuple[S
 
 def _work_of(step: Step, world: World) -> Stage | None:
     # Retiring the old leader belongs to the hand-over: until then it weakens the quorum.
-    ends_hand_over = _retires(step, world, lambda m: m.is_leader or put_away(m))
+    ends_hand_over = _retires(step, world, lambda m: m.is_leader or is_stopped_and_masked(m))
     return "handed-over" if ends_hand_over else step.stage
 
 

@@ -361,7 +361,7 @@ class Service(Generic[C]):
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class RetryPolicy:
     """How long boto3 waits for a service, and how often it tries.
 
     :param connect_s: for a connection.
@@ -374,11 +374,11 @@ class Patience:
     attempts: int = 5
 
 
-USUAL = Patience()
-SLOW = Patience(read_s=15.0)
+USUAL = RetryPolicy()
+SLOW = RetryPolicy(read_s=15.0)
 
 
-def _config(timeout_s: float, patience: Patience) -> Config:
+def _config(timeout_s: float, patience: RetryPolicy) -> Config:
     return Config(
         connect_timeout=min(patience.connect_s, timeout_s),
         read_timeout=min(patience.read_s, timeout_s),
@@ -404,7 +404,7 @@ def _service(
     kind: str,
     settings: AwsConfig | SecretsConfig,
     timeout_s: float,
-    patience: Patience,
+    patience: RetryPolicy,
     **more: Any,  # noqa: ANN401 - of Service
 ) -> Service[Any]:
     region, endpoint_url = settings.region, settings.endpoint_url
@@ -426,7 +426,7 @@ class S3Service:
     :ivar prefix: with a slash at its end; empty if there is none.
     """
 
-    def __init__(self, place: str, config: S3Config, *, patience: Patience = USUAL) -> None:
+    def __init__(self, place: str, config: S3Config, *, patience: RetryPolicy = USUAL) -> None:
         self.place = place
         self.bucket, prefix = bucket_and_prefix(place)
         self.prefix = f"{prefix}/" if prefix else ""

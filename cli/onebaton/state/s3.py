@@ -23,7 +23,7 @@ from botocore.exceptions import (
 
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, UsageError
-from onebaton.state.aws_session import USUAL, Patience, S3Service, code_of, retries_of, status_of
+from onebaton.state.aws_session import USUAL, RetryPolicy, S3Service, code_of, retries_of, status_of
 from onebaton.state.store import split_key
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class S3Store:
     RefusedError if the store ignores the conditions of writes.
     """
 
-    def __init__(self, place: str, config: S3Config, *, patience: Patience = USUAL) -> None:
+    def __init__(self, place: str, config: S3Config, *, patience: RetryPolicy = USUAL) -> None:
         self._service = S3Service(place, config, patience=patience)
         self._bucket = self._service.bucket
         self._prefix = self._service.prefix

@@ -36,7 +36,7 @@ def split_key(key: str) -> list[str]:
     return parts
 
 
-class FolderStore:
+class DirectoryStore:
     """Implements :class:`~onebaton.ports.Store` on a local folder, with one file per key.
 
     The folder is made at the first write. Every method raises UnavailableError if it fails.

@@ -11,18 +11,18 @@ from functools import partial
 
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     FrontEndFacts,
     Health,
-    Host,
     Member,
     Node,
     NodeState,
     OnedSettings,
-    Prior,
-    PriorPhase,
     RaftState,
     RaftStatus,
     Server,
+    SshTarget,
     Unknown,
     World,
     Zone,
@@ -83,8 +83,8 @@ class Observer:
     :param deadline_s: for each round of requests; a server that has not answered then is unknown.
     :param rate_interval_s: shortest time over which the rate of records is measured; 0 leaves it
         out.
-    :param prior: the record of the last cut-over. While it is ``CUTTING``, only the virtual IP is
-        asked for the zone; if no server answers there, the recorded old zone is used.
+    :param last_cutover: the record of the last cut-over. While it is ``CUTTING``, only the virtual
+        IP is asked for the zone; if no server answers there, the recorded old zone is used.
     :param for_rollback: use the old zone also after the cut-over, if no new server answers: that
         may be the reason for the rollback.
     """
@@ -97,7 +97,7 @@ class Observer:
     clock: Clock
     deadline_s: float = 30.0
     rate_interval_s: float = 0.5
-    prior: Prior | None = None
+    last_cutover: CutoverRecord | None = None
     for_rollback: bool = False
 
     def look(self) -> World:
@@ -142,7 +142,7 @@ class Observer:
             },
             unseen={name: one.reason for name, one in facts.items() if isinstance(one, Unknown)},
             records_per_second=rate,
-            prior=self.prior,
+            last_cutover=self.last_cutover,
             read_at=read_at,
         )
         vip, leads = self.endpoints[0], world.leader
@@ -159,13 +159,13 @@ class Observer:
         late = f"no answer within {self.deadline_s:g} s"
         return answer.message if isinstance(answer, OnebatonError) else late
 
-    def _kept(self, nodes: Sequence[Node]) -> list[Host]:
+    def _kept(self, nodes: Sequence[Node]) -> list[SshTarget]:
         """Machines that onebaton did not make, but that a rollback may use again."""
-        prior = self.prior
-        if prior is None or prior.phase is PriorPhase.FINAL:
+        last_cutover = self.last_cutover
+        if last_cutover is None or last_cutover.phase is CutoverPhase.FINAL:
             return []
         ours = {node.spec.address for node in nodes}
-        return [machine_of(s, nodes) for s in prior.zone.servers if s.address not in ours]
+        return [machine_of(s, nodes) for s in last_cutover.zone.servers if s.address not in ours]
 
     def first_answer(self) -> tuple[Zone, str]:
         """The zone as the first endpoint has it, or else the first of the others that answers.
@@ -178,7 +178,7 @@ class Observer:
         """
         problems: list[str] = []
         refusal: RefusedError | None = None
-        cutting = self.prior is not None and self.prior.phase is PriorPhase.CUTTING
+        cutting = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
         first, *others = dict.fromkeys(self.endpoints)
         for endpoints in ([first], [] if cutting else others):
             answers = self._at_once({e: partial(self.api.zone, e) for e in endpoints})
@@ -195,10 +195,10 @@ class Observer:
                     problems.append(answer.message)
         if refusal is not None:
             raise refusal
-        served = self.prior is not None and self.prior.phase is PriorPhase.SERVED
-        if self.prior is not None and (cutting or (served and self.for_rollback)):
-            return self.prior.zone, ""
-        new_leader = self.prior.node if self.prior is not None and served else None
+        served = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.SERVED
+        if self.last_cutover is not None and (cutting or (served and self.for_rollback)):
+            return self.last_cutover.zone, ""
+        new_leader = self.last_cutover.node if self.last_cutover is not None and served else None
         if (stored := self._read_stalled_zone(new_leader)) is not None:
             return stored, ""
         resolution = (
@@ -225,7 +225,7 @@ class Observer:
             node.spec.address
             for node, seen in facts.items()
             if node.state is not NodeState.RUNNING
-            or (seen is not None and (seen.asks_nobody or not seen.oned_active))
+            or (seen is not None and (seen.has_no_voting_peers or not seen.oned_active))
         }
         for node, seen in facts.items():
             may_lead = seen is not None and seen.holds_vip and seen.oned_active
@@ -344,11 +344,11 @@ class Observer:
         After a change of the list a follower still has the old one, until the next record or
         heartbeat tells it that the change was committed.
         """
-        wanted = set(leader.zone.servers)
+        desired = set(leader.zone.servers)
         behind = [
             server
             for server, answer in answers.items()
-            if answer.zone is not None and set(answer.zone.servers) != wanted
+            if answer.zone is not None and set(answer.zone.servers) != desired
         ]
         if not behind or settings is None:
             return answers
@@ -423,11 +423,11 @@ def _wrong_raft(
 
 
 def _wrong_list(theirs: Zone | None, leaders: Zone) -> str | None:
-    wanted = [server.id for server in leaders.servers]
+    desired = [server.id for server in leaders.servers]
     seen = [server.id for server in theirs.servers] if theirs is not None else []
-    if seen == wanted:
+    if seen == desired:
         return None
-    listed, expected = (", ".join(map(str, ids)) or "none" for ids in (seen, wanted))
+    listed, expected = (", ".join(map(str, ids)) or "none" for ids in (seen, desired))
     return f"lists the servers {listed}, the leader lists {expected}"
 
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from tests.fakes.danger import insist
+from tests.fakes.desired import STEERED_MS
 from tests.fakes.planned.machine import Machine
-from tests.fakes.wanted import STEERED_MS
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.rollback import Reinstate
-from onebaton.model import AheadStage, Prior, PriorPhase, Server, Zone
+from onebaton.cutover.rollback import RollBack
+from onebaton.model import CutoverPhase, CutoverRecord, PremigrationStage, Server, Zone
 
 if TYPE_CHECKING:
     from tests.fakes.planned.zone import Lab
@@ -24,13 +24,13 @@ Steps = Sequence[Callable[[], None]]
 
 def survive(lab: "Lab") -> None:
     """Object if two generations could both take writes, or the only copy of one is lost."""
-    prior = lab.prior
-    if prior is None or prior.phase is PriorPhase.FINAL:
+    last_cutover = lab.last_cutover
+    if last_cutover is None or last_cutover.phase is CutoverPhase.FINAL:
         return
-    old = [lab.machines[s.address] for s in prior.zone.servers if s.address in lab.machines]
-    insist(len(old) == len(prior.zone.servers), "a machine of the old generation is gone")
+    old = [lab.machines[s.address] for s in last_cutover.zone.servers if s.address in lab.machines]
+    insist(len(old) == len(last_cutover.zone.servers), "a machine of the old generation is gone")
     insist(
-        not any(m.oned for m in old) or not serving(lab, prior),
+        not any(m.oned for m in old) or not serving(lab, last_cutover),
         "servers of both generations run",
     )
     holders = [m.name for m in lab.machines.values() if m.vip]
@@ -39,12 +39,12 @@ def survive(lab: "Lab") -> None:
 
 def harmless(machine: Machine) -> bool:
     """Its ``oned`` runs outside of the zone, and can win no election."""
-    return machine.waits or machine.stage is AheadStage.HELD
+    return machine.waits or machine.stage is PremigrationStage.HELD
 
 
-def serving(lab: "Lab", prior: Prior) -> list[str]:
+def serving(lab: "Lab", last_cutover: CutoverRecord) -> list[str]:
     """New machines whose ``oned`` runs and can win an election."""
-    old = {server.address for server in prior.zone.servers}
+    old = {server.address for server in last_cutover.zone.servers}
     return [
         machine.name
         for machine in lab.machines.values()
@@ -54,16 +54,22 @@ def serving(lab: "Lab", prior: Prior) -> list[str]:
 
 def insist_whole(lab: "Lab", machine: Machine) -> None:
     """A copy joins only with every record from before the cut: those speak the old schema."""
-    prior = lab.prior
-    if prior is not None and prior.cut_index is not None and machine.index is not None:
-        insist(machine.index >= prior.cut_index, f"{machine.name} lacks records of the old zone")
+    last_cutover = lab.last_cutover
+    if (
+        last_cutover is not None
+        and last_cutover.cut_index is not None
+        and machine.index is not None
+    ):
+        insist(
+            machine.index >= last_cutover.cut_index, f"{machine.name} lacks records of the old zone"
+        )
 
 
 def insist_not_kept(lab: "Lab", machine: Machine) -> None:
     """The old generation is there until the cut-over is final."""
-    prior = lab.prior
-    if prior is not None and prior.phase is not PriorPhase.FINAL:
-        kept = {server.address for server in prior.zone.servers}
+    last_cutover = lab.last_cutover
+    if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
+        kept = {server.address for server in last_cutover.zone.servers}
         insist(machine.address not in kept, f"{machine.name} is kept, and destroyed")
 
 
@@ -71,18 +77,18 @@ def prepare(lab: "Lab", action: Prepare) -> Steps:
     """Set the seed aside, migrate a copy of it, follow."""
 
     def set_aside(machine: Machine) -> None:
-        if machine.stage in (AheadStage.MIGRATED, AheadStage.HELD):
+        if machine.stage in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
             return
         insist(not machine.oned, f"oned runs on {machine.name}")
         if machine.stage is None:
             insist(machine.index is not None, f"{machine.name} was not seeded")
             insist(machine.schema == _zone_schema(lab), f"{machine.name} holds another schema")
             machine.warm = machine.index
-        machine.stage, machine.index, machine.schema = AheadStage.WARM, None, None
+        machine.stage, machine.index, machine.schema = PremigrationStage.WARM, None, None
 
     def migrate(machine: Machine) -> None:
-        if machine.stage is AheadStage.WARM:
-            machine.stage, machine.schema = AheadStage.MIGRATED, lab.wanted.image.schema
+        if machine.stage is PremigrationStage.WARM:
+            machine.stage, machine.schema = PremigrationStage.MIGRATED, lab.desired.image.schema
 
     def follow(machine: Machine) -> None:
         machine.index = machine.warm = lab.named(action.source).index
@@ -104,11 +110,11 @@ def hold(lab: "Lab", action: Hold) -> Steps:
     def start() -> None:
         machine = lab.named(action.node)
         insist(
-            machine.stage in (AheadStage.MIGRATED, AheadStage.HELD),
+            machine.stage in (PremigrationStage.MIGRATED, PremigrationStage.HELD),
             f"{machine.name} is not migrated ahead",
         )
-        insist(machine.schema == lab.wanted.image.schema, f"{machine.name} cannot start")
-        machine.oned, machine.masked, machine.stage = True, False, AheadStage.HELD
+        insist(machine.schema == lab.desired.image.schema, f"{machine.name} cannot start")
+        machine.oned, machine.masked, machine.stage = True, False, PremigrationStage.HELD
 
     return [configure, start]
 
@@ -118,34 +124,37 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     new = lab.named(action.node)
 
     def note() -> None:
-        prior = lab.prior
-        if prior is not None and prior.phase is PriorPhase.CUTTING:
+        last_cutover = lab.last_cutover
+        if last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING:
             return
-        insist(prior is None or prior.phase is PriorPhase.FINAL, "a cut-over is not final yet")
+        insist(
+            last_cutover is None or last_cutover.phase is CutoverPhase.FINAL,
+            "a cut-over is not final yet",
+        )
         insist(lab.leader is not None, "nobody leads")
-        lab.prior = Prior(
+        lab.last_cutover = CutoverRecord(
             zone=Zone(0, "OpenNebula", enabled=True, servers=tuple(sorted(lab.servers))),
             leader_id=lab.leader if lab.leader is not None else -1,
             node=action.node,
             schema=_zone_schema(lab),
             version="6.10.0",
-            image_digest=lab.wanted.image.digest,
+            image_digest=lab.desired.image.digest,
             way=action.way,
-            phase=PriorPhase.CUTTING,
+            phase=CutoverPhase.CUTTING,
             began_at=100.0,
         )
 
     def freeze(server: Server) -> None:
         if lab.leader == server.id:
             lab.leader = None
-        lab.machines[server.address].put_away()
+        lab.machines[server.address].is_stopped_and_masked()
 
     def prove() -> None:
-        prior = _noted(lab)
-        leader = next(s for s in prior.zone.servers if s.id == prior.leader_id)
+        last_cutover = _noted(lab)
+        leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)
         last = lab.machines[leader.address].index
         insist(released() or last == lab.index, "the old leader lacks an acknowledged record")
-        lab.prior = replace(prior, cut_index=last)
+        lab.last_cutover = replace(last_cutover, cut_index=last)
 
     def released() -> bool:
         return any(s.name == action.node for s in lab.servers)
@@ -154,7 +163,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
         if released():
             return
         if action.way == "stand-by":
-            insist(new.stage is AheadStage.HELD and new.oned, f"{new.name} is not held")
+            insist(new.stage is PremigrationStage.HELD and new.oned, f"{new.name} is not held")
             new.warm = new.index = _noted(lab).cut_index
             return
         insist(new.stage is None and not new.oned, f"{new.name} is migrated ahead")
@@ -163,21 +172,21 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
 
     def migrate() -> None:
         if action.way == "plain":
-            new.schema = lab.wanted.image.schema
+            new.schema = lab.desired.image.schema
 
     def let_lead() -> None:
         if released():
             return
-        prior = _noted(lab)
-        for server in prior.zone.servers:
+        last_cutover = _noted(lab)
+        for server in last_cutover.zone.servers:
             old = lab.machines[server.address]
             insist(old.masked and not old.oned, f"{old.name} is not put away, and {new.name} leads")
         insist(new.index == lab.index, "an acknowledged write is missing")
         new.oned, new.masked, new.election_timeout_ms = True, False, STEERED_MS
         new.server_id = _next_id(lab)
         if action.way == "stand-by":
-            new.stage = AheadStage.RELEASED
-        lab.servers = [Server(new.server_id, new.name, lab.wanted.endpoint(new.address))]
+            new.stage = PremigrationStage.RELEASED
+        lab.servers = [Server(new.server_id, new.name, lab.desired.endpoint(new.address))]
         new.known = lab.listed
         lab.next_id = new.server_id + 1
 
@@ -186,7 +195,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
 
     def serve() -> None:
         lab.write(1)
-        lab.prior = replace(_noted(lab), phase=PriorPhase.SERVED, served_at=102.5)
+        lab.last_cutover = replace(_noted(lab), phase=CutoverPhase.SERVED, served_at=102.5)
 
     def complete(name: str) -> None:
         machine = lab.named(name)
@@ -196,7 +205,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     def settle() -> None:
         new.stage = new.warm = None
 
-    servers = lab.prior.zone.servers if _cutting(lab) else sorted(lab.servers)
+    servers = lab.last_cutover.zone.servers if _cutting(lab) else sorted(lab.servers)
     return [
         note,
         *(lambda server=server: freeze(server) for server in servers),
@@ -211,18 +220,20 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     ]
 
 
-def reinstate(lab: "Lab", action: Reinstate) -> Steps:
+def reinstate(lab: "Lab", action: RollBack) -> Steps:
     """The new ones stop for good, then the old ones start; the record goes last."""
 
     def begin() -> None:
-        prior = _noted(lab)
-        lab.prior = replace(prior, phase=PriorPhase.CUTTING, served_at=prior.served_at or 200.0)
+        last_cutover = _noted(lab)
+        lab.last_cutover = replace(
+            last_cutover, phase=CutoverPhase.CUTTING, served_at=last_cutover.served_at or 200.0
+        )
 
     def stop(name: str) -> None:
         machine = lab.named(name)
         if any(s.id == lab.leader and s.name == name for s in lab.servers):
             lab.leader = None
-        machine.put_away()
+        machine.is_stopped_and_masked()
 
     def start(server: Server) -> None:
         insist(not serving(lab, _noted(lab)), "the old generation starts while the new one runs")
@@ -233,8 +244,8 @@ def reinstate(lab: "Lab", action: Reinstate) -> Steps:
         machine.oned, machine.masked = True, False
 
     def elect() -> None:
-        prior = _noted(lab)
-        leader = next(s for s in prior.zone.servers if s.id == prior.leader_id)
+        last_cutover = _noted(lab)
+        leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)
         if lab.leader is None:
             lab.leader = leader.id
             lab.index = lab.machines[leader.address].index or 0
@@ -246,7 +257,7 @@ def reinstate(lab: "Lab", action: Reinstate) -> Steps:
         lab.named(name).empty()
 
     def forget() -> None:
-        lab.prior = None
+        lab.last_cutover = None
 
     return [
         begin,
@@ -261,16 +272,16 @@ def reinstate(lab: "Lab", action: Reinstate) -> Steps:
 def give_up(lab: "Lab") -> None:
     """The old generation will not be brought back."""
     insist(lab.healthy == len(lab.servers), "the new zone is not healthy")
-    lab.prior = replace(_noted(lab), phase=PriorPhase.FINAL)
+    lab.last_cutover = replace(_noted(lab), phase=CutoverPhase.FINAL)
 
 
-def _noted(lab: "Lab") -> Prior:
-    assert lab.prior is not None
-    return lab.prior
+def _noted(lab: "Lab") -> CutoverRecord:
+    assert lab.last_cutover is not None
+    return lab.last_cutover
 
 
 def _cutting(lab: "Lab") -> bool:
-    return lab.prior is not None and lab.prior.phase is PriorPhase.CUTTING
+    return lab.last_cutover is not None and lab.last_cutover.phase is CutoverPhase.CUTTING
 
 
 def _zone_schema(lab: "Lab") -> "object":
@@ -279,5 +290,5 @@ def _zone_schema(lab: "Lab") -> "object":
 
 
 def _next_id(lab: "Lab") -> int:
-    servers = lab.prior.zone.servers if _cutting(lab) else lab.servers
+    servers = lab.last_cutover.zone.servers if _cutting(lab) else lab.servers
     return max(server.id for server in servers) + 1

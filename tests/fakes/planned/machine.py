@@ -3,12 +3,12 @@
 from dataclasses import dataclass
 
 from onebaton.model import (
-    Ahead,
-    AheadStage,
     FrontEndFacts,
     LogPosition,
     NodeSpec,
     NodeState,
+    PremigratedCopy,
+    PremigrationStage,
     Schema,
 )
 
@@ -42,7 +42,7 @@ class Machine:
     known: frozenset[str] = frozenset()
     waits: bool = False
     election_timeout_ms: int | None = None
-    stage: AheadStage | None = None
+    stage: PremigrationStage | None = None
     warm: int | None = None
     parked_at: float | None = None
     passed_over: int | None = None
@@ -67,12 +67,12 @@ class Machine:
             disk_free_bytes=10**10,
             database_bytes=self.database_bytes,
             election_timeout_ms=self.election_timeout_ms,
-            ahead=None if self.stage is None else Ahead(self.stage, _position(self.warm)),
+            ahead=None if self.stage is None else PremigratedCopy(self.stage, _position(self.warm)),
             parked_at=self.parked_at,
-            asks_nobody=self.waits or self.stage is AheadStage.HELD,
+            has_no_voting_peers=self.waits or self.stage is PremigrationStage.HELD,
         )
 
-    def put_away(self) -> None:
+    def is_stopped_and_masked(self) -> None:
         """Stop and mask ``oned``, take the virtual IP off."""
         self.oned, self.masked, self.vip, self.waits = False, True, False, False
 

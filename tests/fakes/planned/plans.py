@@ -2,13 +2,13 @@
 
 from dataclasses import replace
 
+from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import next_release, wanted
 
 from onebaton.health.check import Diagnosis, Verdict
 from onebaton.model import Preview, RecordedChange, StateIdentity
 from onebaton.planner import plan_roll
-from onebaton.review.artefact import Artefact, Asked
+from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import Strategy
@@ -31,12 +31,12 @@ def carry_out(lab: Lab, *, until: str | None = None) -> list[str]:
     :param until: how the id of the step begins to stop before.
     """
     done: list[str] = []
-    plan = plan_roll(lab.wanted, lab.observe())
+    plan = plan_roll(lab.desired, lab.observe())
     while plan.steps and not (until and plan.steps[0].id.startswith(until)):
         lab.do(plan.steps[0])
         lab.write(25)
         done.append(plan.steps[0].id)
-        rest = plan_roll(lab.wanted, lab.observe())
+        rest = plan_roll(lab.desired, lab.observe())
         assert rest.rest_of(plan), (ids(plan), ids(rest))
         plan = rest
     assert until is None or plan.steps
@@ -60,7 +60,7 @@ def circumstances(**changes: object) -> dict[str, object]:
     """What a plan of 6.10.5 was decided on beside the zone."""
     given: dict[str, object] = {
         "onebaton": "0.1.0",
-        "asked": Asked(None, None, ()),
+        "asked": PlanOptions(None, None, ()),
         "settings": SETTINGS,
         "channel": None,
         "platform": "podman",
@@ -75,9 +75,11 @@ def circumstances(**changes: object) -> dict[str, object]:
 
 def planned(size: int = 3, strategy: Strategy = "surge", **changes: object) -> tuple[Lab, Artefact]:
     """A zone of 6.10.0, and the plan to bring it onto 6.10.5."""
-    lab = zone(wanted(size, strategy))
+    lab = zone(desired(size, strategy))
     world = lab.observe()
-    return lab, compose(lab.wanted, world, plan_roll(lab.wanted, world), **circumstances(**changes))
+    return lab, compose(
+        lab.desired, world, plan_roll(lab.desired, world), **circumstances(**changes)
+    )
 
 
 def planned_cut(*losses: TableRow) -> tuple[Lab, Artefact]:

@@ -3,10 +3,10 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
+from tests.fakes.desired import SCHEMA, desired
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import SCHEMA, wanted
 
-from onebaton.model import Prior, PriorPhase, World
+from onebaton.model import CutoverPhase, CutoverRecord, World
 from onebaton.rollout.steps.step import stopped
 
 
@@ -48,8 +48,8 @@ class SeenZone:
 
 
 #: The generation that a cut-over left, and the record of that cut-over.
-OLD = zone(wanted(3)).observe()
-PRIOR = Prior(
+OLD = zone(desired(3)).observe()
+PRIOR = CutoverRecord(
     zone=OLD.zone,
     leader_id=0,
     node="z-b1",
@@ -57,19 +57,19 @@ PRIOR = Prior(
     version="6.10.0",
     image_digest="sha256:7",
     way="stand-by",
-    phase=PriorPhase.SERVED,
+    phase=CutoverPhase.SERVED,
     began_at=100.0,
     cut_index=1000,
     served_at=102.5,
 )
 
 
-def cut_over(prior: Prior | None = PRIOR, *, leader: int = 0) -> World:
+def cut_over(last_cutover: CutoverRecord | None = PRIOR, *, leader: int = 0) -> World:
     """The zone after that cut-over, with the nodes of both generations.
 
     :param leader: place of the server that leads.
     """
-    new = zone(wanted(3), slot="b", leader=leader, first_id=3).observe()
+    new = zone(desired(3), slot="b", leader=leader, first_id=3).observe()
     kept = {m.host.name: stopped(m.facts) for m in OLD.members if m.facts is not None}
     nodes = (*OLD.nodes, *new.nodes)
-    return replace(new, nodes=nodes, node_facts=new.node_facts | kept, prior=prior)
+    return replace(new, nodes=nodes, node_facts=new.node_facts | kept, last_cutover=last_cutover)

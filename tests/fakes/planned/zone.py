@@ -12,9 +12,7 @@ from dataclasses import dataclass, field
 from typing import assert_never
 
 from tests.fakes.danger import insist
-from tests.fakes.planned import cutover
-from tests.fakes.planned.machine import Machine
-from tests.fakes.wanted import (
+from tests.fakes.desired import (
     ELSEWHERE,
     NORMAL_MS,
     SCHEMA,
@@ -22,20 +20,22 @@ from tests.fakes.wanted import (
     STEERED_MS,
     image,
 )
+from tests.fakes.planned import cutover
+from tests.fakes.planned.machine import Machine
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.rollback import GiveUp, Reinstate
+from onebaton.cutover.rollback import Finalize, RollBack
 from onebaton.errors import UnavailableError
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     Health,
     Member,
     Node,
     NodeSpec,
     NodeState,
     OnedSettings,
-    Prior,
-    PriorPhase,
     RaftState,
     RaftStatus,
     Server,
@@ -43,10 +43,10 @@ from onebaton.model import (
     Zone,
     majority,
 )
-from onebaton.rollout.bootstrap import Found
-from onebaton.rollout.situation import Wanted
+from onebaton.rollout.bootstrap import BootstrapFirstServer
+from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join, Restart, Restore
+from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.rollout.steps.step import Step
@@ -62,7 +62,7 @@ class Lab:
     :ivar unsafe: objections are off while a zone is founded: nobody uses it yet.
     """
 
-    wanted: Wanted
+    desired: DesiredState
     machines: dict[str, Machine] = field(default_factory=dict)
     servers: list[Server] = field(default_factory=list)
     leader: int | None = None
@@ -78,7 +78,7 @@ class Lab:
         default_factory=lambda: OnedSettings("STANDALONE", 0, 0, NORMAL_MS, 500, 1000, 250_000)
     )
     records_per_second: float = 10.0
-    prior: Prior | None = None
+    last_cutover: CutoverRecord | None = None
     made: int = 0
 
     # What there is
@@ -117,17 +117,21 @@ class Lab:
 
     def observe(self) -> World:
         """What an observer sees."""
-        prior = self.prior
-        cutting = prior is not None and prior.phase is PriorPhase.CUTTING
+        last_cutover = self.last_cutover
+        cutting = last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
         # While nobody serves, the record of the cut-over tells what the zone was.
-        recorded = prior.zone if prior is not None and cutting and self.leader is None else None
+        recorded = (
+            last_cutover.zone
+            if last_cutover is not None and cutting and self.leader is None
+            else None
+        )
         servers = sorted(self.servers if recorded is None else recorded.servers)
         members = tuple(self._member(s) for s in servers)
         listed = {s.address for s in servers}
         own = sorted(
             (m for m in self.machines.values() if m.spec is not None), key=lambda m: m.name
         )
-        kept = {s.address for s in prior.zone.servers} if prior is not None else set()
+        kept = {s.address for s in last_cutover.zone.servers} if last_cutover is not None else set()
         outside = [
             m
             for m in self.machines.values()
@@ -141,7 +145,7 @@ class Lab:
             settings=self.settings if self.leader is not None else None,
             node_facts=facts,
             records_per_second=self.records_per_second,
-            prior=prior,
+            last_cutover=last_cutover,
         )
 
     def _member(self, server: Server) -> Member:
@@ -164,7 +168,7 @@ class Lab:
             state, health = RaftState.CANDIDATE, Health.UNKNOWN
         else:
             state = RaftState.FOLLOWER
-            near = lag <= self.wanted.gates.max_lag_records
+            near = lag <= self.desired.gates.max_lag_records
             health = Health.HEALTHY if near else Health.LAGGING
         # Candidates count terms up, each for itself.
         term = self.term + (server.id % 2 if self.leader is None else 0)
@@ -185,7 +189,7 @@ class Lab:
             return
         if not any(m.vip for m in self.machines.values()):
             self._take_vip()
-        near = self.index - self.wanted.gates.max_lag_records
+        near = self.index - self.desired.gates.max_lag_records
         machines = {s: self.machine_of(s) for s in self.servers if self.runs(s)}
         level = [s for s, m in machines.items() if m is not None and (m.index or 0) >= near]
         self.index += records
@@ -209,7 +213,7 @@ class Lab:
         match action:
             case Provision(nodes=nodes):
                 return [lambda spec=spec: self._create(spec) for spec in nodes]
-            case Found(node=node):
+            case BootstrapFirstServer(node=node):
                 return self._found(node)
             case Seed(source=source, targets=targets):
                 return self._seed(source, targets)
@@ -233,7 +237,7 @@ class Lab:
                 ]
             case Swap():
                 return self._swap(action)
-            case Restore(node=node):
+            case ResetElectionTimeout(node=node):
                 return [lambda: self._restore(node)]
             case Destroy(names=names):
                 return [lambda name=name: self._destroy(name) for name in names]
@@ -243,9 +247,9 @@ class Lab:
                 return cutover.hold(self, action)
             case CutOver():
                 return cutover.cut_over(self, action)
-            case Reinstate():
+            case RollBack():
                 return cutover.reinstate(self, action)
-            case GiveUp():
+            case Finalize():
                 return [lambda: cutover.give_up(self)]
             case _:
                 assert_never(action)
@@ -255,10 +259,10 @@ class Lab:
         if self.unsafe or not self.servers:
             return
         cutover.survive(self)
-        if self.prior is not None and self.prior.phase is PriorPhase.CUTTING:
+        if self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING:
             return
         # The second server of a zone that came out of a cut-over: of two, both are needed.
-        second = self.prior is not None and len(self.servers) == 2
+        second = self.last_cutover is not None and len(self.servers) == 2
         insist(self.has_quorum or second, f"{self.healthy} of {len(self.servers)} are healthy")
         late = [s for s in self.servers if not self.caught_up(s)]
         insist(
@@ -284,7 +288,7 @@ class Lab:
             # The step waits for it in vain.
             raise UnavailableError(f"{spec.name} does not answer over ssh")
         if not running:
-            version = self.wanted.image.version
+            version = self.desired.image.version
             self.made += 1
             self.machines[spec.address] = Machine(
                 spec.name, spec.address, version, spec, instance=f"i{self.made}"
@@ -303,7 +307,7 @@ class Lab:
         def list_itself() -> None:
             machine = self.named(node)
             if not self.servers:
-                endpoint = self.wanted.endpoint(machine.address)
+                endpoint = self.desired.endpoint(machine.address)
                 self.servers.append(Server(0, node, endpoint))
                 self.next_id = 1
             machine.oned = False
@@ -324,7 +328,7 @@ class Lab:
         def restore(name: str) -> None:
             target = self.named(name)
             if target.stage is not None:
-                target.put_away()
+                target.is_stopped_and_masked()
                 target.empty()
             insist(not target.oned, f"oned runs on {name}")
             origin = self.named(source)
@@ -377,7 +381,7 @@ class Lab:
             insist(machine.server_id == self.next_id, f"{machine.name} runs under another id")
             insist(machine.oned, f"{machine.name} is listed before it runs")
             self.servers.append(
-                Server(self.next_id, action.node, self.wanted.endpoint(machine.address))
+                Server(self.next_id, action.node, self.desired.endpoint(machine.address))
             )
             self.next_id += 1
             machine.waits = False
@@ -473,7 +477,7 @@ class Lab:
         own = next(s for s in self.servers if s.address == machine.address)
         machine.server_id = own.id
         machine.known = self.listed
-        goal = self.wanted
+        goal = self.desired
         machine.election_timeout_ms = (
             goal.steered_timeout_ms if steered else goal.oned.election_timeout_ms
         )
@@ -491,7 +495,7 @@ class Lab:
 
     def _restore(self, node: str) -> None:
         machine = self.named(node)
-        machine.election_timeout_ms = self.wanted.oned.election_timeout_ms
+        machine.election_timeout_ms = self.desired.oned.election_timeout_ms
         machine.stage = machine.warm = None
         if machine.server_id == self.leader:
             machine.known = self.listed
@@ -564,7 +568,7 @@ class Lab:
 
 
 def zone(
-    goal: Wanted,
+    goal: DesiredState,
     size: int | None = None,
     *,
     leader: int = 0,
@@ -609,6 +613,6 @@ def zone(
     return lab
 
 
-def bare(goal: Wanted) -> Lab:
+def bare(goal: DesiredState) -> Lab:
     """Nothing at all: no node, no zone."""
     return Lab(goal, index=0, unsafe=True)

@@ -15,7 +15,7 @@ from onebaton.clone.clone import describe_source
 from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.seed_pipes import Dump
 
 KEY = "key"
@@ -37,11 +37,11 @@ class FakeCloneNodes:
     forgets: frozenset[str] = frozenset()
     calls: list[str] = field(default_factory=list)
 
-    def seed(self, source: Host | Dump, target: Host, *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget | Dump, target: SshTarget, *, timeout_s: float) -> None:
         self.calls.append(f"seed {target.name} from {describe_source(source)}")
         self._stopped(target).database = deepcopy(self.copied)
 
-    def read_production(self, target: Host, source: Host | Dump) -> Production:
+    def read_production(self, target: SshTarget, source: SshTarget | Dump) -> Production:
         self.calls.append("read")
         tables = self._database(target).tables
         return Production(
@@ -52,7 +52,7 @@ class FakeCloneNodes:
         )
 
     def change(
-        self, target: Host, identity: Identity, rules: Sequence[ScrubRule]
+        self, target: SshTarget, identity: Identity, rules: Sequence[ScrubRule]
     ) -> Mapping[str, int]:
         self.calls.append("change")
         machine = self._stopped(target)
@@ -72,7 +72,7 @@ class FakeCloneNodes:
 
     def prove(
         self,
-        target: Host,
+        target: SshTarget,
         identity: Identity,
         rules: Sequence[ScrubRule],
         production: Production,
@@ -90,17 +90,17 @@ class FakeCloneNodes:
             *(f"host {host} is not switched off" for host in driven),
         )
 
-    def answering(self, node: Host, places: Sequence[Place]) -> tuple[Place, ...]:
+    def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
         self.calls.append(f"knock from {node.name}")
         return tuple(place for place in places if place in self.network)
 
-    def _stopped(self, host: Host) -> FakeMachine:
+    def _stopped(self, host: SshTarget) -> FakeMachine:
         machine = self.machines[host.name]
         if machine.active:
             raise RefusedError(f"oned runs on {host.name}: its database is not touched")
         return machine
 
-    def _database(self, host: Host) -> FakeDatabase:
+    def _database(self, host: SshTarget) -> FakeDatabase:
         database = self.machines[host.name].database
         if database is None:
             raise StepFailedError(f"{host.name} has no database")

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from tests.fakes.clock import VirtualClock
 from tests.fakes.danger import DiedError, insist
+from tests.fakes.desired import NORMAL_MS
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.frontends import TRAFFIC, SimulatedFrontEnds
@@ -38,17 +39,16 @@ from tests.fakes.simulated.raft import (
     refusal,
 )
 from tests.fakes.simulated.standby import FakePriors, FakeStandBy
-from tests.fakes.wanted import NORMAL_MS
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import (
-    Host,
+    CutoverPhase,
     Image,
     Node,
     NodeSpec,
-    PriorPhase,
     RaftState,
     Server,
+    SshTarget,
     Transient,
     majority,
 )
@@ -125,7 +125,7 @@ class SimulatedCluster:
         self._images = {i.digest: i for i in images}
         self.standby = FakeStandBy(self)
         self.keeper = Keeper(self)
-        self.priors = FakePriors()
+        self.cutover_note = FakePriors()
         self.frontends = SimulatedFrontEnds(self)
         self.platform = FakePlatform({i.name: i.digest for i in images}, on_change=self._changed)
         self.platform.before_change = self._before_change
@@ -312,7 +312,7 @@ class SimulatedCluster:
 
     # Machines
 
-    def started(self, host: Host) -> None:
+    def started(self, host: SshTarget) -> None:
         """Its ``oned`` runs now."""
         machine = self.machines[host.name]
         database, server_id = machine.database, machine.server_id
@@ -336,7 +336,7 @@ class SimulatedCluster:
         )
         self.raft.oneds[host.name] = oned
 
-    def ended(self, host: Host, cut_off: bool) -> None:
+    def ended(self, host: SshTarget, cut_off: bool) -> None:
         """Its ``oned`` runs no more."""
         oned = self.raft.oneds.pop(host.name)
         self.terms[host.name] = oned.term
@@ -350,14 +350,14 @@ class SimulatedCluster:
         holds_vip = self.machines[name].holds_vip
         self.machines[name].active = False
         self.machines[name].masked |= self.machines[name].waiting is not None
-        self.ended(Host(name, ""), cut_off=True)
+        self.ended(SshTarget(name, ""), cut_off=True)
         self.machines[name].holds_vip = holds_vip
 
     def bring_back(self, name: str) -> None:
         """Start it again: its follower hook takes the virtual IP off."""
         machine = self.machines[name]
         machine.active, machine.holds_vip = True, False
-        self.started(Host(name, ""))
+        self.started(SshTarget(name, ""))
 
     def _before_change(self, what: str, spec: NodeSpec) -> None:
         self.point(f"before {what} {spec.name}")
@@ -367,8 +367,10 @@ class SimulatedCluster:
             machine = self.machines[spec.name]
             silent = not machine.reachable or not machine.ready
             member = spec.address in listed
-            put_away = self.swaps and machine.masked and not machine.active
-            insist(silent or put_away or not member, f"{spec.name} is destroyed, a member")
+            is_stopped_and_masked = self.swaps and machine.masked and not machine.active
+            insist(
+                silent or is_stopped_and_masked or not member, f"{spec.name} is destroyed, a member"
+            )
             insist(not member or self._held_without(spec.name), f"{spec.name} has an only copy")
             oned = self.raft.oneds.get(spec.name)
             harmless = oned is None or self.is_held(oned) or not can_win(oned.database)
@@ -421,7 +423,7 @@ class SimulatedCluster:
     def throw_out(self, name: str) -> None:
         """An operator takes a server out of the zone, and its database away."""
         machine = self.machines[name]
-        self.ended(Host(name, ""), cut_off=False)
+        self.ended(SshTarget(name, ""), cut_off=False)
         machine.active, machine.masked = False, True
         server = next(s for s in self.servers.values() if s.name == name)
         self.api.delete_server(VIP_ENDPOINT, server.id)
@@ -487,7 +489,7 @@ def zone(
         machine.server_id, machine.election_timeout_ms = place, NORMAL_MS
         machine.known_servers = frozenset(s.known_as for s in servers if specs)
         machine.active = machine.enabled = True
-        cluster.started(Host(names[place], addresses[place]))
+        cluster.started(SshTarget(names[place], addresses[place]))
     first = cluster.raft.oneds[names[leader]]
     first.heard_at = 0.0
     cluster.clock.sleep(TICK_S)
@@ -515,7 +517,7 @@ def insist_one_generation(cluster: SimulatedCluster) -> bool:
 
     :returns: whether a cut-over is under way: nobody need serve then.
     """
-    record = cluster.priors.load()
+    record = cluster.cutover_note.load()
     running = {
         name: cluster.machines[name].requires
         for name, oned in cluster.raft.oneds.items()
@@ -530,7 +532,7 @@ def insist_one_generation(cluster: SimulatedCluster) -> bool:
     holders = [name for name, machine in cluster.machines.items() if machine.holds_vip]
     insist(len(holders) <= 1, f"the virtual IP is on {holders}")
     insist(set(holders) <= set(running), f"the virtual IP is on {holders}, without an oned")
-    return record.phase is PriorPhase.CUTTING
+    return record.phase is CutoverPhase.CUTTING
 
 
 def nobody_looks(_what: str) -> None:

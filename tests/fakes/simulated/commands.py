@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.danger import DiedError
+from tests.fakes.desired import ELSEWHERE, SLOTS
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated.cluster import PASSWORD, VIP, SimulatedCluster, let_happen, nobody_looks
 from tests.fakes.simulated.tool import NEW, OLD
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import ELSEWHERE, SLOTS
 
 from onebaton import cluster as onebaton_cluster
 from onebaton import main
@@ -158,7 +158,7 @@ def simulate(
         "frontends": cluster.frontends,
         "platform": cluster.platform,
         "examiner": FakeExaminer({name: sound() for name in names}),
-        "priors": cluster.priors,
+        "cutover_note": cluster.cutover_note,
         "standby": cluster.standby,
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),

@@ -3,15 +3,15 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from tests.fakes.desired import SCHEMA, desired, image, rehearsed
 from tests.fakes.simulated.cluster import NORMAL_MS, TRAFFIC, SimulatedCluster, nobody_looks
 from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.standby import MARK
 from tests.fakes.simulated.tool import Tool, running_zone
-from tests.fakes.wanted import SCHEMA, image, rehearsed, wanted
 
 from onebaton.errors import OnebatonError
-from onebaton.model import PriorPhase, Schema
-from onebaton.rollout.situation import CutWay, CutWish, Wanted
+from onebaton.model import CutoverPhase, Schema
+from onebaton.rollout.situation import CutoverOptions, CutWay, DesiredState
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")
 NEXT = image("7.4.0", schema=NEXT_SCHEMA)
@@ -22,7 +22,7 @@ WAYS: tuple[CutWay, ...] = ("stand-by", "plain")
 PAUSES_S = (0.0, 30.0)
 
 
-def goal_of(way: CutWay = "stand-by", *, max_outage_s: float = 900.0) -> Wanted:
+def goal_of(way: CutWay = "stand-by", *, max_outage_s: float = 900.0) -> DesiredState:
     """A zone of three on the next release, whose change of the schema was rehearsed."""
     found = rehearsed(
         image_digest=NEXT.digest,
@@ -31,11 +31,11 @@ def goal_of(way: CutWay = "stand-by", *, max_outage_s: float = 900.0) -> Wanted:
         forecast_s=12.0,
         forecast_ahead_s=3.0,
     )
-    cut = CutWish(way=way, rehearsal=found, max_outage_s=max_outage_s)
-    return replace(wanted(3, of=NEXT), cut=cut)
+    cut = CutoverOptions(way=way, rehearsal=found, max_outage_s=max_outage_s)
+    return replace(desired(3, of=NEXT), cut=cut)
 
 
-def zone(goal: Wanted, *, own: bool = True, leader: int = 1) -> SimulatedCluster:
+def zone(goal: DesiredState, *, own: bool = True, leader: int = 1) -> SimulatedCluster:
     cluster = running_zone(goal, own=own, leader=leader)
     cluster.take_in(NEXT)
     return cluster
@@ -56,7 +56,7 @@ def rest(cluster: SimulatedCluster) -> None:
     cluster.clock.sleep(2.0)
 
 
-def assert_served_by_the_new(cluster: SimulatedCluster, goal: Wanted) -> None:
+def assert_served_by_the_new(cluster: SimulatedCluster, goal: DesiredState) -> None:
     """The new generation serves, level and equal; the old one stands by; nothing is lost."""
     rest(cluster)
     leader = cluster.leader
@@ -68,9 +68,9 @@ def assert_served_by_the_new(cluster: SimulatedCluster, goal: Wanted) -> None:
     assert all(s.grpc == f"{s.address}:2634" for s in cluster.servers.values())
     assert [n for n, m in cluster.machines.items() if m.holds_vip] == [leader.machine]
     assert not cluster.late()
-    record = cluster.priors.record
+    record = cluster.cutover_note.record
     assert record is not None
-    assert record.phase is PriorPhase.SERVED
+    assert record.phase is CutoverPhase.SERVED
     old_leader = next(s.name for s in record.zone.servers if s.id == record.leader_id)
     for name in old_names(cluster):
         machine = cluster.machines[name]
@@ -108,7 +108,7 @@ def assert_served_by_the_old(cluster: SimulatedCluster) -> None:
     assert {s.name for s in cluster.servers.values()} == names
     assert [n for n, m in cluster.machines.items() if m.holds_vip] == [leader.machine]
     assert not cluster.late()
-    assert cluster.priors.record is None
+    assert cluster.cutover_note.record is None
     for name in names:
         machine = cluster.machines[name]
         assert (machine.active, machine.enabled, machine.masked) == (True, True, False)
@@ -134,7 +134,7 @@ def moments(
     yield from found
 
 
-def go_on(cluster: SimulatedCluster, goal: Wanted) -> list[str]:
+def go_on(cluster: SimulatedCluster, goal: DesiredState) -> list[str]:
     """Run again until it is through; what each run before the last said."""
     said: list[str] = []
     for _ in range(4):
@@ -147,7 +147,7 @@ def go_on(cluster: SimulatedCluster, goal: Wanted) -> list[str]:
     raise AssertionError(said)
 
 
-def through(cluster: SimulatedCluster, goal: Wanted) -> None:
+def through(cluster: SimulatedCluster, goal: DesiredState) -> None:
     """With nothing wrong any more, the next run succeeds."""
     cluster.traffic = True
     assert go_on(cluster, goal) == []

@@ -17,7 +17,7 @@ from tests.fakes.simulated.machines import FakeDatabase, can_win
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Host, Image, Node, NodeSpec, NodeState, Server, majority
+from onebaton.model import Image, Node, NodeSpec, NodeState, Server, SshTarget, majority
 
 TOOL = "the tool"
 #: What a call, and a connection over ssh, costs that nobody answers.
@@ -253,7 +253,7 @@ class StormyCluster(SimulatedCluster):
 
     # Machines
 
-    def started(self, host: Host) -> None:
+    def started(self, host: SshTarget) -> None:
         super().started(host)
         oned = self.raft.oneds[host.name]
         term, voted_for = self._votes.get(host.name, (0, -1))
@@ -262,7 +262,7 @@ class StormyCluster(SimulatedCluster):
         self._remade.discard(host.name)
         self.recovered(host.name)
 
-    def ended(self, host: Host, cut_off: bool) -> None:
+    def ended(self, host: SshTarget, cut_off: bool) -> None:
         oned = self.raft.oneds.get(host.name)
         if oned is None:
             return
@@ -331,7 +331,7 @@ class StormyCluster(SimulatedCluster):
         self.strike(name)
         self.start_database(name)
         machine = self.machines[name]
-        self.ended(Host(name, ""), cut_off=True)
+        self.ended(SshTarget(name, ""), cut_off=True)
         machine.active = machine.holds_vip = machine.ready = False
         self.ready_at.pop(name, None)
         self._starts_at.pop(name, None)
@@ -346,7 +346,7 @@ class StormyCluster(SimulatedCluster):
             return
         if machine.enabled and not machine.masked and machine.database is not None:
             machine.active = True
-            self.started(Host(name, ""))
+            self.started(SshTarget(name, ""))
 
     def recovered(self, name: str) -> None:
         """What struck it is over; it counts again as soon as it runs as it did."""
@@ -411,8 +411,11 @@ class StormyCluster(SimulatedCluster):
             if name not in listed and can_win(oned.database):
                 since = self._stray_since.setdefault(name, now)
                 insist(now - since < STRAY_S, f"oned runs on {name}, outside of the zone")
-        put_down = [s.name for s in servers.values() if self._put_down(s)]
-        insist(len(put_down) <= 1, f"more than one server is down by the tool's doing: {put_down}")
+        stopped_member = [s.name for s in servers.values() if self._put_down(s)]
+        insist(
+            len(stopped_member) <= 1,
+            f"more than one server is down by the tool's doing: {stopped_member}",
+        )
 
     def _machine_of(self, server: Server) -> str:
         return self.endpoints.get(server.endpoint, "")

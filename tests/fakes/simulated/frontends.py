@@ -8,7 +8,7 @@ from tests.fakes.simulated.machines import Checksums, FakeFrontEnds, raise_freez
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import Host, LogPosition, RaftState, Secret, Server, WaitingState
+from onebaton.model import LogPosition, RaftState, Secret, Server, SshTarget, WaitingState
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
@@ -26,7 +26,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
         super().__init__(cluster.machines, started=cluster.started, ended=cluster.ended)
         self._cluster = cluster
 
-    def wait_ready(self, host: Host, *, timeout_s: float) -> None:
+    def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         deadline = self._cluster.clock.now() + timeout_s
         while not self._is_ready(host):
             if self._cluster.clock.now() >= deadline:
@@ -35,14 +35,14 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 )
             self._cluster.clock.sleep(1.0)
 
-    def _is_ready(self, host: Host) -> bool:
+    def _is_ready(self, host: SshTarget) -> bool:
         try:
             self._asked("wait_ready", host)
         except UnavailableError:
             return False
         return True
 
-    def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
         for target in targets:
             with self._cluster.change(f"copy_secrets {target.name}", after_s=0.2):
                 super().copy_secrets(source, [target])
@@ -52,7 +52,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 if oned is not None:
                     oned.secrets = self.machines[target.name].secrets
 
-    def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         self._check_seed(source, targets)
         for target in targets:
             with self._cluster.change(f"drop {target.name}"):
@@ -73,18 +73,23 @@ class SimulatedFrontEnds(FakeFrontEnds):
         database.tables[TRAFFIC].popitem()
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
+        self,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        up_to: int | None = None,
+        keep_list: bool = False,
     ) -> int:
         with self._cluster.change(f"ship_log {target.name}", before_s=0.2):
             return super().ship_log(source, target, up_to=up_to, keep_list=keep_list)
 
     def checksums_at_equal_index(
-        self, one: Host, other: Host
+        self, one: SshTarget, other: SshTarget
     ) -> tuple[tuple[LogPosition, Checksums], tuple[LogPosition, Checksums]]:
         """Each takes its snapshot when it comes to the next index, if one comes in time."""
         machines = {host: self._database(self._asked("wait", host), host) for host in (one, other)}
         goal = 1 + max(database.applied for database in machines.values())
-        taken: dict[Host, tuple[LogPosition, Checksums]] = {}
+        taken: dict[SshTarget, tuple[LogPosition, Checksums]] = {}
         for _ in range(LOOKS):
             for host, database in machines.items():
                 if database.applied >= goal and host not in taken:
@@ -99,7 +104,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
 
     def configure(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server_id: int,
         election_timeout_ms: int,
@@ -113,19 +118,19 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 servers=servers,
             )
 
-    def reaches(self, source: Host, target: Host) -> bool:
+    def reaches(self, source: SshTarget, target: SshTarget) -> bool:
         there = super().reaches(source, target)
         return there and self._cluster.reaches(source.name, target.name)
 
-    def create_database(self, host: Host) -> None:
+    def create_database(self, host: SshTarget) -> None:
         with self._cluster.change(f"create_database {host.name}"):
             super().create_database(host)
 
-    def set_password(self, host: Host, user: str, password: Secret) -> None:
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         with self._cluster.change(f"set_password {host.name}"):
             super().set_password(host, user, password)
 
-    def start(self, host: Host, *, timeout_s: float) -> None:
+    def start(self, host: SshTarget, *, timeout_s: float) -> None:
         with self._cluster.change(f"start {host.name}", before_s=5.0):
             super().start(host, timeout_s=timeout_s)
             if host.name in self._cluster.faults.bad_apply:
@@ -133,7 +138,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
         self._wait_started(host, self._cluster.raft.is_open, timeout_s)
 
     def start_waiting(
-        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
+        self, host: SshTarget, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
         with self._cluster.change(f"start_waiting {host.name}", after_s=0.3):
             super().start_waiting(host, server, term=term, future=future)
@@ -144,7 +149,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 self.damage(host.name)
 
     def wait_admissible(
-        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+        self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
         machine, looks = self._asked("wait_admissible", host), itertools.count(1)
 
@@ -160,7 +165,9 @@ class SimulatedFrontEnds(FakeFrontEnds):
             raise
         super().wait_admissible(host, timeout_s=timeout_s)
 
-    def _wait_started(self, host: Host, is_done: Callable[[Oned], bool], timeout_s: float) -> None:
+    def _wait_started(
+        self, host: SshTarget, is_done: Callable[[Oned], bool], timeout_s: float
+    ) -> None:
         clock, oneds = self._cluster.clock, self._cluster.raft.oneds
         deadline = clock.now() + timeout_s
         while host.name in oneds and not is_done(oneds[host.name]):
@@ -171,35 +178,35 @@ class SimulatedFrontEnds(FakeFrontEnds):
             self._asked("wait", host)
             raise StepFailedError(f"oned on {host.name} ended instead of starting")
 
-    def admit(self, host: Host, *, term: int) -> None:
+    def admit(self, host: SshTarget, *, term: int) -> None:
         with self._cluster.change(f"admit {host.name}"):
             super().admit(host, term=term)
             self._cluster.raft.oneds[host.name].is_gated = False
 
-    def restart_alone(self, host: Host, server: Server) -> None:
+    def restart_alone(self, host: SshTarget, server: Server) -> None:
         with self._cluster.change(f"restart_alone {host.name}", after_s=0.3):
             super().restart_alone(host, server)
 
-    def note_known(self, host: Host, servers: Sequence[Server]) -> None:
+    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
         with self._cluster.change(f"note_known {host.name}"):
             super().note_known(host, servers)
 
-    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
+    def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         with self._cluster.change(f"stop {host.name}", after_s=0.3 if mask else 6.0):
             super().stop(host, mask=mask, timeout_s=timeout_s)
 
-    def note_parked(self, host: Host, at: float | None) -> None:
+    def note_parked(self, host: SshTarget, at: float | None) -> None:
         with self._cluster.change(f"note_parked {host.name}"):
             super().note_parked(host, at)
 
-    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+    def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         with self._cluster.change(f"cut_off_leader {host.name}", after_s=0.3):
             oned = self._cluster.raft.oneds.get(host.name)
             if oned is not None and oned.state is RaftState.LEADER:
                 self._cluster.raft.replicate(oned)  # what is in flight, while it drains
             super().cut_off_leader(host, drain_s=drain_s)
 
-    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
+    def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         """The machines one after the other, and the tool may die between them."""
         errors: list[OnebatonError] = []
         for host in (leader, *others):

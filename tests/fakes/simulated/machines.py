@@ -18,15 +18,15 @@ from functools import lru_cache
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
     EMPTY_LOG_INDEX,
-    Ahead,
-    AheadStage,
     ConfigChange,
     FrontEndFacts,
-    Host,
     LogPosition,
+    PremigratedCopy,
+    PremigrationStage,
     Schema,
     Secret,
     Server,
+    SshTarget,
     Unknown,
     WaitingState,
     Zone,
@@ -148,7 +148,7 @@ class FakeMachine:
     disk_free_bytes: int = 10**10
     stuck: bool = False
     seed: SeedState | None = None
-    stage: AheadStage | None = None
+    stage: PremigrationStage | None = None
     warm: FakeDatabase | None = None
     fenced: bool = False
     held_as: tuple[Server, int] | None = None
@@ -225,7 +225,7 @@ def _learn_servers(machine: FakeMachine) -> None:
         machine.known_servers, machine.next_servers = machine.next_servers, None
 
 
-def find_machine(machines: dict[str, FakeMachine], host: Host) -> FakeMachine:
+def find_machine(machines: dict[str, FakeMachine], host: SshTarget) -> FakeMachine:
     """The machine that ssh reaches, or the error of ssh."""
     machine = machines.get(host.name)
     if machine is None or not machine.reachable or not machine.ready:
@@ -243,10 +243,12 @@ def raise_freeze_errors(errors: Sequence[OnebatonError]) -> None:
         raise kind("; ".join(error.message for error in errors))
 
 
-def _ahead(machine: FakeMachine) -> Ahead | None:
+def _ahead(machine: FakeMachine) -> PremigratedCopy | None:
     if machine.stage is None:
         return None
-    return Ahead(machine.stage, machine.warm.position if machine.warm is not None else None)
+    return PremigratedCopy(
+        machine.stage, machine.warm.position if machine.warm is not None else None
+    )
 
 
 class FakeFrontEnds:
@@ -263,8 +265,8 @@ class FakeFrontEnds:
         self,
         machines: dict[str, FakeMachine],
         *,
-        started: Callable[[Host], None] | None = None,
-        ended: Callable[[Host, bool], None] | None = None,
+        started: Callable[[SshTarget], None] | None = None,
+        ended: Callable[[SshTarget, bool], None] | None = None,
         before: Callable[[str, str], None] | None = None,
     ) -> None:
         self.machines = machines
@@ -274,7 +276,7 @@ class FakeFrontEnds:
         self._started = started
         self._ended = ended
 
-    def facts(self, host: Host) -> FrontEndFacts:
+    def facts(self, host: SshTarget) -> FrontEndFacts:
         machine = self._asked("facts", host)
         database = machine.database
         outside = database is not None and not can_win(database)
@@ -298,11 +300,11 @@ class FakeFrontEnds:
             ahead=_ahead(machine),
             parked_at=machine.parked_at,
             cluster=machine.cluster,
-            asks_nobody=outside,
+            has_no_voting_peers=outside,
             waiting=machine.waiting,
         )
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
+    def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         seen: dict[str, FrontEndFacts | Unknown] = {}
         for host in hosts:
             try:
@@ -311,56 +313,61 @@ class FakeFrontEnds:
                 seen[host.name] = Unknown(error.message)
         return seen
 
-    def wait_ready(self, host: Host, *, timeout_s: float) -> None:
+    def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         self._asked("wait_ready", host)
 
-    def secret_digest(self, host: Host) -> str | None:
+    def secret_digest(self, host: SshTarget) -> str | None:
         return self.facts(host).secret_digest
 
-    def apply_inventory(self, sources: Sequence[Host], targets: Sequence[Host]) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         for host in (*sources, *targets):
             self._asked("apply_inventory", host)
 
-    def copy_secrets(self, source: Host, targets: Sequence[Host]) -> None:
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
         secrets = self._asked("copy_secrets", source).secrets
         if secrets is None:
             raise StepFailedError(f"{source.name} has no one_auth")
         for target in targets:
             self._asked("copy_secrets", target).secrets = secrets
 
-    def changed_configuration(self, host: Host, image: bytes) -> tuple[ConfigChange, ...]:
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         return self._asked("changed_configuration", host).changes
 
     def inherit_configuration(
-        self, source: Host, targets: Sequence[Host], *, accepted: Collection[str]
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
     ) -> None:
         changes = self._asked("inherit_configuration", source).changes
         lost = [one for one in changes if one.blocks(accepted)]
         if lost:
             raise RefusedError(f"changed configuration files do not fit: {lost}")
-        fitting = tuple(one for one in changes if not one.misfit)
+        fitting = tuple(one for one in changes if not one.conflict)
         for target in targets:
             self._asked("inherit_configuration", target).changes = fitting
 
-    def seed(self, source: Host, targets: Sequence[Host], *, timeout_s: float) -> None:
+    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         database = self._check_seed(source, targets)
         for target in targets:
             machine = self.machines[target.name]
             machine.database, machine.seed = deepcopy(database), SeedState.LOADED
             machine.enabled = False
 
-    def _check_seed(self, source: Host, targets: Sequence[Host]) -> FakeDatabase:
+    def _check_seed(self, source: SshTarget, targets: Sequence[SshTarget]) -> FakeDatabase:
         """The source's database, if a seed of all targets can begin."""
         database = self._database(self._asked("seed", source), source)
         for target in targets:
             self._refuse_running(self._asked("seed", target), target)
         return database
 
-    def log_position(self, host: Host) -> LogPosition:
+    def log_position(self, host: SshTarget) -> LogPosition:
         return self._database(self._asked("log_position", host), host).position
 
     def ship_log(
-        self, source: Host, target: Host, *, up_to: int | None = None, keep_list: bool = False
+        self,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        up_to: int | None = None,
+        keep_list: bool = False,
     ) -> int:
         ours = self._database(self._asked("ship_log", source), source)
         machine = self._asked("ship_log", target)
@@ -373,16 +380,16 @@ class FakeFrontEnds:
             theirs.tables[ZONE_POOL] = own_list
         return shipped
 
-    def stored_zone(self, host: Host) -> Zone:
+    def stored_zone(self, host: SshTarget) -> Zone:
         servers = servers_in(self._database(self._asked("stored_zone", host), host))
         return Zone(0, "OpenNebula", enabled=True, servers=tuple(sorted(servers.values())))
 
-    def table_checksums(self, host: Host) -> tuple[LogPosition, Checksums]:
+    def table_checksums(self, host: SshTarget) -> tuple[LogPosition, Checksums]:
         database = self._database(self._asked("table_checksums", host), host)
         return database.position, database.checksums()
 
     def checksums_at_equal_index(
-        self, one: Host, other: Host
+        self, one: SshTarget, other: SshTarget
     ) -> tuple[tuple[LogPosition, Checksums], tuple[LogPosition, Checksums]]:
         ours, theirs = self.table_checksums(one), self.table_checksums(other)
         if ours[0].last_applied != theirs[0].last_applied:
@@ -391,7 +398,7 @@ class FakeFrontEnds:
 
     def configure(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server_id: int,
         election_timeout_ms: int,
@@ -404,18 +411,20 @@ class FakeFrontEnds:
         machine.election_timeout_ms = election_timeout_ms
         machine.next_servers = frozenset(server.known_as for server in servers)
 
-    def create_database(self, host: Host) -> None:
+    def create_database(self, host: SshTarget) -> None:
         machine = self._asked("create_database", host)
         if machine.database is not None and machine.database.log:
             raise RefusedError(f"{host.name} has a database with tables already")
         machine.database = FakeDatabase(machine.requires)
 
-    def set_password(self, host: Host, user: str, password: Secret) -> None:
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         if "\n" in password.reveal() or not password.reveal():
             raise RefusedError("the password of oneadmin is empty or has several lines")
         self._asked("set_password", host).secrets = f"{user}:{password.reveal()}"
 
-    def unreached(self, source: Host, target: Host, ports: Sequence[int]) -> tuple[int, ...]:
+    def unreached(
+        self, source: SshTarget, target: SshTarget, ports: Sequence[int]
+    ) -> tuple[int, ...]:
         machine = self._asked("unreached", source)
         if machine.fenced:
             return tuple(ports)
@@ -425,11 +434,11 @@ class FakeFrontEnds:
             return tuple(ports)
         return tuple(port for port in ports if port in self.machines[target.name].closed_ports)
 
-    def reaches(self, source: Host, target: Host) -> bool:
+    def reaches(self, source: SshTarget, target: SshTarget) -> bool:
         """The target's machine is there and answers, with a refusal at least."""
         return target.name in self.machines
 
-    def start(self, host: Host, *, timeout_s: float) -> None:
+    def start(self, host: SshTarget, *, timeout_s: float) -> None:
         machine = self._asked("start", host)
         if machine.package_version is None:
             raise StepFailedError(f"opennebula.service is not installed on {host.name}")
@@ -438,7 +447,7 @@ class FakeFrontEnds:
             _learn_servers(machine)
             self._launch(machine, host)
 
-    def _launch(self, machine: FakeMachine, host: Host) -> None:
+    def _launch(self, machine: FakeMachine, host: SshTarget) -> None:
         if machine.database is None or machine.database.schema != machine.requires:
             raise StepFailedError(f"oned on {host.name} ended instead of starting")
         if not machine.database.log:
@@ -448,7 +457,7 @@ class FakeFrontEnds:
             self._started(host)
 
     def start_waiting(
-        self, host: Host, server: Server, *, term: int, future: Sequence[Server] = ()
+        self, host: SshTarget, server: Server, *, term: int, future: Sequence[Server] = ()
     ) -> None:
         machine = self._asked("start_waiting", host)
         self._end(machine, host, cut_off=True)
@@ -469,7 +478,7 @@ class FakeFrontEnds:
             list_alone(database, server)
 
     def wait_admissible(
-        self, host: Host, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+        self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
         machine = self._asked("wait_admissible", host)
         if machine.waiting is None and not machine.active:
@@ -478,7 +487,7 @@ class FakeFrontEnds:
         if machine.waiting is WaitingState.STARTING:
             machine.waiting = WaitingState.READY
 
-    def admit(self, host: Host, *, term: int) -> None:
+    def admit(self, host: SshTarget, *, term: int) -> None:
         machine = self._asked("admit", host)
         if machine.waiting not in (WaitingState.READY, WaitingState.ADMITTED):
             raise StepFailedError(f"oned on {host.name} is not ready to be admitted to the zone")
@@ -487,7 +496,7 @@ class FakeFrontEnds:
             stamped = (re.sub(r"#\d+", f"#{term}", one) for one in machine.next_servers)
             machine.next_servers = frozenset(stamped)
 
-    def restart_alone(self, host: Host, server: Server) -> None:
+    def restart_alone(self, host: SshTarget, server: Server) -> None:
         machine = self._asked("restart_alone", host)
         self._end(machine, host, cut_off=True)
         database, row = self._database(machine, host), row_of([server])
@@ -496,12 +505,12 @@ class FakeFrontEnds:
         machine.next_servers = frozenset({server.known_as})
         self.start_now(host)
 
-    def start_now(self, host: Host) -> None:
+    def start_now(self, host: SshTarget) -> None:
         """A start that nobody waits for: an ``oned`` that ends at once is no error."""
         with suppress(StepFailedError):
             FakeFrontEnds.start(self, host, timeout_s=0)
 
-    def note_known(self, host: Host, servers: Sequence[Server]) -> None:
+    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
         machine = self._asked("note_known", host)
         if host.address in {server.address for server in servers}:
             _learn_servers(machine)
@@ -510,21 +519,21 @@ class FakeFrontEnds:
                 listed = replace(server, foreseen_in=None).known_as
                 machine.known_servers = machine.known_servers - {server.known_as} | {listed}
 
-    def stop(self, host: Host, *, mask: bool, timeout_s: float) -> None:
+    def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         machine = self._asked("stop", host)
         machine.masked = machine.masked or mask
         machine.enabled = machine.enabled and not machine.masked
         self._end(machine, host, cut_off=mask)
 
-    def note_parked(self, host: Host, at: float | None) -> None:
+    def note_parked(self, host: SshTarget, at: float | None) -> None:
         self._asked("note_parked", host).parked_at = at
 
-    def cut_off_leader(self, host: Host, *, drain_s: float) -> None:
+    def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         machine = self._asked("cut_off_leader", host)
         machine.masked, machine.enabled = True, False
         self._end(machine, host, cut_off=True)
 
-    def freeze(self, leader: Host, others: Sequence[Host], *, drain_s: float) -> None:
+    def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         errors: list[OnebatonError] = []
         for host in (leader, *others):
             try:
@@ -535,7 +544,7 @@ class FakeFrontEnds:
                 errors.append(error)
         raise_freeze_errors(errors)
 
-    def _end(self, machine: FakeMachine, host: Host, *, cut_off: bool) -> None:
+    def _end(self, machine: FakeMachine, host: SshTarget, *, cut_off: bool) -> None:
         if machine.stuck:
             raise StepFailedError(f"oned on {host.name} did not come to its end")
         was_active, machine.active, machine.holds_vip = machine.active, False, False
@@ -543,19 +552,19 @@ class FakeFrontEnds:
         if was_active and self._ended is not None:
             self._ended(host, cut_off)
 
-    def _asked(self, method: str, host: Host) -> FakeMachine:
+    def _asked(self, method: str, host: SshTarget) -> FakeMachine:
         self.calls.append((method, host.name))
         if self.before is not None:
             self.before(method, host.name)
         return find_machine(self.machines, host)
 
     @staticmethod
-    def _database(machine: FakeMachine, host: Host) -> FakeDatabase:
+    def _database(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
         if machine.database is None or not machine.database.log:
             raise StepFailedError(f"{host.name} has no database")
         return machine.database
 
     @staticmethod
-    def _refuse_running(machine: FakeMachine, host: Host) -> None:
+    def _refuse_running(machine: FakeMachine, host: SshTarget) -> None:
         if machine.active:
             raise RefusedError(f"oned runs on {host.name}")

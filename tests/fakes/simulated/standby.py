@@ -27,16 +27,16 @@ from tests.fakes.simulated.raft import SETTINGS, Oned
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
-    AheadStage,
     Batch,
-    Host,
+    CutoverRecord,
     LogPosition,
     OnedbRun,
-    Prior,
+    PremigrationStage,
     RaftStatus,
     Server,
+    SshTarget,
     VirtualMachine,
-    Written,
+    WritesSinceCut,
 )
 
 if TYPE_CHECKING:
@@ -78,12 +78,12 @@ class FakeStandBy:
         self._lead_by: dict[str, float] = {}
         self._safeguarded: set[str] = set()
 
-    def begin(self, host: Host, *, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
+    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         with self._cluster.change(f"set aside {host.name}"):
             machine = self._asked(host)
             if machine.active:
                 raise RefusedError(f"oned runs on {host.name}")
-            if machine.stage is AheadStage.RELEASED:
+            if machine.stage is PremigrationStage.RELEASED:
                 raise RefusedError(f"{host.name} was released and may have taken writes")
             is_aside = machine.seed is SeedState.SET_ASIDE and machine.stage is not None
             if not is_aside:
@@ -92,18 +92,18 @@ class FakeStandBy:
                 machine.warm, machine.database = machine.database, None
                 machine.seed = SeedState.SET_ASIDE
             self._named.pop(host.name, None)
-            machine.stage = AheadStage.WARM
+            machine.stage = PremigrationStage.WARM
         with self._cluster.change(f"migrate copy {host.name}", before_s=4.0):
             machine = self._asked(host)
             warm = self._warm(machine, host)
             machine.database = self._migrated(warm, host)
-            machine.stage = AheadStage.MIGRATED
+            machine.stage = PremigrationStage.MIGRATED
         return OnedbRun(0, 4.0, 50_000_000, ())
 
     def follow(
         self,
-        source: Host,
-        host: Host,
+        source: SshTarget,
+        host: SshTarget,
         *,
         up_to: int | None = None,
         timeout_s: float,  # noqa: ARG002 - part of the interface
@@ -131,7 +131,7 @@ class FakeStandBy:
         return Batch(records, rows, warm.position, migrator_s)
 
     @contextmanager
-    def prime(self, source: Host, host: Host, *, timeout_s: float) -> Iterator[None]:  # noqa: ARG002 - part of the interface
+    def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:  # noqa: ARG002 - part of the interface
         with self._cluster.change(f"prime {host.name}", before_s=0.2):
             ours = self._own(self._asked(source), source)
             ship(ours, self._warm(self._asked(host), host), host.name, up_to=None)
@@ -141,7 +141,7 @@ class FakeStandBy:
     def _put_in_place(
         machine: FakeMachine, warm: FakeDatabase, ahead: FakeDatabase, named: set[tuple[str, str]]
     ) -> None:
-        own = {ZONE_POOL} if machine.stage is not AheadStage.WARM else set()
+        own = {ZONE_POOL} if machine.stage is not PremigrationStage.WARM else set()
         for table, key in named:
             if table not in own:
                 ahead.tables.setdefault(table, {})[key] = migrated(table, warm.tables[table][key])
@@ -149,7 +149,7 @@ class FakeStandBy:
             ahead.log[index] = warm.log[index]
         ahead.applied = warm.applied
 
-    def differing_rows(self, source: Host, host: Host) -> tuple[str, ...]:
+    def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
         ours = self._own(self._asked(source), source)
         theirs = self._warm(self._asked(host), host)
         return tuple(
@@ -162,13 +162,13 @@ class FakeStandBy:
             )
         )
 
-    def warm_checksums(self, host: Host) -> tuple[LogPosition, Checksums]:
+    def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, Checksums]:
         warm = self._warm(self._asked(host), host)
         return warm.position, warm.checksums()
 
     def hold(
         self,
-        host: Host,
+        host: SshTarget,
         *,
         server: Server,
         election_timeout_ms: int,
@@ -177,7 +177,7 @@ class FakeStandBy:
     ) -> bool:
         assert outside
         machine, token = self._asked(host), (server, election_timeout_ms)
-        if machine.stage not in (AheadStage.MIGRATED, AheadStage.HELD):
+        if machine.stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
             raise RefusedError(f"{host.name} holds no copy migrated ahead")
         if (machine.server_id, machine.election_timeout_ms) != (server.id, election_timeout_ms):
             raise StepFailedError(f"oned.conf of {host.name} is not the one to be held")
@@ -187,7 +187,7 @@ class FakeStandBy:
         with self._cluster.change(f"hold {host.name}", before_s=5.0):
             machine = self._asked(host)
             if self._is_held(machine, host, token):
-                machine.stage = AheadStage.HELD
+                machine.stage = PremigrationStage.HELD
                 return False
             self._end(machine, host)
             database = self._own(machine, host)
@@ -200,10 +200,10 @@ class FakeStandBy:
             self._cluster.started(host)
             machine.held_oned = self._cluster.raft.oneds[host.name]
             self._wait_answering(host, timeout_s)
-            machine.stage = AheadStage.HELD
+            machine.stage = PremigrationStage.HELD
         return True
 
-    def _is_held(self, machine: FakeMachine, host: Host, token: tuple[Server, int]) -> bool:
+    def _is_held(self, machine: FakeMachine, host: SshTarget, token: tuple[Server, int]) -> bool:
         """Whether the ``oned`` that was held for this token runs, with the present settings."""
         oned = self._cluster.raft.oneds.get(host.name)
         return (
@@ -214,7 +214,7 @@ class FakeStandBy:
             and oned.settings == oned.database.tables.get(SETTINGS, {})
         )
 
-    def _wait_answering(self, host: Host, timeout_s: float) -> None:
+    def _wait_answering(self, host: SshTarget, timeout_s: float) -> None:
         clock = self._cluster.clock
         deadline = clock.now() + timeout_s
         while self._find_answering(host) is None:
@@ -225,31 +225,31 @@ class FakeStandBy:
                 raise DeadlineError(f"oned on {host.name} did not answer within {timeout_s:g} s")
             clock.sleep(0.5)
 
-    def _find_answering(self, host: Host) -> Oned | None:
+    def _find_answering(self, host: SshTarget) -> Oned | None:
         """The ``oned`` that answers on its own node, where no firewall applies."""
         self._asked(host)
         oned = self._cluster.raft.oneds.get(host.name)
         return oned if oned is not None and oned.opens_at <= self._cluster.raft.now else None
 
-    def _end(self, machine: FakeMachine, host: Host) -> None:
+    def _end(self, machine: FakeMachine, host: SshTarget) -> None:
         if machine.stuck:
             raise StepFailedError(f"oned on {host.name} did not come to its end")
         was_active, machine.active, machine.holds_vip = machine.active, False, False
         if was_active:
             self._cluster.ended(host, cut_off=True)
 
-    def held_status(self, host: Host) -> RaftStatus | None:
+    def held_status(self, host: SshTarget) -> RaftStatus | None:
         oned = self._find_answering(host)
         return None if oned is None else oned.status
 
-    def heartbeat(self, host: Host, term: int) -> None:
+    def heartbeat(self, host: SshTarget, term: int) -> None:
         with self._cluster.change(f"heartbeat on {host.name}", before_s=0.1):
             oned = self._find_answering(host)
             if oned is None:
                 raise UnavailableError(f"oned on {host.name} does not answer")
             self._cluster.raft.heartbeat(oned, term)
 
-    def loosen(self, host: Host, *, server: Server) -> None:
+    def unfence(self, host: SshTarget, *, server: Server) -> None:
         with self._cluster.change(f"loosen {host.name}"):
             machine = self._running(host)
             if machine.fenced and self._cluster.raft.oneds[host.name] is not machine.held_oned:
@@ -257,26 +257,28 @@ class FakeStandBy:
             machine.fenced, machine.enabled, machine.masked = False, True, False
             machine.known_servers, machine.next_servers = frozenset({server.known_as}), None
 
-    def release(self, host: Host, *, server: Server) -> None:
+    def release(self, host: SshTarget, *, server: Server) -> None:
         if self._asked(host).fenced:
-            self.loosen(host, server=server)
+            self.unfence(host, server=server)
         with self._cluster.change(f"release {host.name}", before_s=0.1):
             machine = self._running(host)
             _release(machine, host)
-            machine.stage = AheadStage.RELEASED
+            machine.stage = PremigrationStage.RELEASED
             _list(self._own(machine, host), server)
             self._lead_by[host.name] = self._cluster.clock.now() + LEAD_S
 
-    def start(self, host: Host) -> None:
+    def start(self, host: SshTarget) -> None:
         with self._cluster.change(f"start released {host.name}"):
             _release(self._asked(host), host)
             self._cluster.frontends.start_now(host)
 
-    def open_decision(self, host: Host) -> str:
+    def open_decision(self, host: SshTarget) -> str:
         self._asked(host).given_up = None
         return f"key of {host.name}"
 
-    def safeguard(self, old: Host, new: Host, *, host_keys: str, after_s: float) -> bool:
+    def arm_auto_restart(
+        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+    ) -> bool:
         with self._cluster.change(f"safeguard {old.name}", before_s=0.1):
             machine, asked = self._asked(old), self._cluster.machines.get(new.name)
             is_trusted = host_keys == f"key of {new.name}"
@@ -286,15 +288,15 @@ class FakeStandBy:
             self._safeguarded.add(old.name)
         return is_trusted and asked is not None and asked.reachable and asked.ready
 
-    def relieve(self, old: Host) -> None:
+    def cancel_auto_restart(self, old: SshTarget) -> None:
         with self._cluster.change(f"relieve {old.name}"):
             self._asked(old).returns = None
 
-    def give_up(self, host: Host) -> None:
+    def give_up(self, host: SshTarget) -> None:
         with self._cluster.change(f"give up {host.name}"):
             self._asked(host).given_up = True
 
-    def is_given_up(self, host: Host) -> bool:
+    def is_given_up(self, host: SshTarget) -> bool:
         return self._asked(host).given_up is True
 
     def tick(self, now: float) -> None:
@@ -310,22 +312,22 @@ class FakeStandBy:
             new.given_up = new.given_up is not False
             machine.returns = None
             if new.given_up:
-                self._cluster.frontends.start_now(Host(name, ""))
+                self._cluster.frontends.start_now(SshTarget(name, ""))
         for name in [name for name, at in self._lead_by.items() if at <= now]:
             del self._lead_by[name]
             if name in self._cluster.raft.oneds and not machines[name].holds_vip:
                 self._cluster.kill(name)
                 self._cluster.bring_back(name)
 
-    def list_alone(self, host: Host, *, server: Server) -> None:
+    def list_alone(self, host: SshTarget, *, server: Server) -> None:
         with self._cluster.change(f"list alone {host.name}"):
             _list(self._own(self._asked(host), host), server)
 
     def upgrade(
         self,
-        host: Host,
+        host: SshTarget,
         *,
-        source: Host | None = None,
+        source: SshTarget | None = None,
         timeout_s: float,  # noqa: ARG002 - part of the interface
     ) -> OnedbRun:
         with self._cluster.change(f"upgrade {host.name}", before_s=2.0):
@@ -345,7 +347,7 @@ class FakeStandBy:
                 raise StepFailedError(f"the migration loses rows of {', '.join(lost)}")
         return OnedbRun(0, 2.0, 50_000_000, ())
 
-    def written_since(self, host: Host, index: int) -> Written:
+    def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         database = self._own(self._asked(host), host)
         objects: dict[str, int] = {}
         for at, (_, (table, _key, _value)) in database.log.items():
@@ -353,25 +355,25 @@ class FakeStandBy:
                 objects[table] = objects.get(table, 0) + 1
         total = sum(objects.values())
         moment = self._cluster.clock.now() if total else None
-        return Written(total, moment, moment, objects, purged=min(database.log) > index + 1)
+        return WritesSinceCut(total, moment, moment, objects, purged=min(database.log) > index + 1)
 
-    def machines(self, host: Host) -> Mapping[int, VirtualMachine]:
+    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
         rows = self._own(self._asked(host), host).tables.get("vm_pool", {})
         found = {int(key): VirtualMachine(*row.split(" ")) for key, row in rows.items() if row}
         return {number: vm for number, vm in found.items() if vm.state != "DONE"}
 
-    def mark_complete(self, host: Host) -> None:
+    def mark_complete(self, host: SshTarget) -> None:
         with self._cluster.change(f"mark complete {host.name}"):
             self._asked(host).stage = None
 
-    def settle(self, host: Host) -> None:
+    def settle(self, host: SshTarget) -> None:
         with self._cluster.change(f"settle {host.name}"):
             machine = self._asked(host)
             if machine.fenced:
                 raise RefusedError(f"oned is held on {host.name}")
             machine.warm, machine.stage = None, None
 
-    def discard(self, host: Host) -> None:
+    def discard(self, host: SshTarget) -> None:
         with self._cluster.change(f"discard {host.name}"):
             machine = self._asked(host)
             machine.masked, machine.enabled = True, False
@@ -379,16 +381,16 @@ class FakeStandBy:
             machine.given_up, machine.fenced, machine.parked_at = True, False, None
             machine.warm, machine.stage, machine.database = None, None, None
 
-    def _asked(self, host: Host) -> FakeMachine:
+    def _asked(self, host: SshTarget) -> FakeMachine:
         return find_machine(self._cluster.machines, host)
 
-    def _running(self, host: Host) -> FakeMachine:
+    def _running(self, host: SshTarget) -> FakeMachine:
         machine = self._asked(host)
         if not machine.active:
             raise StepFailedError(f"oned does not run any more on {host.name}")
         return machine
 
-    def _migrated(self, database: FakeDatabase, host: Host) -> FakeDatabase:
+    def _migrated(self, database: FakeDatabase, host: SshTarget) -> FakeDatabase:
         self._fail_migrator(host)
         copy = deepcopy(database)
         copy.schema = self._asked(host).requires
@@ -398,18 +400,18 @@ class FakeStandBy:
         }
         return copy
 
-    def _fail_migrator(self, host: Host) -> None:
+    def _fail_migrator(self, host: SshTarget) -> None:
         if host.name in self.faults.migrator:
             raise StepFailedError(f"onedb upgrade on {host.name} ended with status 255")
 
     @staticmethod
-    def _warm(machine: FakeMachine, host: Host) -> FakeDatabase:
+    def _warm(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
         if machine.warm is None:
             raise StepFailedError(f"{host.name} has no warm copy")
         return machine.warm
 
     @staticmethod
-    def _own(machine: FakeMachine, host: Host) -> FakeDatabase:
+    def _own(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
         if machine.database is None:
             raise StepFailedError(f"{host.name} has no database")
         return machine.database
@@ -419,13 +421,13 @@ class FakePriors:
     """The record in memory; it outlives the tool."""
 
     def __init__(self) -> None:
-        self.record: Prior | None = None
+        self.record: CutoverRecord | None = None
 
-    def load(self) -> Prior | None:
+    def load(self) -> CutoverRecord | None:
         return self.record
 
-    def save(self, prior: Prior) -> None:
-        self.record = prior
+    def save(self, last_cutover: CutoverRecord) -> None:
+        self.record = last_cutover
 
     def forget(self) -> None:
         self.record = None
@@ -442,7 +444,7 @@ def _count_rows(database: FakeDatabase) -> dict[str, int]:
     return {name: sum(map(bool, rows.values())) for name, rows in tables if name not in PROBED}
 
 
-def _release(machine: FakeMachine, host: Host) -> None:
+def _release(machine: FakeMachine, host: SshTarget) -> None:
     """The new server may lead, unless the old ones were told to start again."""
     if machine.given_up:
         raise RefusedError(f"the cut-over to {host.name} was given up")

@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from tests.fakes.desired import ELSEWHERE, STEERED_MS, image
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, TRAFFIC, USER, VIP, SimulatedCluster
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.stages import Staging
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import ELSEWHERE, STEERED_MS, image
 
 from onebaton.config.schema import Gates, OnedConfig, Timeouts
 from onebaton.cutover.rollback import plan_finalize, plan_rollback
@@ -20,13 +20,13 @@ from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model import Image, Secret, Vip, World
 from onebaton.planner import plan_roll
 from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.rollout.boundaries import Boundaries, Run
+from onebaton.rollout.boundaries import Run, StageBoundaries
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import plan_abort, plan_park, plan_replace, plan_swap_back, plan_unpark
-from onebaton.rollout.runner import Chronicle, Clearance, Runner
-from onebaton.rollout.situation import Condemned, Wanted
+from onebaton.rollout.runner import Clearance, Runner, RunRecorder
+from onebaton.rollout.situation import DesiredState, Replacement
 from onebaton.rollout.stage_progress import progress_of
-from onebaton.rollout.steps.step import Site, Step
+from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.state.journal import Journal
 from onebaton.zone.observe import Observer, observe_nodes
 
@@ -55,69 +55,69 @@ class Tool:
     """One run of the tool, on whatever stands now.
 
     :ivar staging: how a roll is staged, if it is.
-    :ivar chronicle: what happened in its last run.
+    :ivar recorder: what happened in its last run.
     :ivar require_lock: raises an error if another run took its lock.
     """
 
     cluster: SimulatedCluster
-    wanted: Wanted
+    desired: DesiredState
     before: Callable[[Step], None] = lambda _action: None
     staging: Staging | None = None
-    chronicle: Chronicle | None = None
+    recorder: RunRecorder | None = None
     reporter: ListReporter = field(default_factory=ListReporter)
     stop: threading.Event = field(default_factory=threading.Event)
     require_lock: Callable[[], None] = lambda: None
 
     def bootstrap(self) -> list[str]:
         """Found the zone; ids of the steps taken."""
-        return self._run(self._observe_any, lambda world: plan_bootstrap(self.wanted, world))
+        return self._run(self._observe_any, lambda world: plan_bootstrap(self.desired, world))
 
     def roll(self) -> list[str]:
         """Roll it; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_roll(self.wanted, world))
+        return self._run(self.observe, lambda world: plan_roll(self.desired, world))
 
     def rollback(self) -> list[str]:
         """Take a cut-over back; ids of the steps taken."""
         return self._run(
             partial(self.observe, for_rollback=True),
-            lambda world: plan_rollback(world) if world.prior else Plan(),
+            lambda world: plan_rollback(world) if world.last_cutover else Plan(),
         )
 
     def finalize(self) -> list[str]:
         """Make a cut-over final; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_finalize(world, self.wanted.size))
+        return self._run(self.observe, lambda world: plan_finalize(world, self.desired.size))
 
     def abort(self) -> list[str]:
         """Go back to the generation that a roll began with; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_abort(self.wanted, world))
+        return self._run(self.observe, lambda world: plan_abort(self.desired, world))
 
     def swap_back(self) -> list[str]:
-        """Undo a swap, ``wanted`` being what it began with; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_swap_back(self.wanted, world))
+        """Undo a swap, ``desired`` being what it began with; ids of the steps taken."""
+        return self._run(self.observe, lambda world: plan_swap_back(self.desired, world))
 
     def park(self, node: str) -> list[str]:
         """Take a server out of service; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_park(self.wanted, world, node))
+        return self._run(self.observe, lambda world: plan_park(self.desired, world, node))
 
     def unpark(self, node: str) -> list[str]:
         """Bring it back; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_unpark(self.wanted, world, node))
+        return self._run(self.observe, lambda world: plan_unpark(self.desired, world, node))
 
-    def replace(self, condemned: Condemned) -> list[str]:
+    def replace(self, replacement: Replacement) -> list[str]:
         """Replace a machine by a new one; ids of the steps taken."""
-        goal = replace(self.wanted, condemned=condemned)
+        goal = replace(self.desired, replacement=replacement)
         return self._run(self.observe, lambda world: plan_replace(goal, world))
 
     def observe(self, *, for_rollback: bool = False) -> World:
-        addresses = [address for slot in self.wanted.slots.values() for address in slot]
+        addresses = [address for slot in self.desired.slots.values() for address in slot]
         return Observer(
             self.cluster.api,
             self.cluster.frontends,
             self.cluster.platform,
             endpoints=[endpoint(a) for a in (VIP, *addresses)],
-            max_lag_records=self.wanted.gates.max_lag_records,
+            max_lag_records=self.desired.gates.max_lag_records,
             clock=self.cluster.clock,
-            prior=self.cluster.priors.load(),
+            last_cutover=self.cluster.cutover_note.load(),
             for_rollback=for_rollback,
         ).look()
 
@@ -128,10 +128,10 @@ class Tool:
             return observe_nodes(self.cluster.platform, self.cluster.frontends)
 
     @property
-    def site(self) -> Site:
+    def ctx(self) -> StepContext:
         """What its steps work with."""
         cluster = self.cluster
-        return Site(
+        return StepContext(
             api=cluster.api,
             frontends=cluster.frontends,
             platform=cluster.platform,
@@ -146,41 +146,43 @@ class Tool:
             timeouts=Timeouts(),
             gates=Gates(),
             standby=cluster.standby,
-            priors=cluster.priors,
-            max_outage_s=self.wanted.cut.max_outage_s,
+            cutover_note=cluster.cutover_note,
+            max_outage_s=self.desired.cut.max_outage_s,
             require_lock=self.require_lock,
         )
 
     def _run(self, look, decide) -> list[str]:
-        site = self.site
-        chronicle = self.chronicle = Chronicle("run", site.clock)
+        ctx = self.ctx
+        recorder = self.recorder = RunRecorder("run", ctx.clock)
         runner = Runner(
-            site=site,
-            reporter=site.reporter,
+            ctx=ctx,
+            reporter=ctx.reporter,
             observe=look,
             decide=decide,
-            journal=Journal(MemoryStore(), site.clock, "run"),
+            journal=Journal(MemoryStore(), ctx.clock, "run"),
             stop=self.stop,
-            hand_back="onebaton rollout",
-            chronicle=chronicle,
+            resume_command="onebaton rollout",
+            recorder=recorder,
         )
-        reached = self._staged(site, chronicle) if self.staging is not None else _go_on
+        reached = self._staged(ctx, recorder) if self.staging is not None else _go_on
         runner.run(before=self.before, reached=reached)
-        return [step.step_id for step in chronicle.steps]
+        return [step.step_id for step in recorder.steps]
 
-    def _staged(self, site: Site, chronicle: Chronicle) -> Callable[[World, Plan], Clearance]:
+    def _staged(
+        self, ctx: StepContext, recorder: RunRecorder
+    ) -> Callable[[World, Plan], Clearance]:
         staging = self.staging
         assert staging is not None
-        image = self.wanted.image
-        between = Boundaries(
+        image = self.desired.image
+        between = StageBoundaries(
             run=Run("z", image.version, image.digest, *AGAIN, until=staging.until),
-            chronicle=chronicle,
+            recorder=recorder,
             settings=staging.settings,
             note=progress_of(staging.store),
             observe=self.observe,
-            api=site.api,
-            clock=site.clock,
-            reporter=site.reporter,
+            api=ctx.api,
+            clock=ctx.clock,
+            reporter=ctx.reporter,
             stop=self.stop,
             run_program=staging.hooks.run,
             notify=staging.notices.append,
@@ -193,7 +195,7 @@ def _go_on(_world: World, _plan: Plan) -> Clearance:
 
 
 def running_zone(
-    goal: Wanted,
+    goal: DesiredState,
     size: int | None = None,
     *,
     own: bool = True,
@@ -218,7 +220,7 @@ def running_zone(
     return cluster
 
 
-def assert_rolled(cluster: SimulatedCluster, goal: Wanted) -> None:
+def assert_rolled(cluster: SimulatedCluster, goal: DesiredState) -> None:
     """The zone is the wanted generation and nothing else, and has every acknowledged write."""
     cluster.clock.sleep(1.0)
     cluster.traffic = False

@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import PASSWORD, USER, SimulatedCluster
 from tests.fakes.simulated.machines import FakeMachine
 
-from onebaton.cutover.trial_copy import AheadProof
+from onebaton.cutover.trial_copy import PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Host, OnedbRun, Schema, Secret
+from onebaton.model import OnedbRun, Schema, Secret, SshTarget
 from onebaton.node.raft_log import Contents
 
 Tables = dict[str, dict[str, str]]
@@ -61,7 +61,7 @@ class FakeMigrator:
 
 
 @dataclass
-class Ahead:
+class PremigratedCopy:
     """A copy that was migrated ahead.
 
     :param noted: the warm tables as they were when their changes began to be noted.
@@ -79,7 +79,7 @@ class Left:
 
     machine: FakeMachine
     copy: Tables | None = None
-    ahead: Ahead | None = None
+    ahead: PremigratedCopy | None = None
     is_fenced: bool = False
 
 
@@ -94,7 +94,7 @@ class FakeMigrations:
     def __post_init__(self) -> None:
         ended = self.cluster.ended
 
-        def not_the_fenced(host: Host, cut_off: bool) -> None:
+        def not_the_fenced(host: SshTarget, cut_off: bool) -> None:
             left = self._of(host.name)
             if left is None or not left.is_fenced:
                 ended(host, cut_off)
@@ -109,10 +109,10 @@ class FakeMigrations:
 
     def _of(self, name: str) -> Left | None:
         left = self._left.get(name)
-        is_there = left is not None and self.cluster.machines.get(name) is left.machine
-        return left if is_there else None
+        exists = left is not None and self.cluster.machines.get(name) is left.machine
+        return left if exists else None
 
-    def clear(self, host: Host) -> bool:
+    def clear(self, host: SshTarget) -> bool:
         if self._of(host.name) is None:
             return False
         with self.cluster.change(f"clear {host.name}", before_s=0.5):
@@ -121,11 +121,11 @@ class FakeMigrations:
             del self._left[host.name]
         return True
 
-    def database_bytes(self, host: Host) -> int:
+    def database_bytes(self, host: SshTarget) -> int:
         database = self.cluster.machines[host.name].database
         return 0 if database is None else sum(map(_size, database.tables.values()))
 
-    def ask_version(self, host: Host) -> tuple[int, list[str]]:
+    def ask_version(self, host: SshTarget) -> tuple[int, list[str]]:
         database = self.cluster.machines[host.name].database
         if database is None:
             return 1, ["Database is not correctly bootstraped."]
@@ -133,14 +133,14 @@ class FakeMigrations:
         status = 0 if needed == have else 2 if have < needed else 3
         return status, ["Shared: …"]
 
-    def copy(self, host: Host, *, timeout_s: float) -> None:
+    def copy(self, host: SshTarget, *, timeout_s: float) -> None:
         with self.cluster.change(f"copy {host.name}", before_s=0.5):
             machine = self.cluster.machines[host.name]
             if machine.active or machine.database is None:
                 raise RefusedError(f"oned runs on {host.name}")
             self._on(host.name).copy = deepcopy(machine.database.tables)
 
-    def contents(self, host: Host) -> Contents:
+    def contents(self, host: SshTarget) -> Contents:
         tables = self._copy(host)
         return Contents(
             {name: len(rows) for name, rows in tables.items()},
@@ -151,10 +151,10 @@ class FakeMigrations:
             dict.fromkeys(tables, ("key", "value")),
         )
 
-    def secret_files(self, host: Host) -> Mapping[str, str]:
+    def secret_files(self, host: SshTarget) -> Mapping[str, str]:
         return {"one_auth": f"digest of {self.cluster.machines[host.name].secrets}"}
 
-    def upgrade(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def upgrade(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         with self.cluster.change(f"upgrade {host.name}", before_s=4.0):
             tables = self._copy(host)
             if not self.migrator.files:
@@ -168,10 +168,10 @@ class FakeMigrations:
         ran = tuple(f"  > Running migrator {folder}/{file}" for file in self.migrator.files)
         return OnedbRun(0, 4.0, 50_000_000, ran)
 
-    def fsck(self, host: Host, *, timeout_s: float) -> OnedbRun:
+    def fsck(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         return OnedbRun(0, 1.0, 1, ("Total errors found: 2", "Total unrepaired errors: 2"))
 
-    def start_fenced(self, host: Host, *, outside: str, timeout_s: float) -> float:
+    def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
         with self.cluster.change(f"start_fenced {host.name}", before_s=5.0):
             self._copy(host)
             if not self.migrator.starts:
@@ -182,13 +182,13 @@ class FakeMigrations:
         return 5.0
 
     def read_pools(
-        self, host: Host, session: Secret, tables: Mapping[str, int]
+        self, host: SshTarget, session: Secret, tables: Mapping[str, int]
     ) -> Mapping[str, int]:
         if session != Secret(f"{USER}:{PASSWORD}"):
             raise StepFailedError("wrong user or password")
         return {name: len(self._copy(host)[name]) for name in tables if name.endswith("_pool")}
 
-    def migrate_ahead(self, host: Host, *, timeout_s: float) -> int:
+    def migrate_ahead(self, host: SshTarget, *, timeout_s: float) -> int:
         with self.cluster.change(f"past {host.name}", before_s=4.0):
             database = self.cluster.machines[host.name].database
             if database is None:
@@ -201,10 +201,10 @@ class FakeMigrations:
                 for key in keys:
                     del tables[name][key]
             self._migrate(tables)
-            left.ahead = Ahead(tables, deepcopy(database.tables), held_back)
+            left.ahead = PremigratedCopy(tables, deepcopy(database.tables), held_back)
         return sum(map(len, held_back.values()))
 
-    def prove_ahead(self, host: Host, *, timeout_s: float) -> AheadProof:
+    def prove_ahead(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         with self.cluster.change(f"prove {host.name}", before_s=2.0):
             left, database = self._of(host.name), self.cluster.machines[host.name].database
             if left is None or left.ahead is None or database is None:
@@ -224,7 +224,7 @@ class FakeMigrations:
             whole = self._copy(host)
             names = sorted({*whole, *ahead.tables})
             differing = tuple(n for n in names if whole.get(n) != ahead.tables.get(n))
-        return AheadProof(
+        return PremigrationProof(
             differing=tuple(f"{name}: contents" for name in differing),
             rows={name: len(changed) for name, changed in keys.items()},
             seconds=1.5,
@@ -243,14 +243,14 @@ class FakeMigrations:
             left = self._left[name] = Left(self.cluster.machines[name])
         return left
 
-    def _copy(self, host: Host) -> Tables:
+    def _copy(self, host: SshTarget) -> Tables:
         left = self._of(host.name)
         if left is None or left.copy is None:
             raise StepFailedError(f"{host.name} has no copy")
         return left.copy
 
 
-def _changed(ahead: Ahead, warm: Tables, name: str) -> set[str]:
+def _changed(ahead: PremigratedCopy, warm: Tables, name: str) -> set[str]:
     """Keys that must be brought over: held back, changed since, and every fifth besides."""
     before, now = ahead.noted.get(name, {}), warm[name]
     differ = {key for key in {*before, *now} if before.get(key) != now.get(key)}

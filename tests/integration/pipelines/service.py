@@ -300,8 +300,8 @@ def _raw(service, _user, match, query, _body):
 def _commit_file(service, _user, _match, _query, body):
     (action,) = body["actions"]
     start, path = body["start_sha"], action["file_path"]
-    is_there = path in git(service.origin, "ls-tree", "-r", "--name-only", start).split()
-    if body["force"] is not True or is_there != (action["action"] == "update"):
+    exists = path in git(service.origin, "ls-tree", "-r", "--name-only", start).split()
+    if body["force"] is not True or exists != (action["action"] == "update"):
         return 400, {"message": "A file with this name already exists, or doesn't"}
     sha = service.commit_file(start, path, action["content"], body["commit_message"])
     git(service.origin, "update-ref", f"refs/heads/{body['branch']}", sha)

@@ -102,9 +102,9 @@ class LogDB:
 
     def terms(self, *indexes: int) -> dict[int, int]:
         """Terms of those records that exist and whose predecessor exists."""
-        wanted = ",".join(str(index) for index in indexes)
+        desired = ",".join(str(index) for index in indexes)
         rows = self._database.read(
-            f"SELECT c.log_index, c.term FROM logdb c WHERE c.log_index IN ({wanted})"
+            f"SELECT c.log_index, c.term FROM logdb c WHERE c.log_index IN ({desired})"
         )
         return {int(row[0]): int(row[1]) for row in rows}
 

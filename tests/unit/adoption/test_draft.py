@@ -14,7 +14,7 @@ from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
-from onebaton.model import FrontEndFacts, Host, Schema, Server, Zone
+from onebaton.model import FrontEndFacts, Schema, Server, SshTarget, Zone
 
 CONF = """\
 DB = [ BACKEND = "mysql", SERVER = "localhost", USER = "one", PASSWD = "", DB_NAME = "cloud" ]
@@ -99,7 +99,7 @@ def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
         leader=zone.servers[0],
         machines={f"one{i}": parse(text) for i, text in enumerate(texts)},
         unread={},
-        host=Host("one0", "10.0.0.11"),
+        host=SshTarget("one0", "10.0.0.11"),
         facts=FACTS,
         free=tuple(IPv4Address(f"10.0.0.{n}") for n in range(14, 40)),
         inventory=Inventory((), {}),

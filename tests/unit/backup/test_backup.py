@@ -6,13 +6,13 @@ from tests.fakes.reporter import ListReporter
 from onebaton.backup.backup import (
     FILES,
     NAME,
-    Latest,
+    LatestBackup,
     choose_outdated,
     place_of,
     read_backups,
 )
 from onebaton.backup.restic import Snapshot, locate
-from onebaton.backup.restore import Restoring, require_gone
+from onebaton.backup.restore import RestoreRecord, require_gone
 from onebaton.config.schema import AwsConfig, KvmConfig
 from onebaton.errors import RefusedError
 from onebaton.image.catalogue import PackageRow, changed_packages
@@ -35,11 +35,11 @@ def test_a_machine_that_runs_forbids_a_restore_whatever_the_operator_says():
 
 
 def test_a_note_of_an_earlier_restore_counts_only_for_the_machines_that_it_made():
-    note = Restoring("b", ("i-1",), "sha256:1")
+    note = RestoreRecord("b", ("i-1",), "sha256:1")
     assert note.owns([node(NodeState.RUNNING)])
     assert not note.owns([node(NodeState.STOPPED)])
     assert not note.owns([])
-    assert not Restoring("b", ("i-0",), "sha256:1").owns([node(NodeState.RUNNING)])
+    assert not RestoreRecord("b", ("i-0",), "sha256:1").owns([node(NodeState.RUNNING)])
 
 
 def test_a_machine_that_the_platform_does_not_know_is_the_operators_word():
@@ -89,10 +89,10 @@ def test_a_restore_elsewhere_does_not_see_the_old_machines():
 
 
 def test_the_status_says_whether_the_last_backup_was_tried():
-    told = restorable(Latest("b", 0.0))
+    told = restorable(LatestBackup("b", 0.0))
     assert told.startswith("restorable as of 1970-01-01 00:00")
     assert "never tried" in told
-    assert restorable(Latest("b", 0.0, 60.0, "failed")).endswith("UTC failed")
+    assert restorable(LatestBackup("b", 0.0, 60.0, "failed")).endswith("UTC failed")
 
 
 def test_packages_that_changed_came_or_went():

@@ -100,7 +100,7 @@ def test_a_clones_own_file_is_read_back_and_names_no_place_of_production(product
     assert own.image.channel is None
     assert [str(a) for a in own.network.generations.b] == ["10.0.1.6", "10.0.1.7", "10.0.1.8"]
     assert own.state == f"{production.state}/clones/try"
-    assert own.local_folder == folder
+    assert own.local_directory == folder
     assert own.clone is not None
     assert (own.clone.of, own.clone.images, own.clone.fence) == (
         "cloud",

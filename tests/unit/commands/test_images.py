@@ -16,8 +16,8 @@ from onebaton.commands import images
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.image.catalogue import Catalogue, ImageRow, choose_pruned
 from onebaton.model import Image, NodeSpec, Schema
-from onebaton.rollout.progress import Goal
-from onebaton.rollout.situation import Condemned
+from onebaton.rollout.progress import RolloutRecord
+from onebaton.rollout.situation import Replacement
 
 
 def image(number: int, version: str = "6.10.5") -> Image:
@@ -170,12 +170,12 @@ def test_the_life_of_an_image(there):
     assert images.ask_prune(options, keep=1) == f"remove {C.name}"
     staying = [note.partition(": stays")[0] for note in there.reporter.notes]
     assert staying == [A.name, B.name, D.name]
-    there.goals.save(Goal(C.name, C.digest, C.version, 1.0))
+    there.rollout_note.save(RolloutRecord(C.name, C.digest, C.version, 1.0))
     assert images.prune(options, keep=1) == "removed nothing"
-    there.goals.forget()
-    there.condemned.save(Condemned("lab-a2", "10.77.10.12", "i2", C.digest))
+    there.rollout_note.forget()
+    there.replacement.save(Replacement("lab-a2", "10.77.10.12", "i2", C.digest))
     assert images.prune(options, keep=1) == "removed nothing"
-    there.condemned.forget()
+    there.replacement.forget()
     assert images.prune(options, keep=1) == f"removed {C.name}"
     assert C.name not in there.platform.images
     assert [row.name for row in images.list_images(options)] == [A.name, B.name, D.name]

@@ -610,20 +610,20 @@ def test_the_command_line_replaces_version_and_state(folder, tmp_path):
 def test_without_a_word_everything_is_in_one_folder(folder):
     config = load(write(folder, GOOD), environ={})
     assert config.local is None
-    assert config.local_folder == folder / "states"
+    assert config.local_directory == folder / "states"
 
 
 def test_the_state_in_s3_leaves_a_folder_here(folder):
     text = GOOD.replace("state: states", "state: s3://zones/prod/lab/")
     config = load(write(folder, text), environ={})
     assert config.state == "s3://zones/prod/lab"
-    assert config.local_folder == folder / ".onebaton"
+    assert config.local_directory == folder / ".onebaton"
     config = load(write(folder, text + "local: here\n"), environ={})
-    assert config.local_folder == folder / "here"
+    assert config.local_directory == folder / "here"
     config = load(write(folder, text), state="mine", environ={})
-    assert config.local_folder == Path(config.state) == Path("mine").absolute()
+    assert config.local_directory == Path(config.state) == Path("mine").absolute()
     config = load(write(folder, GOOD), state="s3://zones", environ={})
-    assert (config.state, config.local_folder) == ("s3://zones", folder / ".onebaton")
+    assert (config.state, config.local_directory) == ("s3://zones", folder / ".onebaton")
 
 
 NO_BUCKET = "must be a folder, or s3://BUCKET/PREFIX with the name of a bucket"

@@ -4,25 +4,25 @@ from dataclasses import replace
 
 import pytest
 from tests.fakes.clock import VirtualClock
+from tests.fakes.desired import desired
 from tests.fakes.planned.seen import PRIOR
 from tests.fakes.planned.zone import zone
 from tests.fakes.reporter import ListReporter
-from tests.fakes.wanted import wanted
 
 from onebaton.cutover.cut import CutOver, CutReport
-from onebaton.model import Health, Prior, PriorPhase, World
+from onebaton.model import CutoverPhase, CutoverRecord, Health, World
 from onebaton.rollout.steps.provision import Seed
 from onebaton.views import StepRow
 
 
-def world(size: int, *, down: int = 0, prior: Prior | None = PRIOR) -> World:
+def world(size: int, *, down: int = 0, last_cutover: CutoverRecord | None = PRIOR) -> World:
     """A new zone of so many servers."""
-    seen = zone(wanted(size), slot="b").observe()
+    seen = zone(desired(size), slot="b").observe()
     members = tuple(
         replace(m, health=Health.UNHEALTHY) if place >= size - down else m
         for place, m in enumerate(seen.members)
     )
-    return replace(seen, members=members, prior=prior)
+    return replace(seen, members=members, last_cutover=last_cutover)
 
 
 def follow(*seen: tuple[float, World]) -> CutReport:
@@ -40,12 +40,15 @@ def taken(step: str, ended_at: float) -> StepRow:
 
 
 def test_a_roll_says_nothing_of_a_cut_over():
-    assert follow((90.0, world(3, prior=None)), (120.0, world(3, prior=None))).notes() == ()
+    assert (
+        follow((90.0, world(3, last_cutover=None)), (120.0, world(3, last_cutover=None))).notes()
+        == ()
+    )
 
 
 def test_time_without_redundancy_ends_with_the_join_of_the_third_server():
     report = follow(
-        (90.0, world(3, prior=None)),
+        (90.0, world(3, last_cutover=None)),
         (104.0, world(1)),
         (115.0, world(2)),
         (126.0, world(3)),
@@ -68,11 +71,11 @@ def test_time_without_redundancy_ends_with_the_join_of_the_third_server():
 
 def test_where_the_outage_went_is_kept_and_what_other_steps_say_is_not():
     said = ListReporter()
-    report = CutReport(VirtualClock(), said, world(3, prior=None))
-    report.seen(world(3, prior=None))
+    report = CutReport(VirtualClock(), said, world(3, last_cutover=None))
+    report.seen(world(3, last_cutover=None))
     report.before(Seed("z-a2", ("z-b1",)))
     report.note("seeded")
-    report.seen(world(3, prior=None))
+    report.seen(world(3, last_cutover=None))
     report.before(CutOver("z-b1", "stand-by"))
     report.warn("vm 7 is in flight")
     report.progress("cutting over: old servers stopped")
@@ -109,7 +112,7 @@ def test_a_small_zone_has_none(size, said):
     assert said in note
 
 
-@pytest.mark.parametrize("phase", [PriorPhase.CUTTING, PriorPhase.FINAL])
+@pytest.mark.parametrize("phase", [CutoverPhase.CUTTING, CutoverPhase.FINAL])
 def test_what_is_not_served_or_is_final_has_no_way_back_to_tell_of(phase):
-    prior = replace(PRIOR, phase=phase)
-    assert follow((104.0, world(3, prior=prior))).notes() == ()
+    last_cutover = replace(PRIOR, phase=phase)
+    assert follow((104.0, world(3, last_cutover=last_cutover))).notes() == ()

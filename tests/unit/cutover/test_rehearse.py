@@ -7,7 +7,7 @@ import pytest
 from onebaton.cutover import rehearse
 from onebaton.cutover.rules import refuse_losses
 from onebaton.node.raft_log import Contents
-from onebaton.rollout.situation import CutWish
+from onebaton.rollout.situation import CutoverOptions
 from onebaton.views import RehearsalView
 
 
@@ -136,7 +136,7 @@ DOUBTED = found(False, "acl differs")
     ],
 )
 def test_the_way_follows_from_what_is_asked_for_and_what_was_proved(wish, view, way, said):
-    chosen, why = rehearse.choose_way(CutWish(way=wish), view)
+    chosen, why = rehearse.choose_way(CutoverOptions(way=wish), view)
     assert chosen == way
     assert said in why
 
@@ -152,6 +152,6 @@ def test_the_way_follows_from_what_is_asked_for_and_what_was_proved(wish, view, 
     ],
 )
 def test_a_way_that_takes_longer_than_is_allowed_is_none(wish, view, allowed_s, way):
-    chosen, why = rehearse.choose_way(CutWish(way=wish, max_outage_s=allowed_s), view)
+    chosen, why = rehearse.choose_way(CutoverOptions(way=wish, max_outage_s=allowed_s), view)
     assert chosen == way
     assert ("are allowed" in why) == (way is None)

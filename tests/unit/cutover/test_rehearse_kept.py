@@ -4,8 +4,8 @@ import json
 from dataclasses import asdict, replace
 
 import pytest
+from tests.fakes.desired import image
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import image
 
 from onebaton.cutover.rehearse import (
     keep_rehearsal,

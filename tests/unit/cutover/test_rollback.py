@@ -3,37 +3,37 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
-from tests.fakes.wanted import wanted
 
 from onebaton.cutover.rollback import (
     NOTHING,
     changed_machines,
-    find_way_back,
+    choose_rollback,
     lost_writes,
     machines_that_stay,
 )
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import Host, PriorPhase, VirtualMachine, World, Written
+from onebaton.model import CutoverPhase, SshTarget, VirtualMachine, World, WritesSinceCut
 
-SOME = Written(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
+SOME = WritesSinceCut(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
 
 
 class Log:
     """The one question that is asked of a stand-by here; ``answer`` may be an error."""
 
-    def __init__(self, answer: Written | UnavailableError = SOME) -> None:
+    def __init__(self, answer: WritesSinceCut | UnavailableError = SOME) -> None:
         self.answer = answer
         self.asked: list[tuple[str, int]] = []
 
-    def written_since(self, host: Host, index: int) -> Written:
+    def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         self.asked.append((host.name, index))
         if isinstance(self.answer, UnavailableError):
             raise self.answer
         return self.answer
 
-    def machines(self, host: Host) -> dict[int, VirtualMachine]:
+    def machines(self, host: SshTarget) -> dict[int, VirtualMachine]:
         if isinstance(self.answer, UnavailableError):
             raise self.answer
         return {7: VirtualMachine("web", "ACTIVE", host.name)}
@@ -54,16 +54,16 @@ def test_where_nobody_leads_the_node_that_took_over_is_asked():
 
 
 def test_before_the_cut_was_known_nothing_can_have_been_written():
-    cutting = replace(PRIOR, phase=PriorPhase.CUTTING, cut_index=None, served_at=None)
+    cutting = replace(PRIOR, phase=CutoverPhase.CUTTING, cut_index=None, served_at=None)
     log = Log()
-    assert lost_writes(replace(OLD, prior=cutting), log) == (NOTHING,)
+    assert lost_writes(replace(OLD, last_cutover=cutting), log) == (NOTHING,)
     assert log.asked == []
 
 
 def test_a_rollback_that_was_begun_was_decided_on_already():
-    begun = replace(PRIOR, phase=PriorPhase.CUTTING)
+    begun = replace(PRIOR, phase=CutoverPhase.CUTTING)
     log = Log()
-    assert "already" in lost_writes(replace(OLD, prior=begun), log)[0]
+    assert "already" in lost_writes(replace(OLD, last_cutover=begun), log)[0]
     assert log.asked == []
 
 
@@ -80,28 +80,28 @@ def test_machines_that_cannot_be_compared_are_said_to_be_unknown():
     assert changed_machines(gone, log) == (f"{unknown}z-b1 is gone",)
     # As long as an old server leads, there is nothing to compare: no database is read.
     for served_at in (None, 102.5):
-        cutting = replace(PRIOR, phase=PriorPhase.CUTTING, served_at=served_at)
-        assert changed_machines(replace(OLD, prior=cutting), log) == ()
+        cutting = replace(PRIOR, phase=CutoverPhase.CUTTING, served_at=served_at)
+        assert changed_machines(replace(OLD, last_cutover=cutting), log) == ()
 
 
 def test_a_rollback_that_was_killed_before_the_new_servers_stopped_is_decided_on_again():
-    world = cut_over(prior=replace(PRIOR, phase=PriorPhase.CUTTING))
+    world = cut_over(last_cutover=replace(PRIOR, phase=CutoverPhase.CUTTING))
     assert "12 log records" in lost_writes(world, Log())[0]
     assert changed_machines(world, Log(UnavailableError("no route"))) != ()
 
 
 def test_a_rollback_that_was_begun_needs_a_majority_of_the_old_servers():
-    world = cut_over(prior=replace(PRIOR, phase=PriorPhase.CUTTING))
+    world = cut_over(last_cutover=replace(PRIOR, phase=CutoverPhase.CUTTING))
 
     def without(*names: str) -> World:
         facts = {name: one for name, one in world.node_facts.items() if name not in names}
         return replace(world, node_facts=facts)
 
-    assert find_way_back(without("z-a3")).servers == PRIOR.zone.servers
+    assert choose_rollback(without("z-a3")).servers == PRIOR.zone.servers
     with pytest.raises(RefusedError, match="2 things stand"):
-        find_way_back(without("z-a2", "z-a3"))
+        choose_rollback(without("z-a2", "z-a3"))
     with pytest.raises(RefusedError, match="one thing stands"):
-        find_way_back(replace(without("z-a3"), prior=PRIOR))
+        choose_rollback(replace(without("z-a3"), last_cutover=PRIOR))
 
 
 def test_a_log_that_was_purged_is_said_to_tell_only_a_part():
@@ -119,12 +119,12 @@ def test_what_will_be_lost_is_counted_by_table():
 
 
 def test_nothing_is_said_to_be_lost_where_nothing_was_written():
-    assert lost_writes(cut_over(), Log(Written(0, None, None, {}))) == (NOTHING,)
+    assert lost_writes(cut_over(), Log(WritesSinceCut(0, None, None, {}))) == (NOTHING,)
 
 
 def test_machines_of_somebody_else_are_said_to_stay():
-    elsewhere = zone(wanted(3), slot=None).observe().zone
-    stay = machines_that_stay(cut_over(prior=replace(PRIOR, zone=elsewhere)))
+    elsewhere = zone(desired(3), slot=None).observe().zone
+    stay = machines_that_stay(cut_over(last_cutover=replace(PRIOR, zone=elsewhere)))
     assert len(stay) == 3
     assert "one-1 (10.0.1.1)" in stay[0]
     assert machines_that_stay(cut_over()) == ()

@@ -3,12 +3,12 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import next_release, wanted
 
-from onebaton.cutover.rollback import GiveUp, Reinstate, plan_finalize, plan_rollback
+from onebaton.cutover.rollback import Finalize, RollBack, plan_finalize, plan_rollback
 from onebaton.errors import RefusedError
-from onebaton.model import NodeState, PriorPhase, Schema
+from onebaton.model import CutoverPhase, NodeState, Schema
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
@@ -20,7 +20,7 @@ def served(size: int = 3, slot: str | None = "a") -> Lab:
 
 
 def _until(lab: Lab, before: str | None = None) -> Lab:
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         if before and plan[0].id.startswith(before):
             return lab
         lab.do(plan[0])
@@ -36,7 +36,7 @@ def refused_back(lab: Lab) -> list[str]:
 
 def refused_final(lab: Lab) -> list[str]:
     with pytest.raises(RefusedError) as refusal:
-        plan_finalize(lab.observe(), lab.wanted.size)
+        plan_finalize(lab.observe(), lab.desired.size)
     return list(refusal.value.details)
 
 
@@ -47,12 +47,12 @@ def test_the_old_generation_is_brought_back():
     lab = served()
     plan = plan_rollback(lab.observe())
     (action,) = plan.steps
-    assert isinstance(action, Reinstate)
+    assert isinstance(action, RollBack)
     assert action.stop == ("z-b1", "z-b2", "z-b3")
     assert [server.name for server in action.servers] == ["z-a1", "z-a2", "z-a3"]
     assert action.id == "reinstate:0,1,2"
     lab.do(action)
-    assert lab.prior is None
+    assert lab.last_cutover is None
     assert (lab.leader, lab.healthy) == (0, 3)
 
 
@@ -69,7 +69,7 @@ def test_nodes_that_vanished_need_no_stopping():
 
 def test_without_a_cut_over_there_is_nothing_to_take_back():
     with pytest.raises(RefusedError, match="no cut-over of the zone 'OpenNebula' to take back"):
-        plan_rollback(zone(wanted(3)).observe())
+        plan_rollback(zone(desired(3)).observe())
 
 
 def test_after_it_is_final_there_is_no_way_back():
@@ -140,7 +140,7 @@ def test_what_was_begun_goes_on_though_old_servers_run_again():
         lab.survive()
     assert lab.named("z-a1").oned
     lab.do(plan_rollback(lab.observe()).steps[0])
-    assert (lab.prior, lab.healthy) == (None, 3)
+    assert (lab.last_cutover, lab.healthy) == (None, 3)
 
 
 # Final
@@ -149,7 +149,7 @@ def test_what_was_begun_goes_on_though_old_servers_run_again():
 def test_finalize_gives_up_and_destroys():
     lab = served()
     plan = plan_finalize(lab.observe(), 3)
-    assert [type(a) for a in plan.steps] == [GiveUp, Destroy]
+    assert [type(a) for a in plan.steps] == [Finalize, Destroy]
     assert [a.id for a in plan.steps] == ["give-up:0,1,2", "destroy:z-a1,z-a2,z-a3"]
     lab.do(plan.steps[0])
     rest = plan_finalize(lab.observe(), 3)
@@ -164,14 +164,14 @@ def test_machines_of_somebody_else_are_not_destroyed():
 
 
 def test_without_a_cut_over_there_is_nothing_to_make_final():
-    assert plan_finalize(zone(wanted(3)).observe(), 3) == Plan()
+    assert plan_finalize(zone(desired(3)).observe(), 3) == Plan()
 
 
 def test_a_cut_over_under_way_is_not_final():
     lab = _until(zone(next_release(3)), before="cut-over")
-    for step in lab.steps(plan_roll(lab.wanted, lab.observe()).steps[0])[:4]:
+    for step in lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[:4]:
         step()
-    assert lab.prior.phase is PriorPhase.CUTTING
+    assert lab.last_cutover.phase is CutoverPhase.CUTTING
     with pytest.raises(RefusedError, match="a cut-over is under way"):
         plan_finalize(lab.observe(), 3)
 
@@ -199,7 +199,7 @@ def test_old_nodes_are_seen_put_away_before_they_are_destroyed(how):
     for name, value in how.items():
         setattr(lab.named("z-a3"), name, value)
     assert refused_final(lab)[0].startswith("the old node z-a3 is not seen stopped and masked")
-    lab.prior = replace(lab.prior, phase=PriorPhase.FINAL)
+    lab.last_cutover = replace(lab.last_cutover, phase=CutoverPhase.FINAL)
     assert refused_final(lab)
 
 
@@ -225,7 +225,7 @@ def test_nodes_that_came_to_the_old_places_later_are_not_destroyed():
     lab = served()
     for action in plan_finalize(lab.observe(), 3).steps:
         lab.do(action)
-    lab.wanted = replace(lab.wanted, image=replace(lab.wanted.image, digest="sha256:newer"))
+    lab.desired = replace(lab.desired, image=replace(lab.desired.image, digest="sha256:newer"))
     _until(lab, before="seed")
     assert plan_finalize(lab.observe(), 3) == Plan(), "fresh nodes, no members yet"
     _until(lab, before="join")

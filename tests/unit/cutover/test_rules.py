@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import SCHEMA, desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import SCHEMA, image, next_release, wanted
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.rollback import plan_finalize, plan_rollback
 from onebaton.errors import RefusedError
-from onebaton.model import AheadStage, NodeState, PriorPhase
+from onebaton.model import CutoverPhase, NodeState, PremigrationStage
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.hand_over import HandOver
@@ -23,29 +23,29 @@ ENOUGH = 200
 
 
 def plan_of(lab: Lab) -> Plan:
-    return plan_roll(lab.wanted, lab.observe())
+    return plan_roll(lab.desired, lab.observe())
 
 
 def assert_cut_over(lab: Lab) -> None:
     """The zone is the wanted generation; the old one is there, stopped and masked."""
-    assert lab.prior is not None
-    assert lab.prior.phase is PriorPhase.SERVED
-    assert len(lab.servers) == lab.wanted.size
+    assert lab.last_cutover is not None
+    assert lab.last_cutover.phase is CutoverPhase.SERVED
+    assert len(lab.servers) == lab.desired.size
     for server in lab.servers:
         machine = lab.machines[server.address]
         assert machine.spec is not None
-        assert machine.spec.image_digest == lab.wanted.image.digest
-        assert machine.schema == lab.wanted.image.schema
+        assert machine.spec.image_digest == lab.desired.image.digest
+        assert machine.schema == lab.desired.image.schema
         assert machine.stage is None
-        assert machine.election_timeout_ms == lab.wanted.oned.election_timeout_ms
+        assert machine.election_timeout_ms == lab.desired.oned.election_timeout_ms
         assert machine.vip == (server.id == lab.leader)
         others = lab.listed - {server.known_as}
         assert server.id == lab.leader or others <= machine.known
         assert lab.caught_up(server)
-    for server in lab.prior.zone.servers:
+    for server in lab.last_cutover.zone.servers:
         machine = lab.machines[server.address]
         assert (machine.oned, machine.masked, machine.vip) == (False, True, False)
-        assert machine.schema == lab.prior.schema
+        assert machine.schema == lab.last_cutover.schema
 
 
 # What a plan looks like
@@ -160,7 +160,7 @@ def test_a_copy_that_was_not_finished_is_prepared_again():
     lab = zone(next_release(3))
     carry_out(lab, until="prepare")
     lab.steps(plan_of(lab).steps[0])[0]()
-    assert lab.named("z-b1").stage is AheadStage.WARM
+    assert lab.named("z-b1").stage is PremigrationStage.WARM
     assert ids(plan_of(lab))[0] == "prepare:z-b1,z-b2,z-b3"
 
 
@@ -195,7 +195,7 @@ def test_a_held_node_that_vanished_is_made_anew_and_another_is_not_held_beside_i
 def test_copies_migrated_ahead_are_of_no_use_for_the_plain_way():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
-    lab.wanted = next_release(3, way="plain")
+    lab.desired = next_release(3, way="plain")
     assert ids(plan_of(lab))[:2] == ["seed:z-b1", "cut-over:z-b1"]
     carry_out(lab)
     assert_cut_over(lab)
@@ -212,7 +212,7 @@ def test_a_released_node_outside_of_a_cut_over_is_a_stray():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     assert lab.observe().node_facts["z-b1"].oned_active, "held, and no stray"
-    lab.named("z-b1").stage = AheadStage.RELEASED
+    lab.named("z-b1").stage = PremigrationStage.RELEASED
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     assert "oned runs on z-b1, which is not in the zone" in refusal.value.details[0]
@@ -221,7 +221,7 @@ def test_a_released_node_outside_of_a_cut_over_is_a_stray():
 def test_prepared_nodes_of_an_image_that_is_not_wanted_any_more_are_left_over():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
-    lab.wanted = wanted(3, of=image("6.10.5"))
+    lab.desired = desired(3, of=image("6.10.5"))
     assert ids(plan_of(lab))[:2] == ["destroy:z-b1,z-b2,z-b3", "provision:z-b1,z-b2,z-b3"]
 
 
@@ -242,7 +242,7 @@ def test_a_copy_that_lacks_records_of_the_old_zone_is_seeded_from_the_new_one():
     "left",
     [
         {"index": 10, "stage": None},  # settled, and not complete
-        {"stage": AheadStage.MIGRATED},  # complete, and not settled
+        {"stage": PremigrationStage.MIGRATED},  # complete, and not settled
         {"schema": SCHEMA, "stage": None},  # the old schema, which the new oned refuses
     ],
 )
@@ -250,7 +250,7 @@ def test_only_a_whole_copy_joins_after_the_cut(left):
     lab = zone(next_release(3))
     carry_out(lab, until="join:z-b2")
     machine = lab.named("z-b3")
-    machine.warm = lab.prior.cut_index
+    machine.warm = lab.last_cutover.cut_index
     for name, value in left.items():
         setattr(machine, name, value)
     assert ids(plan_of(lab))[0] == "seed:z-b3"
@@ -263,8 +263,8 @@ def test_a_node_that_was_let_lead_once_is_not_held_again():
     """A cut-over was taken back by itself; the node was stopped, and its copy may be ahead."""
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
-    lab.named("z-b1").stage = AheadStage.RELEASED
-    lab.named("z-b1").put_away()
+    lab.named("z-b1").stage = PremigrationStage.RELEASED
+    lab.named("z-b1").is_stopped_and_masked()
     assert ids(plan_of(lab))[:3] == ["seed:z-b1", "prepare:z-b1", "hold:z-b1"]
 
 
@@ -290,7 +290,7 @@ def begun(lab: Lab, steps: int) -> Lab:
 @pytest.mark.parametrize("steps", range(1, 10))
 def test_a_cut_that_was_begun_is_the_one_thing_to_do(way, steps):
     lab = begun(zone(next_release(3, way=way)), steps)
-    assert lab.prior.phase is PriorPhase.CUTTING
+    assert lab.last_cutover.phase is CutoverPhase.CUTTING
     plan = plan_of(lab)
     assert isinstance(plan.steps[0], CutOver)
     assert (plan.steps[0].node, plan.steps[0].way) == ("z-b1", way)
@@ -300,20 +300,20 @@ def test_a_cut_that_was_begun_is_the_one_thing_to_do(way, steps):
 
 def test_a_begun_cut_goes_on_the_way_it_was_begun():
     lab = begun(zone(next_release(3)), 3)
-    lab.wanted = next_release(3, way="plain")
+    lab.desired = next_release(3, way="plain")
     assert plan_of(lab).steps[0].way == "stand-by"
 
 
 def test_a_begun_cut_asks_for_no_rehearsal_and_no_health():
     lab = begun(zone(next_release(3)), 5)
-    lab.wanted = replace(lab.wanted, cut=replace(lab.wanted.cut, rehearsal=None))
+    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, rehearsal=None))
     lab.named("z-a3").ssh = False
     assert plan_of(lab).steps[0].id == "cut-over:z-b1"
 
 
 def test_a_begun_cut_to_another_image_is_refused():
     lab = begun(zone(next_release(3)), 3)
-    lab.wanted = wanted(3, of=image("6.10.5"))
+    lab.desired = desired(3, of=image("6.10.5"))
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     assert "a cut-over to another image is under way" in refusal.value.details[0]
@@ -380,7 +380,7 @@ def test_a_second_server_that_was_listed_and_does_not_run_is_removed_before_all_
 
 
 def test_a_zone_of_two_that_was_never_cut_over_is_refused_as_ever():
-    lab = zone(wanted(2), version="6.10.5")
+    lab = zone(desired(2), version="6.10.5")
     lab.named("z-a2").oned = False
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
@@ -393,7 +393,7 @@ def test_a_zone_of_two_that_was_never_cut_over_is_refused_as_ever():
 def test_a_roll_that_needs_the_kept_places_is_refused():
     lab = zone(next_release(3))
     carry_out(lab)
-    lab.wanted = replace(lab.wanted, image=image("7.0.3", schema=lab.wanted.image.schema))
+    lab.desired = replace(lab.desired, image=image("7.0.3", schema=lab.desired.image.schema))
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     assert [d.split(":")[0] for d in refusal.value.details] == [
@@ -408,7 +408,7 @@ def test_a_roll_that_needs_the_kept_places_is_refused():
 def test_going_back_by_a_rollout_is_refused():
     lab = zone(next_release(3))
     carry_out(lab)
-    lab.wanted = wanted(3, of=image("6.10.0"))
+    lab.desired = desired(3, of=image("6.10.0"))
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     found = [d.split(":")[0] for d in refusal.value.details]
@@ -420,7 +420,7 @@ def test_going_back_by_a_rollout_is_refused():
 def test_a_kept_server_that_runs_is_found(slot):
     lab = zone(next_release(3), slot=slot)
     carry_out(lab)
-    name = lab.prior.zone.servers[1].name
+    name = lab.last_cutover.zone.servers[1].name
     lab.named(name).oned = True
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
@@ -497,15 +497,15 @@ def test_from_any_point_of_a_cut_over_the_old_generation_comes_back(lab, actions
             for step in lab.steps(plan_of(lab).steps[0])[:steps]:
                 step()
                 lab.survive()
-    if lab.prior is None:
+    if lab.last_cutover is None:
         return
     # Once broken off on the way back, and begun again.
     for step in lab.steps(plan_rollback(lab.observe()).steps[0])[:again]:
         step()
         lab.survive()
-    if lab.prior is not None:
+    if lab.last_cutover is not None:
         lab.do(plan_rollback(lab.observe()).steps[0])
-    assert lab.prior is None
+    assert lab.last_cutover is None
     assert {server.name for server in lab.servers} == names
     assert lab.healthy == len(names)
     assert not [m.name for m in lab.machines.values() if m.oned and m.name not in names]
@@ -518,13 +518,13 @@ def test_from_any_point_of_a_cut_over_the_old_generation_comes_back(lab, actions
 @given(labs)
 def test_after_a_cut_over_is_final_the_old_generation_is_gone_and_a_roll_goes_on(lab):
     carry_out(lab)
-    plan = plan_finalize(lab.observe(), lab.wanted.size)
+    plan = plan_finalize(lab.observe(), lab.desired.size)
     while plan.steps:
         lab.do(plan.steps[0])
-        rest = plan_finalize(lab.observe(), lab.wanted.size)
+        rest = plan_finalize(lab.observe(), lab.desired.size)
         assert rest.rest_of(plan)
         plan = rest
-    assert lab.prior.phase is PriorPhase.FINAL
+    assert lab.last_cutover.phase is CutoverPhase.FINAL
     assert plan_of(lab) == Plan()
     own = [m for m in lab.machines.values() if m.spec is not None]
-    assert len(own) == lab.wanted.size
+    assert len(own) == lab.desired.size

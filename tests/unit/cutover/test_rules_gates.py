@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import NEXT_SCHEMA, desired, image, lost, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import NEXT_SCHEMA, image, lost, next_release, wanted
 
 from onebaton.cutover.rules import duration
 from onebaton.errors import RefusedError
@@ -14,7 +14,7 @@ from onebaton.planner import plan_roll
 
 def reasons(lab: Lab) -> list[str]:
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     return list(refusal.value.details)
 
 
@@ -29,7 +29,7 @@ def lab_of(*losses, way="auto", accepted=frozenset(), max_outage_s=900.0, **rehe
 
 
 def passes(lab: Lab) -> bool:
-    return bool(plan_roll(lab.wanted, lab.observe()).steps)
+    return bool(plan_roll(lab.desired, lab.observe()).steps)
 
 
 def test_a_rehearsed_change_passes():
@@ -94,7 +94,7 @@ def test_a_database_that_is_newer_than_the_image_of_the_same_version():
     lab = lab_of()
     old = Schema("5.0.0", "5.0.0")
     rebuilt = replace(image("6.10.0", schema=old), digest="sha256:rebuilt")
-    lab.wanted = replace(lab.wanted, image=rebuilt)
+    lab.desired = replace(lab.desired, image=rebuilt)
     found = reasons(lab)
     assert found[0].startswith(
         "the zone's database is newer than the wanted image: its schema is 6.10.0, the image "
@@ -103,7 +103,7 @@ def test_a_database_that_is_newer_than_the_image_of_the_same_version():
 
 
 def test_an_image_that_is_older_than_the_zone_is_named_once():
-    lab = zone(wanted(3, of=image("6.4.0", schema=Schema("6.4.0", "6.4.0"))))
+    lab = zone(desired(3, of=image("6.4.0", schema=Schema("6.4.0", "6.4.0"))))
     found = [reason.split(":")[0] for reason in reasons(lab)]
     assert found == [
         "the wanted image is older than the zone",
@@ -131,13 +131,13 @@ def test_the_ordinary_gates_of_health_count():
 
 def test_a_server_put_away_by_somebody_is_not_taken_for_a_step_of_ours():
     lab = zone(next_release(2, "one-by-one"), 3)
-    lab.named("z-a2").put_away()
+    lab.named("z-a2").is_stopped_and_masked()
     assert "server 1 (z-a2) is unhealthy" in only_reason(lab)
 
 
 def test_steering_is_no_matter_of_a_cut_over():
     lab = lab_of()
-    lab.wanted = replace(lab.wanted, steered_timeout_ms=5000)
+    lab.desired = replace(lab.desired, steered_timeout_ms=5000)
     assert passes(lab)
 
 
@@ -168,17 +168,17 @@ def test_the_log_goes_on_while_copies_are_migrated():
         "the leader may delete records that the copies still need while they are migrated: "
         "100.0 records/s for 3660 s"
     )
-    lab.wanted = replace(lab.wanted, cut=replace(lab.wanted.cut, way="plain"))
+    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, way="plain"))
     assert passes(lab)
 
 
 def test_another_cut_over_before_the_last_one_is_final():
     lab = lab_of()
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     later = Schema("7.2.0", "7.2.0")
     goal = next_release(3, from_schema="7.0.0", to_schema="7.2.0", image_digest="sha256:7.2.0")
-    lab.wanted = replace(goal, image=image("7.2.0", schema=later))
+    lab.desired = replace(goal, image=image("7.2.0", schema=later))
     assert only_reason(lab) == (
         "the generation that the last cut-over left is still kept: z-a1, z-a2, z-a3.\n"
         "→ Make the cut-over final (`onebaton finalize`), or take it back (`onebaton rollback`)."
@@ -186,7 +186,7 @@ def test_another_cut_over_before_the_last_one_is_final():
 
 
 def test_the_same_schema_asks_for_no_rehearsal():
-    lab = zone(wanted(3, of=image("7.0.5", schema=NEXT_SCHEMA)), version="7.0.2")
+    lab = zone(desired(3, of=image("7.0.5", schema=NEXT_SCHEMA)), version="7.0.2")
     for machine in lab.machines.values():
         machine.schema = NEXT_SCHEMA
     assert passes(lab)

@@ -6,10 +6,10 @@ from onebaton import shell
 from onebaton.cutover import standby
 from onebaton.cutover.new_nodes import body_of
 from onebaton.errors import StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.zone.api import FailedCallError
 
-NODE = Host("n4", "10.0.0.14")
+NODE = SshTarget("n4", "10.0.0.14")
 CONF = """FEDERATION = [ MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = 4, MASTER_ONED = "" ]
 RAFT = [ ELECTION_TIMEOUT_MS = 1000 ]
 RAFT_LEADER_HOOK = [ COMMAND = "raft/vip.sh", ARGUMENTS = "leader eth0 10.0.0.100/24" ]

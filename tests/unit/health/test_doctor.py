@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, next_release
 from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import next_release, wanted
 
-from onebaton.health.check import Case
+from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
-from onebaton.health.doctor import in_the_way, spared
+from onebaton.health.doctor import find_blockers, without_busy_members
 from onebaton.model import Examination, Transients, Unknown
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import Finding
@@ -25,23 +25,23 @@ def looked_at(lab: Lab, **others: Examination) -> Checkup:
 
 
 def found(lab: Lab, checkup: Checkup) -> tuple[Finding, ...]:
-    plan_roll(lab.wanted, lab.observe())  # it is not refused
-    seen = spared(lab.wanted, lab.observe())
+    plan_roll(lab.desired, lab.observe())  # it is not refused
+    seen = without_busy_members(lab.desired, lab.observe())
     return (
-        in_the_way(Case(Situation(lab.wanted, seen), checkup, VIP.address, HOOK))
+        find_blockers(DoctorInputs(Situation(lab.desired, seen), checkup, VIP.address, HOOK))
         if seen is not None
         else ()
     )
 
 
-@pytest.mark.parametrize("goal", [wanted(3), next_release(3)])
+@pytest.mark.parametrize("goal", [desired(3), next_release(3)])
 def test_a_sound_zone_is_rolled_and_cut_over(goal):
     lab = zone(goal)
     assert found(lab, looked_at(lab)) == ()
 
 
 def test_what_no_gate_asks_stands_in_the_way():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     hookless = replace(sound(), may_change_addresses=False)
     (finding,) = found(lab, looked_at(lab, **{"z-a2": hookless}))
     assert "z-a2" in finding.what
@@ -49,14 +49,14 @@ def test_what_no_gate_asks_stands_in_the_way():
 
 
 def test_a_term_that_rises_stands_in_the_way():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     checkup = looked_at(lab)
     readings = {i: Reading(lab.term + 4, r.servers, "6.10.0") for i, r in checkup.readings.items()}
     assert "the term changed" in found(lab, replace(checkup, readings=readings))[0].what
 
 
 def test_a_warning_does_not_and_what_cannot_be_told_does():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     assert found(lab, looked_at(lab, **{"z-a2": replace(sound(), has_arping=False)})) == ()
     told = found(lab, looked_at(lab, **{"z-a3": "no answer"}))
     assert told
@@ -65,10 +65,10 @@ def test_a_warning_does_not_and_what_cannot_be_told_does():
 
 def test_a_member_that_a_step_was_busy_with_is_that_steps():
     """It was listed, then its machine went down."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    join = plan_roll(lab.wanted, lab.observe()).steps[0]
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    join = plan_roll(lab.desired, lab.observe()).steps[0]
     for step in lab.steps(join)[:-1]:
         step()
     lab.named("z-b2").oned = False
@@ -81,13 +81,13 @@ def test_a_member_that_a_step_was_busy_with_is_that_steps():
 
 @pytest.mark.parametrize(
     "goal",
-    [wanted(3), wanted(3, "one-by-one"), next_release(3), next_release(3, way="plain")],
+    [desired(3), desired(3, "one-by-one"), next_release(3), next_release(3, way="plain")],
     ids=["surge", "one-by-one", "stand-by", "plain"],
 )
 def test_nothing_that_a_rollout_passes_through_stands_in_its_way(goal):
     trunk = zone(goal)
     looks = 0
-    while planned := plan_roll(trunk.wanted, trunk.observe()).steps:
+    while planned := plan_roll(trunk.desired, trunk.observe()).steps:
         for carried_out in range(len(trunk.steps(planned[0]))):
             lab = trunk.copy()
             for step in lab.steps(planned[0])[:carried_out]:
@@ -101,8 +101,8 @@ def test_nothing_that_a_rollout_passes_through_stands_in_its_way(goal):
 
 
 def test_a_hand_over_that_was_begun_waits_for_no_doctor():
-    lab = zone(wanted(3))
-    while not (action := plan_roll(lab.wanted, lab.observe()).steps[0]).id.startswith("hand"):
+    lab = zone(desired(3))
+    while not (action := plan_roll(lab.desired, lab.observe()).steps[0]).id.startswith("hand"):
         lab.do(action)
     lab.steps(action)[0]()
-    assert spared(lab.wanted, lab.observe()) is None
+    assert without_busy_members(lab.desired, lab.observe()) is None

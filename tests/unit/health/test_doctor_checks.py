@@ -4,13 +4,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import pytest
+from tests.fakes.desired import desired, image
 from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
-from tests.fakes.wanted import image, wanted
 
-from onebaton.health.check import Case, Diagnosis, Verdict
+from onebaton.health.check import Diagnosis, DoctorInputs, Verdict
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import CHECKS, diagnose
 from onebaton.model import (
@@ -28,8 +28,8 @@ from onebaton.model import (
 )
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import GATES
-from onebaton.rollout.progress import AT_REST, UnderWay
-from onebaton.rollout.situation import Condemned, Situation
+from onebaton.rollout.progress import AT_REST, PendingChanges
+from onebaton.rollout.situation import Replacement, Situation
 from onebaton.rollout.steps.join import Join
 
 NOTHING_IN_FLIGHT = Transients((), 12, complete=True)
@@ -44,7 +44,7 @@ class Patient(SeenZone):
     readings: dict[int, Reading]
     transients: Transients | None = NOTHING_IN_FLIGHT
     baked: bool = True
-    under_way: UnderWay = AT_REST
+    under_way: PendingChanges = AT_REST
     changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
 
@@ -66,12 +66,14 @@ class Patient(SeenZone):
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
-        situation = Situation(self.lab.wanted, self.world)
-        return diagnose(Case(situation, checkup, VIP.address, HOOK, self.baked, self.under_way))
+        situation = Situation(self.lab.desired, self.world)
+        return diagnose(
+            DoctorInputs(situation, checkup, VIP.address, HOOK, self.baked, self.under_way)
+        )
 
 
 def healthy() -> Patient:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     return Patient(
         lab,
         {f"z-a{place}": sound() for place in (1, 2, 3)},
@@ -132,9 +134,9 @@ def forwards_nothing(p: Patient) -> None:
     p.readings[1] = Reading(p.lab.term, (0, 1, 2), None)
 
 
-def changed(misfit: str) -> Callable[[Patient], None]:
+def changed(conflict: str) -> Callable[[Patient], None]:
     def change(p: Patient) -> None:
-        p.changes = (ConfigChange("/etc/one/auth/ldap_auth.conf", "changed", misfit),)
+        p.changes = (ConfigChange("/etc/one/auth/ldap_auth.conf", "changed", conflict),)
 
     return change
 
@@ -197,41 +199,41 @@ def no_image(p: Patient) -> None:
 
 
 def other_schema_wanted(p: Patient) -> None:
-    p.lab.wanted = wanted(of=image("7.0.2", schema=Schema("7.0.0", "7.0.0")))
+    p.lab.desired = desired(of=image("7.0.2", schema=Schema("7.0.0", "7.0.0")))
 
 
 def older_wanted(p: Patient) -> None:
-    p.lab.wanted = wanted(of=image("6.8.0"))
+    p.lab.desired = desired(of=image("6.8.0"))
 
 
 def revoked(p: Patient) -> None:
-    p.lab.wanted = replace(p.lab.wanted, revoked="its kernel has a hole")
+    p.lab.desired = replace(p.lab.desired, revoked="its kernel has a hole")
 
 
 def no_place(p: Patient) -> None:
-    p.lab.wanted = replace(
-        p.lab.wanted, slots={"a": p.lab.wanted.slots["a"], "b": ("10.0.0.21", "10.0.0.22")}
+    p.lab.desired = replace(
+        p.lab.desired, slots={"a": p.lab.desired.slots["a"], "b": ("10.0.0.21", "10.0.0.22")}
     )
 
 
 def two_servers(p: Patient) -> None:
-    p.lab = zone(replace(p.lab.wanted, size=1))
+    p.lab = zone(replace(p.lab.desired, size=1))
 
 
 def too_few_servers(p: Patient) -> None:
-    p.lab.wanted = replace(p.lab.wanted, size=5)
+    p.lab.desired = replace(p.lab.desired, size=5)
 
 
 def a_run(p: Patient) -> None:
-    p.under_way = UnderWay(run="`onebaton bake` since noon")
+    p.under_way = PendingChanges(run="`onebaton bake` since noon")
 
 
 def a_replacement(p: Patient) -> None:
-    p.under_way = UnderWay(condemned=Condemned("z-a2", "10.0.0.12", "i", "sha256:6.10.0"))
+    p.under_way = PendingChanges(replacement=Replacement("z-a2", "10.0.0.12", "i", "sha256:6.10.0"))
 
 
 def hopeless_seed(p: Patient) -> None:
-    spec = p.lab.wanted.specs("b")[0]
+    spec = p.lab.desired.specs("b")[0]
     p.lab.machines[spec.address] = Machine(
         spec.name, spec.address, "6.10.5", spec, oned=True, index=-300_000, secret="secrets"
     )
@@ -295,7 +297,7 @@ def no_hook(p: Patient) -> None:
 
 
 def steered_too_low(p: Patient) -> None:
-    p.lab.wanted = wanted(steered_timeout_ms=500)
+    p.lab.desired = desired(steered_timeout_ms=500)
 
 
 def fast_writes(p: Patient) -> None:
@@ -454,7 +456,7 @@ def test_whatever_shuts_a_gate_is_found_by_the_doctor():
     for _, break_it, _, _ in CASES:
         patient = healthy()
         break_it(patient)
-        situation = Situation(patient.lab.wanted, patient.world)
+        situation = Situation(patient.lab.desired, patient.world)
         found = {d.what for d in patient.diagnose() if d.blocks}
         for gate in GATES:
             for finding in gate(situation):
@@ -472,7 +474,7 @@ def test_a_server_that_came_while_the_term_was_watched_is_no_other_view():
 def test_what_an_interrupted_join_leaves_behind_blocks_nothing():
     patient = healthy()
     lab = patient.lab
-    while not isinstance(step := plan_roll(lab.wanted, lab.observe()).steps[0], Join):
+    while not isinstance(step := plan_roll(lab.desired, lab.observe()).steps[0], Join):
         lab.do(step)
     for small in lab.steps(step)[:-1]:
         small()
@@ -481,7 +483,7 @@ def test_what_an_interrupted_join_leaves_behind_blocks_nothing():
     assert not lab.runs(lab.servers[3])
     patient.machines["z-b1"] = sound()
     patient.readings = {n: Reading(lab.term, (0, 1, 2, 3), "6.10.0") for n in (0, 1, 2)}
-    assert plan_roll(lab.wanted, lab.observe()).steps[0].id == step.id
+    assert plan_roll(lab.desired, lab.observe()).steps[0].id == step.id
     assert [d for d in patient.diagnose() if d.blocks] == []
 
 

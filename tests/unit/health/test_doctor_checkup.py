@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 from tests.fakes.clock import VirtualClock
+from tests.fakes.desired import desired
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.simulated.tool import Tool, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.health.checkup import Reading, check_up
+from onebaton.health.checkup import Reading, collect_checkup
 from onebaton.model import Transient, Unknown
 from onebaton.node import facts
 from onebaton.zone.api import image_state, vm_state
@@ -199,8 +199,8 @@ def test_states_of_images():
 
 def living():
     """A zone of three as observed, and its machines."""
-    cluster = running_zone(wanted(3))
-    world = Tool(cluster, wanted(3)).observe()
+    cluster = running_zone(desired(3))
+    world = Tool(cluster, desired(3)).observe()
     cluster.api.calls.clear()
     return replace(world, read_at=None), cluster
 
@@ -212,7 +212,7 @@ def test_a_checkup_asks_every_machine_once_and_every_server_again_after_the_wind
     cluster.kill("z-a3")
     cluster.operations[Transient("VM", 4, "v", "BOOT")] = float("inf")
 
-    seen = check_up(cluster.api, examiner.examine, world, clock=clock, window_s=6.0)
+    seen = collect_checkup(cluster.api, examiner.examine, world, clock=clock, window_s=6.0)
 
     assert examiner.calls == [("z-a1", "z-a2", "z-a3")]
     assert seen.examinations["z-a1"] == sound()
@@ -228,14 +228,16 @@ def test_the_window_begins_when_the_servers_were_asked_first():
     clock = VirtualClock()
     world = replace(world, read_at=clock.monotonic() - 1.5)
     begin = clock.monotonic()
-    seen = check_up(cluster.api, FakeExaminer({}).examine, world, clock=clock, window_s=2.0)
+    seen = collect_checkup(cluster.api, FakeExaminer({}).examine, world, clock=clock, window_s=2.0)
     assert (seen.window_s, clock.monotonic() - begin) == (2.0, 0.5)
 
 
 def test_a_checkup_changes_nothing():
     world, cluster = living()
     before = cluster.leader.last
-    check_up(cluster.api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0)
+    collect_checkup(
+        cluster.api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0
+    )
     assert {method for method, _ in cluster.api.calls} == {
         "raft_status",
         "zone",
@@ -248,7 +250,7 @@ def test_a_checkup_changes_nothing():
 def test_a_leader_that_does_not_list_its_pools_leaves_them_unknown():
     world, cluster = living()
     cluster.kill("z-a1")
-    seen = check_up(
+    seen = collect_checkup(
         cluster.api, FakeExaminer({}).examine, world, clock=VirtualClock(), window_s=0.0
     )
     assert seen.transients is None

@@ -4,20 +4,28 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 from tests.fakes.configurations import VIP, FakeConfigurations, as_written, decided
+from tests.fakes.desired import ELSEWHERE, desired, image, next_release
 from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.cluster import SimulatedCluster, quiet_zone
-from tests.fakes.wanted import ELSEWHERE, image, next_release, wanted
 
 from onebaton.cutover.cut import CutOver
 from onebaton.errors import RefusedError
-from onebaton.health.drift import Drift, Sight, drift_view, look_closer
-from onebaton.model import Health, NodeState, Prior, PriorPhase, RaftState, Schema, Unknown
-from onebaton.node.facts import Configured
+from onebaton.health.drift import Drift, DriftInputs, collect_drift_inputs, drift_view
+from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
+    Health,
+    NodeState,
+    RaftState,
+    Schema,
+    Unknown,
+)
+from onebaton.node.facts import NodeConfiguration
 from onebaton.planner import plan_roll
-from onebaton.rollout.progress import AT_REST, UnderWay, goal_of
-from onebaton.rollout.situation import Condemned, Wanted
+from onebaton.rollout.progress import AT_REST, PendingChanges, goal_of
+from onebaton.rollout.situation import DesiredState, Replacement
 from onebaton.rollout.steps.provision import Destroy, Provision
 
 OLD = image("6.10.0")
@@ -27,8 +35,8 @@ OLD = image("6.10.0")
 class Place(SeenZone):
     """A zone on the image that is wanted: z-a1 (server 0) leads, z-a2 and z-a3 follow."""
 
-    goal: Wanted
-    machines: dict[str, Configured | Unknown]
+    goal: DesiredState
+    machines: dict[str, NodeConfiguration | Unknown]
     unbaked: str = ""
     channel: str | None = None
     revoked: dict[str, str] = field(default_factory=dict)
@@ -48,8 +56,8 @@ class Place(SeenZone):
     def drift(self) -> tuple[Drift, ...]:
         """What is told."""
         world = self.world
-        sight = Sight(
-            wanted=self.goal,
+        sight = DriftInputs(
+            desired=self.goal,
             world=world,
             vip=VIP,
             monitored_at=VIP.address,
@@ -64,8 +72,8 @@ class Place(SeenZone):
         return drift_view(sight, 5.0, AT_REST).rows
 
 
-def at_rest(goal: Wanted | None = None) -> Place:
-    goal = goal or wanted(3, of=OLD)
+def at_rest(goal: DesiredState | None = None) -> Place:
+    goal = goal or desired(3, of=OLD)
     machines = {f"z-a{n + 1}": as_written(n) for n in range(goal.size)}
     return Place(zone(goal), goal, dict(machines))
 
@@ -84,7 +92,7 @@ def no_leader(p: Place) -> None:
 
 
 def too_few(p: Place) -> None:
-    p.goal = wanted(5, of=OLD)
+    p.goal = desired(5, of=OLD)
 
 
 def somebody_elses(p: Place) -> None:
@@ -104,7 +112,7 @@ def down(p: Place) -> None:
 
 
 def is_parked(p: Place) -> None:
-    p.lab.named("z-a2").put_away()
+    p.lab.named("z-a2").is_stopped_and_masked()
     p.lab.named("z-a2").parked_at = 1.0
 
 
@@ -145,11 +153,11 @@ def revoked(p: Place) -> None:
 
 
 def newer_image(p: Place) -> None:
-    p.goal = wanted(3)
+    p.goal = desired(3)
 
 
 def promoted(p: Place) -> None:
-    p.goal, p.channel = wanted(3), "production"
+    p.goal, p.channel = desired(3), "production"
 
 
 def terraform(p: Place) -> None:
@@ -250,9 +258,9 @@ KINDS = [
     ("disturb", "area", "place", "expected", "found"), KINDS, ids=[k[0].__name__ for k in KINDS]
 )
 def test_each_kind_is_told_with_its_place_and_the_way_back(disturb, area, place, expected, found):
-    site = at_rest()
-    disturb(site)
-    told = site.drift()
+    ctx = at_rest()
+    disturb(ctx)
+    told = ctx.drift()
     one = next(d for d in told if (d.area, d.place) == (area, place))
     assert expected in one.expected
     assert found in one.found
@@ -268,23 +276,23 @@ def test_each_kind_is_told_with_its_place_and_the_way_back(disturb, area, place,
     ],
 )
 def test_one_thing_is_told_once(disturb):
-    site = at_rest()
-    disturb(site)
-    assert len(site.drift()) == 1
+    ctx = at_rest()
+    disturb(ctx)
+    assert len(ctx.drift()) == 1
 
 
 def test_a_newer_image_of_the_same_release_may_wait_unless_a_channel_has_it():
-    site = at_rest()
-    site.goal = replace(site.goal, image=replace(site.goal.image, digest="sha256:baked-again"))
-    assert site.drift() == ()
-    site.channel = "production"
-    assert {one.area for one in site.drift()} == {"images"}
+    ctx = at_rest()
+    ctx.goal = replace(ctx.goal, image=replace(ctx.goal.image, digest="sha256:baked-again"))
+    assert ctx.drift() == ()
+    ctx.channel = "production"
+    assert {one.area for one in ctx.drift()} == {"images"}
 
 
 def test_a_zone_that_is_too_small_lacks_its_nodes_as_well():
-    site = at_rest()
-    too_few(site)
-    assert [(d.area, d.place) for d in site.drift()] == [
+    ctx = at_rest()
+    too_few(ctx)
+    assert [(d.area, d.place) for d in ctx.drift()] == [
         ("members", "zone z"),
         ("nodes", "z-a4"),
         ("nodes", "z-a5"),
@@ -292,77 +300,77 @@ def test_a_zone_that_is_too_small_lacks_its_nodes_as_well():
 
 
 def test_a_parked_server_comes_back_by_unpark():
-    site = at_rest()
-    is_parked(site)
-    assert "onebaton unpark z-a2" in site.drift()[0].way_back
+    ctx = at_rest()
+    is_parked(ctx)
+    assert "onebaton unpark z-a2" in ctx.drift()[0].way_back
 
 
 def test_a_zone_of_somebody_else_is_told_of_its_servers_alone():
-    goal = wanted(3, of=OLD)
+    goal = desired(3, of=OLD)
     lab = zone(goal, slot=None)
-    site = Place(lab, goal, {})
-    assert {m.server.address for m in site.world.members} == set(ELSEWHERE[:3])
-    told = site.drift()
+    ctx = Place(lab, goal, {})
+    assert {m.server.address for m in ctx.world.members} == set(ELSEWHERE[:3])
+    told = ctx.drift()
     assert [d.area for d in told] == ["members"] * 3 + ["nodes"] * 3
 
 
 def test_files_without_the_images_own_are_compared_between_machines():
-    site = at_rest()
+    ctx = at_rest()
     for name in ("z-a1", "z-a2", "z-a3"):
-        site.files(name, packaged=())
-    assert site.drift() == ()
-    changed(site)
-    (one,) = site.drift()
+        ctx.files(name, packaged=())
+    assert ctx.drift() == ()
+    changed(ctx)
+    (one,) = ctx.drift()
     assert (one.place, one.expected) == ("z-a2:/etc/one/oned.conf", "the same LOG as on z-a1, z-a3")
 
 
 def test_where_nobody_can_say_who_is_right_all_are_named():
-    site = at_rest()
-    remotes(site)
-    del site.machines["z-a3"]
-    (one,) = site.drift()
+    ctx = at_rest()
+    remotes(ctx)
+    del ctx.machines["z-a3"]
+    (one,) = ctx.drift()
     assert (one.place, one.found) == ("/var/lib/one/remotes/hooks", "z-a1 against z-a2")
 
 
 def test_machines_of_two_images_are_not_compared():
-    site = at_rest()
-    remotes(site)
-    site.lab.named("z-a2").spec = replace(
-        site.lab.named("z-a2").spec, image=image().name, image_digest=image().digest
+    ctx = at_rest()
+    remotes(ctx)
+    ctx.lab.named("z-a2").spec = replace(
+        ctx.lab.named("z-a2").spec, image=image().name, image_digest=image().digest
     )
-    assert [d.area for d in site.drift()] == []
+    assert [d.area for d in ctx.drift()] == []
 
 
 def test_a_word_for_no_leader_with_two():
-    site = at_rest()
-    leader = site.world.members[0].raft
-    site.member(1, raft=replace(leader, server_id=1, state=RaftState.LEADER))
-    assert "z-a1, z-a2" in next(d.found for d in site.drift() if d.place == "zone z")
+    ctx = at_rest()
+    leader = ctx.world.members[0].raft
+    ctx.member(1, raft=replace(leader, server_id=1, state=RaftState.LEADER))
+    assert "z-a1, z-a2" in next(d.found for d in ctx.drift() if d.place == "zone z")
 
 
 # What is under way, and what is kept
 
 
-def view(site: Place, others: SimulatedCluster | None = None, *, under_way=AT_REST):
-    world = site.world
+def view(ctx: Place, others: SimulatedCluster | None = None, *, under_way=AT_REST):
+    world = ctx.world
     specs = [node.spec for node in world.nodes]
     platform = FakePlatform({spec.image: spec.image_digest for spec in specs})
     platform.apply(specs)
-    configurations = FakeConfigurations(site.machines)
+    configurations = FakeConfigurations(ctx.machines)
     api = (others or SimulatedCluster([])).api
-    seen = Sight(site.goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
-    sight = look_closer(seen, platform, configurations, api)
+    seen = DriftInputs(ctx.goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
+    sight = collect_drift_inputs(seen, platform, configurations, api)
     assert {method for method, _ in api.calls} == {"raft_status"}
     return drift_view(sight, 5.0, under_way), configurations
 
 
 def test_a_half_done_rollout_is_drift_that_is_expected():
-    site = at_rest()
-    site.goal = wanted(3)
-    site.lab.wanted = site.goal
-    plan = plan_roll(site.goal, site.world)
-    site.lab.do(plan.steps[0])
-    told, _ = view(site, under_way=UnderWay(goal_of(site.goal, 1.0)))
+    ctx = at_rest()
+    ctx.goal = desired(3)
+    ctx.lab.desired = ctx.goal
+    plan = plan_roll(ctx.goal, ctx.world)
+    ctx.lab.do(plan.steps[0])
+    told, _ = view(ctx, under_way=PendingChanges(goal_of(ctx.goal, 1.0)))
     assert {row.place for row in told.rows if row.area == "nodes"} == {"z-b1", "z-b2", "z-b3"}
     (note,) = told.notes
     assert "with the new nodes z-b1, z-b2, z-b3, is half-done: `onebaton rollout` goes on" in note
@@ -371,24 +379,24 @@ def test_a_half_done_rollout_is_drift_that_is_expected():
 
 
 def test_a_machine_that_is_being_replaced_is_named():
-    site = at_rest()
-    condemned = Condemned("z-a2", "10.0.0.12", "i2", OLD.digest)
-    told, _ = view(site, under_way=UnderWay(condemned=condemned))
+    ctx = at_rest()
+    replacement = Replacement("z-a2", "10.0.0.12", "i2", OLD.digest)
+    told, _ = view(ctx, under_way=PendingChanges(replacement=replacement))
     assert "the replacement of the machine z-a2 is half-done" in told.notes[0]
 
 
 def cut_over() -> Place:
     """The zone after a cut-over that is not final."""
     goal = next_release(3)
-    lab = zone(wanted(3, of=OLD))
-    lab.wanted = goal
+    lab = zone(desired(3, of=OLD))
+    lab.desired = goal
     while steps := plan_roll(goal, lab.observe()).steps:
         lab.do(steps[0])
         assert not isinstance(steps[0], Destroy)
         if isinstance(steps[0], CutOver):
-            assert lab.prior is not None
-    assert lab.prior is not None
-    assert lab.prior.phase is PriorPhase.SERVED
+            assert lab.last_cutover is not None
+    assert lab.last_cutover is not None
+    assert lab.last_cutover.phase is CutoverPhase.SERVED
     machines = {m.host.name: as_written(m.server.id) for m in lab.observe().members}
     return Place(lab, goal, machines)
 
@@ -398,26 +406,26 @@ def test_the_generation_that_a_cut_over_left_is_no_drift():
 
 
 def test_but_its_oned_must_not_run():
-    site = cut_over()
-    site.lab.named("z-a2").oned = True
-    (one,) = site.drift()
+    ctx = cut_over()
+    ctx.lab.named("z-a2").oned = True
+    (one,) = ctx.drift()
     assert (one.area, one.place, one.found) == ("nodes", "z-a2", "oned runs")
     assert "onebaton finalize" in one.way_back
 
 
 def test_nor_may_its_machine_be_gone():
-    site = cut_over()
-    site.lab.named("z-a2").state = NodeState.VANISHED
-    (one,) = site.drift()
+    ctx = cut_over()
+    ctx.lab.named("z-a2").state = NodeState.VANISHED
+    (one,) = ctx.drift()
     assert (one.area, one.place) == ("nodes", "z-a2")
 
 
 def test_while_it_is_cut_over_all_is_expected():
-    site = cut_over()
-    prior = site.lab.prior
-    assert isinstance(prior, Prior)
-    site.lab.prior = replace(prior, phase=PriorPhase.CUTTING, served_at=None)
-    told, _ = view(site)
+    ctx = cut_over()
+    last_cutover = ctx.lab.last_cutover
+    assert isinstance(last_cutover, CutoverRecord)
+    ctx.lab.last_cutover = replace(last_cutover, phase=CutoverPhase.CUTTING, served_at=None)
+    told, _ = view(ctx)
     assert "a cut-over to z-b" in told.notes[0]
 
 
@@ -425,9 +433,9 @@ def test_while_it_is_cut_over_all_is_expected():
 
 
 def test_only_machines_that_answer_are_read_and_nothing_is_changed():
-    site = at_rest()
-    silent(site)
-    told, configurations = view(site)
+    ctx = at_rest()
+    silent(ctx)
+    told, configurations = view(ctx)
     assert configurations.calls == [("z-a1", "z-a3")]
     assert [(row.area, row.place) for row in told.rows] == [("nodes", "z-a2")]
     assert told.notes == ()
@@ -440,14 +448,14 @@ def test_a_machine_that_answers_at_a_free_address_is_a_stranger():
 
 
 def test_a_platform_that_could_not_do_it_says_so():
-    site = at_rest()
+    ctx = at_rest()
 
     class Refuses(FakePlatform):
         def pending(self, _wanted):
             raise RefusedError("10.0.0.12 is taken", details=["by x"], resolution="Free it.")
 
-    seen = Sight(site.goal, site.world, VIP, VIP.address, unbaked="", channel=None, revoked={})
-    files = FakeConfigurations(site.machines)
-    sight = look_closer(seen, Refuses({}), files, SimulatedCluster([]).api)
+    seen = DriftInputs(ctx.goal, ctx.world, VIP, VIP.address, unbaked="", channel=None, revoked={})
+    files = FakeConfigurations(ctx.machines)
+    sight = collect_drift_inputs(seen, Refuses({}), files, SimulatedCluster([]).api)
     (one,) = drift_view(sight, 5.0, AT_REST).rows
     assert (one.area, one.found) == ("terraform", "10.0.0.12 is taken: by x")

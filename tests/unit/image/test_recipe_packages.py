@@ -56,7 +56,7 @@ def test_the_newest_revision_of_exactly_this_version_is_chosen(tmp_path: Path):
     repository = _flat(tmp_path / "repo", _index(*_entries("opennebula", "opennebula-tools")))
     selection = select(repository, ["opennebula"], "6.10.0")
     assert selection.version == "6.10.0-10"
-    assert [(p.name, p.version) for p in selection.wanted] == [("opennebula", "6.10.0-10")]
+    assert [(p.name, p.version) for p in selection.desired] == [("opennebula", "6.10.0-10")]
     # What the wanted one pulls in takes part, other versions don't.
     assert [(p.name, p.version) for p in selection.release] == [
         ("opennebula", "6.10.0-10"),
@@ -73,11 +73,11 @@ def test_a_revision_that_lacks_a_wanted_package_is_passed_over(tmp_path: Path):
 def test_migrators_in_a_package_of_their_own_are_taken_unasked(tmp_path: Path):
     migrators = ("opennebula-migration", "6.10.5-1")
     repository = _flat(tmp_path / "repo", _index(*_entries("opennebula"), migrators))
-    assert [p.name for p in select(repository, ["opennebula"], "6.10.5").wanted] == [
+    assert [p.name for p in select(repository, ["opennebula"], "6.10.5").desired] == [
         "opennebula",
         "opennebula-migration",
     ]
-    assert [p.name for p in select(repository, ["opennebula"], "6.10.0").wanted] == ["opennebula"]
+    assert [p.name for p in select(repository, ["opennebula"], "6.10.0").desired] == ["opennebula"]
 
 
 def test_epoch_and_candidate_are_no_part_of_the_version(tmp_path: Path):
@@ -162,7 +162,7 @@ def test_a_suite_without_components_is_refused(tmp_path: Path):
 
 @pytest.mark.parametrize("prefix", ["", "file:", "file://"])
 def test_a_folder_may_be_written_as_an_address(tmp_path: Path, prefix: str):
-    assert recipe.local_folder(RepositoryConfig(url=f"{prefix}{tmp_path}")) == tmp_path
+    assert recipe.local_directory(RepositoryConfig(url=f"{prefix}{tmp_path}")) == tmp_path
 
 
 def test_a_password_in_the_address_is_not_shown():

@@ -105,7 +105,7 @@ def judged(*, present=None, original=None, new=None, name="var/lib/one/remotes/v
 
 
 @pytest.mark.parametrize(
-    ("files", "what", "misfit"),
+    ("files", "what", "conflict"),
     [
         ({"present": "x\n"}, "added", ""),
         ({"present": "x\n", "new": "y\n"}, "added", "another file of this name"),
@@ -116,13 +116,13 @@ def judged(*, present=None, original=None, new=None, name="var/lib/one/remotes/v
         ({"original": "o\n", "new": "y\n"}, "removed", "another version"),
     ],
 )
-def test_each_change_is_carried_over_or_reported(files, what, misfit):
+def test_each_change_is_carried_over_or_reported(files, what, conflict):
     found = judged(**files)
     (change,) = found.changes
     assert change.what == what
-    assert misfit in change.misfit
-    assert bool(misfit) == bool(change.misfit)
-    assert bool(found.files or found.removed) == (not misfit)
+    assert conflict in change.conflict
+    assert bool(conflict) == bool(change.conflict)
+    assert bool(found.files or found.removed) == (not conflict)
 
 
 def test_what_the_image_has_already_is_no_change():
@@ -135,7 +135,7 @@ def test_an_original_that_is_not_found_is_the_images_file_if_the_digests_are_equ
     edited = Edited({name: file("x\n")}, {}, {name: digest})
     assert inherit(edited, {name: file("o\n")}).files[name].content == b"x\n"
     (change,) = inherit(edited, {name: file("later\n")}).changes
-    assert "was not found" in change.misfit
+    assert "was not found" in change.conflict
 
 
 def test_a_file_that_only_migrators_read_comes_along_unsaid():

@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Ahead, AheadStage, LogPosition, Schema, WaitingState
+from onebaton.model import LogPosition, PremigratedCopy, PremigrationStage, Schema, WaitingState
 from onebaton.node.facts import facts_script, parse_facts, understand
 
 CONFIG = """FEDERATION = [
@@ -59,8 +59,8 @@ def test_a_serving_node():
     assert facts.known_servers == {"0@10.0.0.11", "4@10.0.0.15"}
     assert facts.waiting is None
     assert _parse(waiting="ready").waiting is WaitingState.READY
-    assert _parse(nobody="\t0", outside="yes").asks_nobody
-    assert facts.asks_nobody
+    assert _parse(nobody="\t0", outside="yes").has_no_voting_peers
+    assert facts.has_no_voting_peers
     assert _parse(nobody="\t0").known_servers == {"0@10.0.0.11"}
     assert (facts.disk_free_bytes, facts.database_bytes) == (123456, 7890)
     assert facts.parked_at is None
@@ -143,16 +143,20 @@ def test_a_node_without_a_copy_ahead():
     assert _parse().ahead is None
 
 
-@pytest.mark.parametrize("stage", list(AheadStage))
+@pytest.mark.parametrize("stage", list(PremigrationStage))
 def test_how_far_a_copy_ahead_is(stage):
     facts = _parse(ahead=stage.value, warm="21 20 3 0")
-    assert facts.ahead == Ahead(stage, LogPosition(last_index=21, last_applied=20, term=3))
+    assert facts.ahead == PremigratedCopy(
+        stage, LogPosition(last_index=21, last_applied=20, term=3)
+    )
     # The node's own database is the migrated one.
     assert facts.database == LogPosition(last_index=17, last_applied=15, term=3)
 
 
 def test_a_copy_that_is_just_being_set_aside_stands_nowhere():
-    assert _parse(ahead="warm", warm="", position=None).ahead == Ahead(AheadStage.WARM, None)
+    assert _parse(ahead="warm", warm="", position=None).ahead == PremigratedCopy(
+        PremigrationStage.WARM, None
+    )
 
 
 def test_the_warm_database_is_asked_by_its_own_name():

@@ -8,7 +8,7 @@ from tests.fakes.cluster_config import cluster_config
 
 from onebaton.errors import StepFailedError
 from onebaton.node import facts, oned_conf
-from onebaton.node.facts import Configured
+from onebaton.node.facts import NodeConfiguration
 
 PACKAGED = """\
 LOG = [
@@ -76,7 +76,7 @@ class Machine:
         assert old in text
         self.write(path, text.replace(old, new))
 
-    def read(self) -> Configured:
+    def read(self) -> NodeConfiguration:
         script = facts.files_script()
         for folder in ("/etc/one", "/var/lib/one/remotes"):
             script = script.replace(folder, f"{self._root}{folder}")
@@ -92,17 +92,17 @@ class Machine:
         return facts.understand("n1", lambda: facts.parse_configured(done.stdout))
 
 
-def told(found: Configured) -> dict[str, str]:
+def told(found: NodeConfiguration) -> dict[str, str]:
     return dict(found.settings)
 
 
 def test_what_was_written_is_what_would_be_written(machine):
     found = machine.read()
-    wanted = reader().settings(server_id=1)
-    assert {name: told(found).get(name) for name in wanted} == dict(wanted)
-    assert wanted["FEDERATION/SERVER_ID"] == "1"
-    assert wanted["RAFT/ELECTION_TIMEOUT_MS"] == "5000"
-    assert wanted["RAFT_LEADER_HOOK/ARGUMENTS"] == "leader eth0 10.0.0.100/24"
+    desired = reader().settings(server_id=1)
+    assert {name: told(found).get(name) for name in desired} == dict(desired)
+    assert desired["FEDERATION/SERVER_ID"] == "1"
+    assert desired["RAFT/ELECTION_TIMEOUT_MS"] == "5000"
+    assert desired["RAFT_LEADER_HOOK/ARGUMENTS"] == "leader eth0 10.0.0.100/24"
     assert facts.PASSWORD not in told(found)
     assert found.statements == found.packaged
     assert [name for name, _ in found.statements] == ["LOG", "VM_MAD"]
@@ -150,7 +150,7 @@ def test_comments_and_passwords_are_none(machine, old, new):
 
 def test_a_machine_without_an_opennebula(tmp_path):
     found = Machine(tmp_path).read()
-    assert found == Configured((), (), (), None, ())
+    assert found == NodeConfiguration((), (), (), None, ())
 
 
 def test_the_first_statement_and_the_first_attribute_count():

@@ -66,9 +66,9 @@ def test_it_takes_the_changed_files_of_its_list_in_an_upgrade():
 
 def test_a_plan_is_not_blocked_by_what_it_will_migrate():
     changes = inherit(EDITED, IMAGE).changes
-    assert {one.path for one in changes if one.misfit} == {f"/{GATE}", f"/{SCHED}"}
+    assert {one.path for one in changes if one.conflict} == {f"/{GATE}", f"/{SCHED}"}
     migrated = onecfg.list_migrated(EDITED, IMAGE)
-    assert not any(onecfg.preview(one, migrated).misfit for one in changes)
+    assert not any(onecfg.preview(one, migrated).conflict for one in changes)
 
 
 @pytest.mark.parametrize("has_originals", [True, False])
@@ -77,7 +77,7 @@ def test_renamed_and_moved_settings_arrive_beside_those_of_the_image(*, has_orig
     edited = Edited(EDITED.present, originals, EDITED.digests)
     rebased, notes = onecfg.rebase(edited, {GATE, SCHED, LABELS}, RESULTS, IMAGE)
     found = inherit(rebased, IMAGE)
-    assert [one.misfit for one in found.changes if one.misfit] == []
+    assert [one.conflict for one in found.changes if one.conflict] == []
     texts = {name: file.text for name, file in found.files.items()}
     assert ":bind: 0.0.0.0" in texts.pop(GATE)
     assert texts == {

@@ -12,12 +12,12 @@ from onebaton import process
 from onebaton.config.schema import S3Config
 from onebaton.model import Secret
 from onebaton.node import seed
-from onebaton.node.seed import Looked
-from onebaton.node.seed_s3 import S3Passage, SeedInParts, SignedRequest, Taker
+from onebaton.node.seed import SeedFacts
+from onebaton.node.seed_s3 import PartLoader, S3Passage, SeedInParts, SignedRequest
 from onebaton.process import Completed, ProgramError
 from onebaton.state.aws_session import S3Service
 
-LOOKED = Looked("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": ()})
+LOOKED = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": ()})
 
 
 @pytest.fixture
@@ -111,7 +111,7 @@ def test_no_script_holds_a_key_or_a_link():
     ("lacking", "packer"), [((), "zstd"), (("zstd",), "gzip"), (("curl", "zstd"), "gzip")]
 )
 def test_all_machines_unpack_what_the_source_packed(lacking, packer):
-    looked = Looked("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": lacking})
+    looked = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": lacking})
     assert looked.packer == packer
     script = seed.load_script("opennebula", looked, "n1", via="parts")
     assert f"packer={packer}\n" in script
@@ -168,7 +168,7 @@ def test_targets_take_all_parts_and_are_told_whether_they_are_all(keys, status, 
             stack.enter_context(process.pipe(["bash", "-c", script], stdin=True))
             for script in (GIVER.format(status=status), TAKER, TAKER, "exit 7")
         )
-        takers = [Taker(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
+        takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
         total, more = way._pass(giver, takers, "n9", time.monotonic() + 60, "seeding")
         assert total == 3 * 1024
         assert more == ([f"n9: status {status}"] if status else [])
@@ -190,7 +190,7 @@ def test_the_source_waits_for_no_target(keys, tmp_path):
             stack.enter_context(process.pipe(["bash", "-c", script], stdin=True))
             for script in (giver, late, TAKER)
         )
-        takers = [Taker(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
+        takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
         assert way._pass(source, takers, "n9", time.monotonic() + 20, "seeding") == (3 * 1024, [])
         assert [taker.pipe.process.wait(10) for taker in takers] == [3, 3]
         assert [taker.loaded for taker in takers] == [3 * 1024, 3 * 1024]

@@ -5,7 +5,7 @@ from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import DeadlineError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node.service import OnedService, explain_end
 from onebaton.process import Completed
 
@@ -43,7 +43,7 @@ class SlowSystemd:
 
     has_started = False
 
-    def run(self, _host: Host, script: str, *, timeout_s: float, what: str, **_: object):
+    def run(self, _host: SshTarget, script: str, *, timeout_s: float, what: str, **_: object):
         if script.startswith("# node/start.sh"):
             if timeout_s < 45:
                 raise DeadlineError(f"{what} did not end within {timeout_s:g} s")
@@ -54,5 +54,5 @@ class SlowSystemd:
 def test_a_slow_systemd_gets_the_whole_deadline_of_a_start():
     node = SlowSystemd()
     service = OnedService(node, cluster_config(), ListReporter(), VirtualClock())
-    service.start(Host("lab-a1", "10.0.0.11"), timeout_s=60)
+    service.start(SshTarget("lab-a1", "10.0.0.11"), timeout_s=60)
     assert node.has_started

@@ -8,7 +8,7 @@ import pytest
 
 from onebaton.config.schema import SshConfig
 from onebaton.errors import DeadlineError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.node import ssh
 
 #: In place of the client: the connection stands, and what is run on the machine does not end.
@@ -48,7 +48,7 @@ def test_what_a_machine_said_until_the_deadline_is_told_and_nothing_it_printed(
         ssh.Ssh(config, known_hosts=tmp_path / "known", host_key=str) as client,
         pytest.raises(DeadlineError, match="copying on n1 did not end within 1 s") as caught,
     ):
-        client.run(Host("n1", "192.0.2.1"), "copy", timeout_s=1, what="copying")
+        client.run(SshTarget("n1", "192.0.2.1"), "copy", timeout_s=1, what="copying")
     said, command = caught.value.details
     assert said == "waiting for the disk"
     assert command.startswith("run: ssh ")

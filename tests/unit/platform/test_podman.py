@@ -61,8 +61,8 @@ def holding(
     return podman.take_inventory(records, containers, networks, cluster="lab")
 
 
-def to_do(world: Inventory, *wanted: NodeSpec) -> Difference:
-    return difference(world, wanted, {})
+def to_do(world: Inventory, *desired: NodeSpec) -> Difference:
+    return difference(world, desired, {})
 
 
 N1, N2 = spec("n1"), spec("n2", 12)

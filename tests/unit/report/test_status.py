@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
-from tests.fakes.wanted import wanted
 
-from onebaton.model import Ahead, AheadStage, PriorPhase, Vip, World
+from onebaton.model import CutoverPhase, PremigratedCopy, PremigrationStage, Vip, World
 from onebaton.report.status import status_view
 
 VIP = Vip("10.0.0.100", 24, "eth0")
@@ -24,11 +24,11 @@ def unseen(world: World, *names: str) -> World:
 
 
 def test_a_whole_zone_has_no_problems():
-    assert problems(zone(wanted(3)).observe()) == ()
+    assert problems(zone(desired(3)).observe()) == ()
 
 
 def test_nobody_holds_the_vip_only_where_everybody_was_looked_into():
-    world = zone(wanted(3)).observe()
+    world = zone(desired(3)).observe()
     bare = replace(
         world,
         members=tuple(replace(m, facts=replace(m.facts, holds_vip=False)) for m in world.members),
@@ -43,12 +43,12 @@ def test_nobody_holds_the_vip_only_where_everybody_was_looked_into():
 
 
 def test_a_machine_that_was_not_looked_into_may_be_a_second_holder():
-    (only,) = problems(unseen(zone(wanted(3)).observe(), "z-a3"))
+    (only,) = problems(unseen(zone(desired(3)).observe(), "z-a3"))
     assert "z-a3 may hold the virtual IP" in only
 
 
 def test_nodes_on_a_revoked_image_are_named():
-    world = zone(wanted(3)).observe()
+    world = zone(desired(3)).observe()
     digest = world.nodes[0].spec.image_digest
     assert status_view(world, VIP, 0.0, revoked={"sha256:other": "x"}).problems == ()
     found = status_view(world, VIP, 0.0, revoked={digest: "it has a hole"}).problems
@@ -80,20 +80,20 @@ def test_a_kept_server_that_runs_or_is_not_seen_is_a_problem():
 
 
 def test_a_virtual_ip_where_nobody_answers_is_a_problem():
-    world = replace(zone(wanted(3)).observe(), vip_problem="no route to host")
+    world = replace(zone(desired(3)).observe(), vip_problem="no route to host")
     assert problems(world) == ("nobody answers at the virtual IP: no route to host",)
 
 
-@pytest.mark.parametrize("prior", [None, replace(PRIOR, phase=PriorPhase.FINAL)])
-def test_without_a_way_back_nothing_is_kept(prior):
-    world = cut_over(prior)
+@pytest.mark.parametrize("last_cutover", [None, replace(PRIOR, phase=CutoverPhase.FINAL)])
+def test_without_a_way_back_nothing_is_kept(last_cutover):
+    world = cut_over(last_cutover)
     assert roles(world) == {}
     assert status_view(world, VIP, 0.0).notes == ()
 
 
 def test_in_the_middle_of_a_cut_over_both_sides_are_named():
-    cutting = replace(PRIOR, phase=PriorPhase.CUTTING, served_at=None)
-    world = replace(OLD, nodes=(*OLD.nodes, *cut_over(None).nodes[3:]), prior=cutting)
+    cutting = replace(PRIOR, phase=CutoverPhase.CUTTING, served_at=None)
+    world = replace(OLD, nodes=(*OLD.nodes, *cut_over(None).nodes[3:]), last_cutover=cutting)
     assert roles(world) == {
         "z-a1": "being cut over",
         "z-a2": "being cut over",
@@ -103,7 +103,9 @@ def test_in_the_middle_of_a_cut_over_both_sides_are_named():
     (note,) = status_view(world, VIP, 0.0).notes
     assert "onebaton rollout" in note
 
-    (note,) = status_view(replace(world, prior=replace(cutting, served_at=9.0)), VIP, 0.0).notes
+    (note,) = status_view(
+        replace(world, last_cutover=replace(cutting, served_at=9.0)), VIP, 0.0
+    ).notes
     assert "onebaton rollback" in note
     assert "onebaton rollout" not in note
 
@@ -111,14 +113,14 @@ def test_in_the_middle_of_a_cut_over_both_sides_are_named():
 @pytest.mark.parametrize(
     ("stage", "role"),
     [
-        (AheadStage.WARM, "being migrated ahead"),
-        (AheadStage.MIGRATED, "migrated ahead"),
-        (AheadStage.HELD, "held stand-by"),
+        (PremigrationStage.WARM, "being migrated ahead"),
+        (PremigrationStage.MIGRATED, "migrated ahead"),
+        (PremigrationStage.HELD, "held stand-by"),
     ],
 )
 def test_a_node_on_the_way_to_a_cut_over_says_how_far_it_is(stage, role):
     facts = OLD.members[0].facts
     assert facts is not None
     node = cut_over(None).nodes[3]
-    ahead = {node.spec.name: replace(facts, ahead=Ahead(stage, None))}
+    ahead = {node.spec.name: replace(facts, ahead=PremigratedCopy(stage, None))}
     assert roles(replace(OLD, nodes=(*OLD.nodes, node), node_facts=ahead)) == {"z-b1": role}

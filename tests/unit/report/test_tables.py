@@ -4,8 +4,8 @@ import io
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import zone
-from tests.fakes.wanted import next_release, wanted
 from tests.unit.commands.test_clones import ROW as CLONE
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
@@ -249,10 +249,10 @@ def wide_views():
     leader = replace(LEADER, name="demo-a1", image=BAKED)
     idle = NodeRow("demo-b1", "10.0.0.21", "running", "b", BAKED, None, "being migrated ahead")
     yield replace(STATUS, members=(leader, SILENT, leader), nodes=(idle,), vip_holders=("demo-a1",))
-    plan = plan_of(wanted(3))
+    plan = plan_of(desired(3))
     yield plan
     yield plan_of(next_release(3))
-    yield plan_of(wanted(3, "swap"))
+    yield plan_of(desired(3, "swap"))
     steps = tuple(StepRow(row.step_id, row.what, 3600.0, 712.5, "done") for row in plan.steps)
     gap = GapRow("demo-a1", "write", 11.104, 3610.5, 3611.604, 90000, 1100)
     go_on = "onebaton rollout --config cluster.yaml --version 6.10.5 --until handed-over"

@@ -11,13 +11,13 @@ from tests.fakes.store import MemoryStore
 from onebaton.errors import RefusedError, UnreadableError
 from onebaton.model import StateIdentity
 from onebaton.planner import plan_roll
-from onebaton.review.artefact import Artefact, Listed, Waypoint
+from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.guard import (
-    Around,
     Deviation,
     PlanGuard,
-    changed_around,
+    PlanInputs,
+    changed_inputs,
     changed_steps,
     changed_zone,
 )
@@ -25,7 +25,7 @@ from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.plan import Plan
 
 DIGEST = "sha256:" + "a" * 64
-AROUND = Around(
+AROUND = PlanInputs(
     onebaton="0.1.0",
     settings=SETTINGS,
     known=True,
@@ -47,7 +47,7 @@ def told(found: Iterable[Deviation]) -> list[str]:
 
 def test_nothing_changed(artefact):
     assert told(changed_zone(artefact, artefact.start, fresh=True)) == []
-    assert told(changed_around(artefact, AROUND, state=STATE)) == []
+    assert told(changed_inputs(artefact, AROUND, state=STATE)) == []
 
 
 def moved(zone: Waypoint, number: int, **changes: object) -> Waypoint:
@@ -74,7 +74,9 @@ def moved(zone: Waypoint, number: int, **changes: object) -> Waypoint:
             "server at http://10.0.0.13:2633/RPC2: planned server 2 (z-a3); now none",
         ),
         (
-            lambda z: replace(z, members=(*z.members, Listed(9, "new", "http://10.0.0.9:2633/"))),
+            lambda z: replace(
+                z, members=(*z.members, ListedServer(9, "new", "http://10.0.0.9:2633/"))
+            ),
             "server at http://10.0.0.9:2633/: planned none; now server 9 (new)",
         ),
         (
@@ -123,19 +125,19 @@ def test_that_nobody_leads_is_for_the_gates_to_tell(artefact):
     ],
 )
 def test_something_else_beside_the_zone(artefact, changes, text):
-    found = changed_around(artefact, replace(AROUND, **changes), state=STATE)
+    found = changed_inputs(artefact, replace(AROUND, **changes), state=STATE)
     assert told(found) == [text]
 
 
 def test_a_channel_that_moved():
     _, artefact = planned(channel="staging")
     there = replace(AROUND, channel_digest="sha256:6.10.5")
-    assert told(changed_around(artefact, there, state=STATE)) == []
+    assert told(changed_inputs(artefact, there, state=STATE)) == []
     moved_on = replace(AROUND, channel_digest="sha256:6.10.6")
-    assert told(changed_around(artefact, moved_on, state=STATE)) == [
+    assert told(changed_inputs(artefact, moved_on, state=STATE)) == [
         "channel staging: planned sha256:6.10.5; now sha256:6.10.6"
     ]
-    assert told(changed_around(artefact, AROUND, state=STATE)) == [
+    assert told(changed_inputs(artefact, AROUND, state=STATE)) == [
         "channel staging: planned sha256:6.10.5; now no image"
     ]
 
@@ -147,8 +149,8 @@ def test_a_channel_that_moved():
 def test_a_rehearsal_that_is_another(now, text):
     _, artefact = planned_cut()
     there = replace(AROUND, rehearsal=artefact.rehearsal.digest)
-    assert told(changed_around(artefact, there, state=STATE)) == []
-    found = changed_around(artefact, replace(AROUND, rehearsal=now), state=STATE)
+    assert told(changed_inputs(artefact, there, state=STATE)) == []
+    found = changed_inputs(artefact, replace(AROUND, rehearsal=now), state=STATE)
     assert told(found) == [f"rehearsal: planned rehearsals/1.json; now {text}"]
 
 
@@ -158,7 +160,7 @@ def test_progress_of_its_own_making_is_no_change():
         lab, artefact = make()
         for number, step in enumerate(artefact.steps):
             world = lab.observe()
-            plan = plan_roll(lab.wanted, world)
+            plan = plan_roll(lab.desired, world)
             fresh = number == 0
             assert told(changed_zone(artefact, waypoint_of(world), fresh=fresh)) == []
             assert told(changed_steps(artefact, plan, fresh=fresh)) == []
@@ -171,12 +173,12 @@ def test_progress_of_its_own_making_is_no_change():
 def test_what_was_begun_by_somebody_else_is_not_this_plans_progress():
     lab, artefact = planned()
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     world = lab.observe()
     assert told(changed_zone(artefact, waypoint_of(world), fresh=True)) == [
         "server at http://10.0.0.21:2633/RPC2: planned none; now server 3 (z-b1)"
     ]
-    (found,) = changed_steps(artefact, plan_roll(lab.wanted, world), fresh=True)
+    (found,) = changed_steps(artefact, plan_roll(lab.desired, world), fresh=True)
     assert found.what == "steps"
 
 
@@ -185,14 +187,14 @@ def test_steps_that_take_servers_out_are_the_plans_own():
     lab, artefact = planned()
     lab.leader = 2
     lab.named("z-a1").vip, lab.named("z-a3").vip = False, True
-    other = plan_roll(lab.wanted, lab.observe())
+    other = plan_roll(lab.desired, lab.observe())
     (found,) = changed_steps(artefact, other, fresh=False)
     assert found.what == "steps"
     assert "retire server 0 (z-a1)" in found.now
 
 
 def guard(
-    artefact: Artefact, store: MemoryStore, around: Around = AROUND, now: float = 0.0
+    artefact: Artefact, store: MemoryStore, around: PlanInputs = AROUND, now: float = 0.0
 ) -> PlanGuard:
     file = PlanFile(artefact, DIGEST, b"", ())
     return PlanGuard(file, store, lambda: around, VirtualClock(now), "onebaton plan --out p")
@@ -241,7 +243,7 @@ def test_what_a_step_does_to_the_platforms_records_is_no_change_by_somebody_else
         guard(artefact, store, moved_on).begin(world)
     killed = guard(artefact, store)
     killed.begin(world)
-    killed.before(plan_roll(lab.wanted, world).steps[0])
+    killed.before(plan_roll(lab.desired, world).steps[0])
     again = guard(artefact, store, moved_on)
     again.begin(world)
     again.seen(world)

@@ -3,8 +3,8 @@
 import re
 
 import pytest
+from tests.fakes.desired import lost
 from tests.fakes.planned.plans import finding, planned, planned_cut
-from tests.fakes.wanted import lost
 
 from onebaton.errors import RefusedError
 from onebaton.health.check import Verdict

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import Lab, bare, zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.errors import RefusedError
 from onebaton.model import NodeState, World
@@ -20,9 +20,9 @@ def planned(lab: Lab) -> Plan:
     """The plan from what is seen: where no ``oned`` answers, nobody tells who is a member."""
     world = lab.observe()
     if any(m.oned for m in lab.machines.values()):
-        return plan_bootstrap(lab.wanted, world)
+        return plan_bootstrap(lab.desired, world)
     seen = {m.name: facts for m in lab.machines.values() if (facts := m.facts()) is not None}
-    return plan_bootstrap(lab.wanted, World.without_zone(world.nodes, seen))
+    return plan_bootstrap(lab.desired, World.without_zone(world.nodes, seen))
 
 
 def found(lab: Lab) -> list[str]:
@@ -41,17 +41,17 @@ def found(lab: Lab) -> list[str]:
 
 def assert_founded(lab: Lab) -> None:
     """The zone is there, everybody knows everybody, and it could be rolled right away."""
-    assert [s.id for s in lab.servers] == list(range(lab.wanted.size))
+    assert [s.id for s in lab.servers] == list(range(lab.desired.size))
     for server in lab.servers:
         assert lab.caught_up(server)
         machine = lab.machines[server.address]
         assert machine.election_timeout_ms == 5000
         assert server.id == lab.leader or machine.known == lab.listed
-    assert plan_roll(lab.wanted, lab.observe()) == Plan()
+    assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
 def test_three_servers():
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     expected = [
         "provision:z-a1,z-a2,z-a3",
         "found:z-a1",
@@ -65,19 +65,19 @@ def test_three_servers():
 
 
 def test_one_server():
-    lab = bare(wanted(1))
+    lab = bare(desired(1))
     assert found(lab) == ["provision:z-a1", "found:z-a1"]
     assert_founded(lab)
 
 
 def test_the_second_server_is_seeded_from_the_only_one_and_nobody_is_steered():
-    plan = planned(bare(wanted(3)))
+    plan = planned(bare(desired(3)))
     assert plan.steps[2].source == "z-a1"
     assert not any(a.steered for a in plan.steps if isinstance(a, Join | Restart))
 
 
 def test_the_quorum_is_away_while_the_second_joins_and_the_plan_says_so():
-    texts = [str(step.during) for step in planned(bare(wanted(3)))]
+    texts = [str(step.during) for step in planned(bare(desired(3)))]
     assert texts[3] == "2 of 2 needed, 1 healthy seen, no quorum"
     assert texts[4] == "2 of 3 needed, 2 healthy seen, survives no further failure"
 
@@ -89,7 +89,7 @@ def test_the_quorum_is_away_while_the_second_joins_and_the_plan_says_so():
     st.dictionaries(st.integers(0, 20), st.integers(0, 9), max_size=8),
 )
 def test_after_any_crashes_the_zone_is_founded_all_the_same(size, strategy, crashes):
-    lab = bare(wanted(size, strategy))
+    lab = bare(desired(size, strategy))
     for number in range(60):
         actions = planned(lab).steps
         if not actions:
@@ -102,7 +102,7 @@ def test_after_any_crashes_the_zone_is_founded_all_the_same(size, strategy, cras
 
 
 def test_a_member_whose_machine_vanished_is_made_again_in_its_place():
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     found(lab)
     lab.named("z-a3").state = NodeState.VANISHED
     assert found(lab) == ["provision:z-a3", "seed:z-a3", "join:z-a3"]
@@ -119,15 +119,15 @@ def refusal(lab: Lab) -> str:
 
 def test_a_zone_of_another_image_is_rolled_and_not_founded():
     with pytest.raises(RefusedError) as refused:
-        planned(zone(wanted(3)))
+        planned(zone(desired(3)))
     assert refused.value.details[0].startswith("a zone lives here already: server 0 (z-a1)")
     assert "onebaton rollout" in refused.value.details[0]
 
 
 def test_nodes_of_another_image_are_not_built_upon():
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     lab.do(planned(lab).steps[0])
-    lab.wanted = wanted(3, of=image("6.10.6"))
+    lab.desired = desired(3, of=image("6.10.6"))
     with pytest.raises(RefusedError) as refused:
         planned(lab)
     assert refused.value.details[0].startswith("the node z-a1 is not of this zone")
@@ -135,7 +135,7 @@ def test_nodes_of_another_image_are_not_built_upon():
 
 def test_a_zone_that_sleeps_is_not_founded_again():
     """All servers are down, as after a power cut: their databases are all there is."""
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     found(lab)
     lab.leader = None
     for machine in lab.machines.values():
@@ -146,34 +146,34 @@ def test_a_zone_that_sleeps_is_not_founded_again():
 
 
 def test_two_members_down_are_not_of_our_making():
-    lab = bare(wanted(5))
+    lab = bare(desired(5))
     found(lab)
     lab.named("z-a4").oned = lab.named("z-a5").oned = False
     assert refusal(lab).startswith("members of the zone are down that a bootstrap does not")
 
 
 def test_a_member_that_cannot_be_looked_into_is_left_alone():
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     found(lab)
     lab.named("z-a3").oned = lab.named("z-a3").ssh = False
     assert refusal(lab).startswith("members of the zone are down that a bootstrap does not")
 
 
 def test_a_disabled_zone():
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     found(lab)
     lab.enabled = False
     assert refusal(lab).startswith("the zone is disabled")
 
 
 def test_too_few_addresses():
-    lab = bare(replace(wanted(3), slots={"a": ()}))
+    lab = bare(replace(desired(3), slots={"a": ()}))
     assert refusal(lab).startswith("network.generations.a has too few addresses")
 
 
 def test_a_zone_whose_machines_are_switched_off_is_not_founded_anew():
     """As after a restart of their host: nobody answers, and every database is there."""
-    lab = bare(wanted(3))
+    lab = bare(desired(3))
     found(lab)
     for machine in lab.machines.values():
         machine.oned, machine.state = False, NodeState.STOPPED
@@ -184,7 +184,7 @@ def test_a_zone_whose_machines_are_switched_off_is_not_founded_anew():
 
 
 def test_a_zone_is_not_founded_on_a_revoked_image():
-    lab = bare(replace(wanted(3), revoked="it has a hole"))
+    lab = bare(replace(desired(3), revoked="it has a hole"))
     with pytest.raises(RefusedError) as refused:
         planned(lab)
     assert "was revoked: it has a hole" in refused.value.details[0]

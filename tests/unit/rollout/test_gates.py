@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import ELSEWHERE, NEXT_SCHEMA, SLOTS, desired, image
 from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import ELSEWHERE, NEXT_SCHEMA, SLOTS, image, wanted
 
 from onebaton.errors import RefusedError, Status
 from onebaton.model import UNKNOWN_SCHEMA, NodeState, Schema, Server, version_key
@@ -15,7 +15,7 @@ from onebaton.planner import plan_roll
 def reasons(lab: Lab) -> list[str]:
     """All reasons against a roll now."""
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     assert refusal.value.status is Status.REFUSED
     assert refusal.value.resolution
     return list(refusal.value.details)
@@ -29,7 +29,7 @@ def only_reason(lab: Lab) -> str:
 
 def advance(lab: Lab, until: str) -> Lab:
     """Carry the plan out up to, and without, the action of this id."""
-    while (plan := plan_roll(lab.wanted, lab.observe()).steps)[0].id != until:
+    while (plan := plan_roll(lab.desired, lab.observe()).steps)[0].id != until:
         lab.do(plan[0])
     return lab
 
@@ -40,12 +40,12 @@ def settings(lab: Lab, **changes: object) -> Lab:
 
 
 def test_a_healthy_zone_passes():
-    lab = zone(wanted(3))
-    assert plan_roll(lab.wanted, lab.observe()).steps
+    lab = zone(desired(3))
+    assert plan_roll(lab.desired, lab.observe()).steps
 
 
 def test_no_leader():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.leader = None
     assert reasons(lab)[0].startswith(
         "the zone has no leader: z-a1 candidate, z-a2 candidate, z-a3 candidate."
@@ -53,7 +53,7 @@ def test_no_leader():
 
 
 def test_no_leader_because_two_of_three_are_down():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.leader = None
     lab.named("z-a1").oned = lab.named("z-a2").oned = False
     found = reasons(lab)
@@ -63,71 +63,71 @@ def test_no_leader_because_two_of_three_are_down():
 
 
 def test_two_leaders():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     world = lab.observe()
     raft = replace(world.members[1].raft, state=world.members[0].raft.state)
     split = replace(world.members[1], raft=raft)
     world = replace(world, members=(world.members[0], split, world.members[2]))
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, world)
+        plan_roll(lab.desired, world)
     assert "more than one server says that it leads: z-a1, z-a2." in refusal.value.details[0]
 
 
 def test_a_disabled_zone():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.enabled = False
     assert only_reason(lab).startswith("the zone is disabled")
 
 
 @pytest.mark.parametrize("mode", ["MASTER", "SLAVE"])
 def test_a_federated_zone(mode):
-    lab = settings(zone(wanted(3)), federation_mode=mode)
+    lab = settings(zone(desired(3)), federation_mode=mode)
     assert f"the zone is federated: FEDERATION/MODE is {mode}." in only_reason(lab)
 
 
 def test_a_follower_that_is_down():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").oned = False
     assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy: does not answer.")
 
 
 def test_a_follower_that_lags():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a3").index -= 51
     assert only_reason(lab).startswith("server 2 (z-a3) is 51 records behind, 50 are allowed")
     lab.named("z-a3").index += 1
-    assert plan_roll(lab.wanted, lab.observe()).steps
+    assert plan_roll(lab.desired, lab.observe()).steps
 
 
 def test_an_unknown_member_is_unhealthy():
     """Its API hangs, its machine does not answer: down or not, it does not count."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").oned, lab.named("z-a2").ssh = False, False
     assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy")
 
 
 def test_an_old_member_that_was_put_away_before_its_time():
     """Stopped and masked is what our retirement leaves, but nothing has joined yet."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").oned, lab.named("z-a2").masked = False, True
     assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy")
 
 
 def test_an_old_follower_that_is_down_in_the_middle_of_a_roll():
     """It is down and not masked: that was not us."""
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-a3").oned = False
     assert only_reason(lab).startswith("server 2 (z-a3) is unhealthy")
 
 
 def test_what_a_retirement_leaves_behind_passes():
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-a2").oned, lab.named("z-a2").masked = False, True
-    assert plan_roll(lab.wanted, lab.observe()).steps[0].id == "retire:1:z-a2"
+    assert plan_roll(lab.desired, lab.observe()).steps[0].id == "retire:1:z-a2"
 
 
 def test_a_follower_that_passed_over_a_record_is_seeded_anew_first():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").passed_over = 7
     told = only_reason(lab)
     assert "the data of z-a2 are not the zone's: record 7 of its logdb" in told
@@ -135,126 +135,126 @@ def test_a_follower_that_passed_over_a_record_is_seeded_anew_first():
 
 
 def test_a_leader_that_passed_over_a_record_does_not_lead_on():
-    lab = advance(zone(wanted(3)), "join:z-b2")
+    lab = advance(zone(desired(3)), "join:z-b2")
     lab.named("z-a1").passed_over = 7
     assert "Restart opennebula.service on it, and wait until another" in only_reason(lab)
 
 
 def test_an_old_follower_that_passed_over_a_record_goes_with_the_others():
     """Nothing is copied from it, and it is about to go."""
-    lab = advance(zone(wanted(3)), "join:z-b2")
+    lab = advance(zone(desired(3)), "join:z-b2")
     lab.named("z-a2").passed_over = 7
-    join, *_ = plan_roll(lab.wanted, lab.observe()).steps
+    join, *_ = plan_roll(lab.desired, lab.observe()).steps
     assert (join.id, join.source) == ("join:z-b2", "z-a3")
-    while actions := plan_roll(lab.wanted, lab.observe()).steps:
+    while actions := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(actions[0])
     assert {server.name for server in lab.servers} == {"z-b1", "z-b2", "z-b3"}
 
 
 def test_a_new_member_that_passed_over_a_record_is_stopped_by_its_operator():
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     new = lab.named("z-b2")
     new.passed_over = 7
     assert "Stop opennebula.service on it" in only_reason(lab)
     new.oned = False
-    assert plan_roll(lab.wanted, lab.observe()).steps[0].id == "seed:z-b2"
-    while actions := plan_roll(lab.wanted, lab.observe()).steps:
+    assert plan_roll(lab.desired, lab.observe()).steps[0].id == "seed:z-b2"
+    while actions := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(actions[0])
     assert new.passed_over is None
 
 
 def test_two_that_are_put_away_do_not_pass():
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     for name in ("z-a2", "z-a3"):
         lab.named(name).oned, lab.named(name).masked = False, True
     assert len(reasons(lab)) == 2
 
 
 def test_two_new_members_down_do_not_pass():
-    lab = advance(zone(wanted(5)), "retire:1:z-a2")
+    lab = advance(zone(desired(5)), "retire:1:z-a2")
     lab.named("z-b4").oned = lab.named("z-b5").oned = False
     assert len(reasons(lab)) == 2
 
 
 def test_a_new_member_that_cannot_be_looked_into_does_not_pass():
-    lab = advance(zone(wanted(3)), "join:z-b3")
+    lab = advance(zone(desired(3)), "join:z-b3")
     lab.named("z-b2").oned, lab.named("z-b2").ssh = False, False
     assert "server 4 (z-b2) is unhealthy" in only_reason(lab)
 
 
 def test_what_a_hand_over_leaves_behind_passes():
-    lab = advance(zone(wanted(3)), "hand-over:0:z-a1:z-b1")
-    hand_over = plan_roll(lab.wanted, lab.observe()).steps[0]
+    lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
+    hand_over = plan_roll(lab.desired, lab.observe()).steps[0]
     lab.steps(hand_over)[0]()
     assert lab.leader is None
-    assert plan_roll(lab.wanted, lab.observe()).steps[0] == hand_over
+    assert plan_roll(lab.desired, lab.observe()).steps[0] == hand_over
 
 
 def test_a_hand_over_with_a_new_member_down_does_not_pass():
-    lab = advance(zone(wanted(3)), "hand-over:0:z-a1:z-b1")
-    lab.steps(plan_roll(lab.wanted, lab.observe()).steps[0])[0]()
+    lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
+    lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
     lab.named("z-b3").oned = False
     assert reasons(lab)[0].startswith("the zone has no leader")
 
 
 def test_an_old_leader_that_died_and_is_not_masked_is_no_hand_over():
-    lab = advance(zone(wanted(3)), "hand-over:0:z-a1:z-b1")
+    lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
     lab.named("z-a1").oned = lab.named("z-a1").vip = False
     lab.leader = None
     assert reasons(lab)[0].startswith("the zone has no leader")
 
 
 def test_a_running_member_that_fell_out_of_the_log_is_stopped_by_its_operator():
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b2").index = lab.index - 200_000
     assert "z-b2 runs on a database that cannot catch up" in only_reason(lab)
     lab.named("z-b2").oned = False
     lab.named("z-b2").index = None
-    assert plan_roll(lab.wanted, lab.observe()).steps[0].id == "seed:z-b2"
+    assert plan_roll(lab.desired, lab.observe()).steps[0].id == "seed:z-b2"
 
 
 def test_terms_that_differ():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     world = lab.observe()
     ahead = replace(world.members[2], raft=replace(world.members[2].raft, term=9))
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, replace(world, members=(*world.members[:2], ahead)))
+        plan_roll(lab.desired, replace(world, members=(*world.members[:2], ahead)))
     assert "z-a3 is in another term than the leader: 9, and z-a1 in 3." in refusal.value.details[0]
 
 
 def test_a_machine_that_cannot_be_looked_into():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").ssh = False
     assert only_reason(lab).startswith("the machine of z-a2 cannot be looked into")
 
 
 def test_nobody_holds_the_vip():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a1").vip = False
     assert only_reason(lab).startswith("no machine holds the virtual IP")
 
 
 def test_two_hold_the_vip():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a3").vip = True
     assert only_reason(lab).startswith("more than one machine holds the virtual IP: z-a1, z-a3.")
 
 
 def test_the_vip_on_a_follower():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a1").vip, lab.named("z-a3").vip = False, True
     assert "z-a3 holds it, z-a1 leads" in only_reason(lab)
 
 
 def test_a_missing_vip_is_not_excused_by_a_retirement():
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
-    lab.steps(plan_roll(lab.wanted, lab.observe()).steps[0])[0]()
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
+    lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
     lab.named("z-a1").vip = False
     assert only_reason(lab).startswith("no machine holds the virtual IP")
 
 
 def test_another_schema_is_a_cut_over_that_has_to_be_rehearsed():
-    lab = zone(wanted(3, of=image("7.0.2", schema=NEXT_SCHEMA)))
+    lab = zone(desired(3, of=image("7.0.2", schema=NEXT_SCHEMA)))
     assert only_reason(lab) == (
         "the change of the schema to 7.0.0 was never rehearsed: the zone's is 6.10.0, and there "
         "is no rehearsal of onebaton/z:7.0.2.\n"
@@ -263,12 +263,12 @@ def test_another_schema_is_a_cut_over_that_has_to_be_rehearsed():
 
 
 def test_schemas_are_compared_as_strings_both_of_them():
-    lab = zone(wanted(3, of=image("6.10.5", schema=Schema("6.10.0", "6.10.1"))))
+    lab = zone(desired(3, of=image("6.10.5", schema=Schema("6.10.0", "6.10.1"))))
     assert only_reason(lab).startswith("the change of the schema to 6.10.0/6.10.1")
 
 
 def test_a_follower_of_another_schema():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").schema = NEXT_SCHEMA
     assert only_reason(lab).startswith(
         "the wanted image has another database schema: this is a cut-over, not a roll: "
@@ -277,18 +277,18 @@ def test_a_follower_of_another_schema():
 
 
 def test_an_image_that_was_never_asked_for_its_schema():
-    lab = zone(wanted(3, of=image(schema=UNKNOWN_SCHEMA)))
+    lab = zone(desired(3, of=image(schema=UNKNOWN_SCHEMA)))
     assert only_reason(lab).startswith("the database schema of the wanted image is unknown")
 
 
 def test_an_unknown_schema_of_a_member():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").schema = None
     assert only_reason(lab).startswith("the database schema of z-a2 is unknown")
 
 
 def test_an_older_image():
-    lab = zone(wanted(3, of=image("6.10.0")), version="6.10.5")
+    lab = zone(desired(3, of=image("6.10.0")), version="6.10.5")
     assert "z-a3 runs 6.10.5, the image has 6.10.0" in only_reason(lab)
 
 
@@ -299,52 +299,52 @@ def test_versions_are_compared_as_numbers():
 
 
 def test_settings_that_were_not_seen():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, replace(lab.observe(), settings=None))
+        plan_roll(lab.desired, replace(lab.observe(), settings=None))
     assert "the leader's settings are unknown" in refusal.value.details[0]
 
 
 def test_an_endless_timeout():
-    lab = settings(zone(wanted(3)), xmlrpc_timeout_ms=0)
+    lab = settings(zone(desired(3)), xmlrpc_timeout_ms=0)
     assert "XMLRPC_TIMEOUT_MS is 0" in only_reason(lab)
 
 
 def test_steering_at_the_pace_of_heartbeats():
     """Measured: a timeout equal to the heartbeat's broke the zone for seconds."""
-    lab = settings(zone(wanted(3)), broadcast_timeout_ms=501)
+    lab = settings(zone(desired(3)), broadcast_timeout_ms=501)
     assert "1000 ms, and heartbeats come every 501 ms" in only_reason(lab)
 
 
 def test_steering_that_would_not_win():
-    lab = zone(wanted(3, election_timeout_ms=1000))
+    lab = zone(desired(3, election_timeout_ms=1000))
     assert only_reason(lab).startswith("the steered election timeout would not win")
 
 
 def test_a_leader_that_was_steered_itself_can_be_rolled_again():
     """It runs with the shorter timeout until its next start; it does not stand for election."""
-    lab = settings(zone(wanted(3)), election_timeout_ms=1000)
-    assert plan_roll(lab.wanted, lab.observe()).steps
+    lab = settings(zone(desired(3)), election_timeout_ms=1000)
+    assert plan_roll(lab.desired, lab.observe()).steps
 
 
 def test_a_log_that_outruns_the_seeds():
     """Half of LOG_RETENTION for as long as the database takes: a minute, and more by its size."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.records_per_second = 1000
-    assert plan_roll(lab.wanted, lab.observe()).steps
+    assert plan_roll(lab.desired, lab.observe()).steps
     lab.named("z-a2").database_bytes = 10 << 30
     assert "1000.0 records/s for 1084 s are 1084000" in only_reason(lab)
 
 
 def test_secrets_that_cannot_be_read():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.named("z-a2").secret = None
     assert only_reason(lab).startswith("the secrets of z-a2 cannot be read")
 
 
 def test_a_name_that_is_in_use_elsewhere():
     """OpenNebula accepts a second server of the same name without a word."""
-    lab = zone(wanted(3), slot=None)
+    lab = zone(desired(3), slot=None)
     old = lab.servers[2]
     lab.servers[2] = Server(old.id, "z-a1", old.endpoint)
     assert only_reason(lab).startswith(
@@ -353,37 +353,37 @@ def test_a_name_that_is_in_use_elsewhere():
 
 
 def test_both_slots_in_use():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     address = SLOTS["b"][1]
-    lab.servers.append(Server(9, "alien", lab.wanted.endpoint(address)))
+    lab.servers.append(Server(9, "alien", lab.desired.endpoint(address)))
     lab.machines[address] = replace(lab.named("z-a2"), name="alien", address=address, spec=None)
     assert only_reason(lab).startswith("the address of the new node z-b2 is in use: server 9")
 
 
 def test_too_few_addresses():
-    goal = replace(wanted(3), slots={"a": SLOTS["a"], "b": SLOTS["b"][:2]})
+    goal = replace(desired(3), slots={"a": SLOTS["a"], "b": SLOTS["b"][:2]})
     assert only_reason(zone(goal)).startswith(
         "network.generations.b has too few addresses: 2 of 3."
     )
 
 
 def test_a_removed_server_that_still_runs():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     spec = image("6.9.0")
-    node = replace(wanted(3, of=spec).specs("b")[0], name="z-x1", address="10.0.0.99")
+    node = replace(desired(3, of=spec).specs("b")[0], name="z-x1", address="10.0.0.99")
     lab.machines[node.address] = Machine(node.name, node.address, "6.9.0", node, oned=True)
     assert only_reason(lab).startswith("oned runs on z-x1, which is not in the zone")
 
 
 def test_a_stopped_machine_of_a_new_member_is_not_replaced():
     """It may hold what others lack; only a machine that is gone for good is made anew."""
-    lab = advance(zone(wanted(3)), "retire:1:z-a2")
+    lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b3").state = NodeState.STOPPED
     assert "server 5 (z-b3) is unhealthy" in only_reason(lab)
 
 
 def test_everything_at_once():
-    lab = settings(zone(wanted(3, steered_timeout_ms=5000)), xmlrpc_timeout_ms=0)
+    lab = settings(zone(desired(3, steered_timeout_ms=5000)), xmlrpc_timeout_ms=0)
     lab.enabled = False
     lab.named("z-a2").oned = False
     lab.named("z-a3").vip = True
@@ -408,35 +408,35 @@ def with_local_images(lab: Lab, name: str):
 
 
 def test_images_on_the_disk_of_a_machine_that_would_be_destroyed():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, with_local_images(lab, "z-a2"))
+        plan_roll(lab.desired, with_local_images(lab, "z-a2"))
     assert refusal.value.details[0].startswith("z-a2 holds images on its own disk: files under")
 
 
 def test_images_on_a_machine_that_stays_are_no_reason():
-    lab = zone(wanted(3))
-    while plan_roll(lab.wanted, lab.observe()).steps:
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    assert plan_roll(lab.wanted, with_local_images(lab, "z-b1")).steps == ()
+    lab = zone(desired(3))
+    while plan_roll(lab.desired, lab.observe()).steps:
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    assert plan_roll(lab.desired, with_local_images(lab, "z-b1")).steps == ()
 
 
 def test_a_revoked_image_is_refused_before_and_in_the_middle_of_a_roll():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for until in ("", "join:z-b2"):
         if until:
-            lab.wanted = replace(lab.wanted, revoked="")
+            lab.desired = replace(lab.desired, revoked="")
             advance(lab, until)
-        lab.wanted = replace(lab.wanted, revoked="it has a hole")
+        lab.desired = replace(lab.desired, revoked="it has a hole")
         reason = only_reason(lab)
         assert "was revoked: it has a hole" in reason
         assert "onebaton abort" in reason
 
 
 def test_an_election_to_a_revoked_image_is_seen_through():
-    lab = advance(zone(wanted(3)), "hand-over:0:z-a1:z-b1")
-    hand_over = plan_roll(lab.wanted, lab.observe()).steps[0]
-    lab.wanted = replace(lab.wanted, revoked="it has a hole")
+    lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
+    hand_over = plan_roll(lab.desired, lab.observe()).steps[0]
+    lab.desired = replace(lab.desired, revoked="it has a hole")
     assert "was revoked" in only_reason(lab)
     lab.steps(hand_over)[0]()
-    assert plan_roll(lab.wanted, lab.observe()).steps[0] == hand_over
+    assert plan_roll(lab.desired, lab.observe()).steps[0] == hand_over

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import carry_out
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
@@ -28,13 +28,13 @@ def assert_is(lab: Lab, names: set[str]) -> None:
 
 
 def of(size: int, *, leader: int = 0) -> Lab:
-    return zone(wanted(size), size, leader=leader, version="6.10.5")
+    return zone(desired(size), size, leader=leader, version="6.10.5")
 
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_three_become_five_without_an_election(strategy):
     lab = of(3, leader=1)
-    lab.wanted = wanted(5, strategy)
+    lab.desired = desired(5, strategy)
     done = carry_out(lab)
     assert [step for step in done if step.startswith("join")] == ["join:z-a4", "join:z-a5"]
     assert [step for step in done if step.startswith("restart")] == ["restart:z-a1", "restart:z-a3"]
@@ -45,7 +45,7 @@ def test_three_become_five_without_an_election(strategy):
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_five_become_three_without_an_election(strategy):
     lab = of(5, leader=1)
-    lab.wanted = wanted(3, strategy)
+    lab.desired = desired(3, strategy)
     done = carry_out(lab)
     assert [step for step in done if step.startswith("retire")] == [
         "retire:3:z-a4",
@@ -58,7 +58,7 @@ def test_five_become_three_without_an_election(strategy):
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_a_leader_that_is_one_too_many_hands_over_first(strategy):
     lab = of(5, leader=4)
-    lab.wanted = wanted(3, strategy)
+    lab.desired = desired(3, strategy)
     done = carry_out(lab)
     assert "hand-over:4:z-a5:z-a1" in done
     assert lab.elections == 1
@@ -69,7 +69,7 @@ def test_a_leader_that_is_one_too_many_hands_over_first(strategy):
 def test_another_image_of_the_same_version_is_rolled(strategy):
     lab = of(3)
     newer = replace(image("6.10.5"), name="onebaton/z:6.10.5-2", digest="sha256:6.10.5-2")
-    lab.wanted = wanted(3, strategy, of=newer)
+    lab.desired = desired(3, strategy, of=newer)
     assert "hand-over:0:z-a1:z-b1" in carry_out(lab)
     assert lab.elections == 1
     assert_is(lab, {"z-b1", "z-b2", "z-b3"})
@@ -87,9 +87,9 @@ def test_any_sizes_one_after_the_other_killed_anywhere(sizes, strategy, leader, 
     lab = of(sizes[0], leader=leader % sizes[0])
     number = 0
     for size in sizes[1:]:
-        lab.wanted, elections = wanted(size, strategy), lab.elections
+        lab.desired, elections = desired(size, strategy), lab.elections
         led = next(s for s in lab.servers if s.id == lab.leader)
-        while plan := plan_roll(lab.wanted, lab.observe()).transitions:
+        while plan := plan_roll(lab.desired, lab.observe()).transitions:
             assert all(step.during.holds for step in plan)
             steps = lab.steps(plan[0].step)
             for step in steps[: crashes.get(number, len(steps))]:
@@ -101,4 +101,4 @@ def test_any_sizes_one_after_the_other_killed_anywhere(sizes, strategy, leader, 
         stays = int(led.name.removeprefix("z-a")) <= size
         assert lab.elections - elections == (0 if stays else 1)
         assert_is(lab, {f"z-a{i + 1}" for i in range(size)})
-    assert plan_roll(lab.wanted, lab.observe()) == Plan()
+    assert plan_roll(lab.desired, lab.observe()) == Plan()

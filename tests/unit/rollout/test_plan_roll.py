@@ -5,9 +5,9 @@ import contextlib
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import NodeState, Schema
@@ -23,13 +23,13 @@ ENOUGH = 200
 
 def assert_rolled(lab: Lab) -> None:
     """The zone is the wanted generation, and nothing else is left."""
-    digest = lab.wanted.image.digest
-    assert len(lab.servers) == lab.wanted.size == len(lab.machines)
+    digest = lab.desired.image.digest
+    assert len(lab.servers) == lab.desired.size == len(lab.machines)
     for server in lab.servers:
         machine = lab.machines[server.address]
         assert machine.spec is not None
         assert machine.spec.image_digest == digest
-        assert machine.election_timeout_ms == lab.wanted.oned.election_timeout_ms
+        assert machine.election_timeout_ms == lab.desired.oned.election_timeout_ms
         assert machine.vip == (server.id == lab.leader)
         others = lab.listed - {server.known_as}
         # A leader has read the list anew; all others were started knowing it.
@@ -41,7 +41,7 @@ def assert_rolled(lab: Lab) -> None:
 
 
 def test_surge_of_three():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     expected = [
         "provision:z-b1,z-b2,z-b3",
         "seed:z-b1,z-b2,z-b3",
@@ -55,27 +55,27 @@ def test_surge_of_three():
         "restore:z-b1",
         "destroy:z-a1,z-a2,z-a3",
     ]
-    assert ids(plan_roll(lab.wanted, lab.observe())) == expected
+    assert ids(plan_roll(lab.desired, lab.observe())) == expected
     assert carry_out(lab) == expected
     assert_rolled(lab)
 
 
 def test_one_by_one_of_three():
-    lab = zone(wanted(3, "one-by-one"))
+    lab = zone(desired(3, "one-by-one"))
     expected = [
         *("provision:z-b1", "seed:z-b1", "join:z-b1", "retire:1:z-a2", "destroy:z-a2"),
         *("provision:z-b2", "seed:z-b2", "join:z-b2", "retire:2:z-a3", "destroy:z-a3"),
         *("provision:z-b3", "seed:z-b3", "join:z-b3"),
         *("hand-over:0:z-a1:z-b1", "retire:0:z-a1", "destroy:z-a1", "restore:z-b1"),
     ]
-    assert ids(plan_roll(lab.wanted, lab.observe())) == expected
+    assert ids(plan_roll(lab.desired, lab.observe())) == expected
     assert carry_out(lab) == expected
     assert_rolled(lab)
 
 
 def test_the_quorum_at_each_step_of_a_surge():
-    lab = zone(wanted(3))
-    during = [str(step.during).split(", surv")[0] for step in plan_roll(lab.wanted, lab.observe())]
+    lab = zone(desired(3))
+    during = [str(step.during).split(", surv")[0] for step in plan_roll(lab.desired, lab.observe())]
     assert during[2:9] == [
         "3 of 4 needed, 3 healthy seen",  # z-b1 is listed and assumed dead
         "3 of 5 needed, 4 healthy seen",
@@ -88,20 +88,20 @@ def test_the_quorum_at_each_step_of_a_surge():
 
 
 def test_only_the_first_to_join_is_steered():
-    lab = zone(wanted(3))
-    joins = [a for a in plan_roll(lab.wanted, lab.observe()).steps if isinstance(a, Join)]
+    lab = zone(desired(3))
+    joins = [a for a in plan_roll(lab.desired, lab.observe()).steps if isinstance(a, Join)]
     assert [join.steered for join in joins] == [True, False, False]
 
 
 def test_seeds_come_from_a_follower():
     for leader in range(3):
-        lab = zone(wanted(3), leader=leader)
-        seed = plan_roll(lab.wanted, lab.observe()).steps[1]
+        lab = zone(desired(3), leader=leader)
+        seed = plan_roll(lab.desired, lab.observe()).steps[1]
         assert seed.source != f"z-a{leader + 1}"
 
 
 def test_a_zone_of_somebody_else_is_retired_but_not_destroyed():
-    lab = zone(wanted(3), slot=None, first_id=4)
+    lab = zone(desired(3), slot=None, first_id=4)
     done = carry_out(lab)
     assert done[:2] == ["provision:z-a1,z-a2,z-a3", "seed:z-a1,z-a2,z-a3"]
     assert "hand-over:4:one-1:z-a1" in done
@@ -110,34 +110,34 @@ def test_a_zone_of_somebody_else_is_retired_but_not_destroyed():
 
 
 def test_nothing_is_left_to_do_after_a_roll():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     carry_out(lab)
-    assert plan_roll(lab.wanted, lab.observe()) == Plan()
+    assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
 def test_a_roll_back_and_forth_uses_the_slots_in_turn():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     carry_out(lab)
-    lab.wanted = wanted(3, of=image("6.10.6"))
+    lab.desired = desired(3, of=image("6.10.6"))
     assert carry_out(lab)[0] == "provision:z-a1,z-a2,z-a3"
     assert_rolled(lab)
 
 
 def test_what_is_in_the_way_is_destroyed_first():
     """Nodes of an earlier image that was given up before any of them joined."""
-    lab = zone(wanted(3))
-    lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    lab.wanted = wanted(3, of=image("6.10.6"))
+    lab = zone(desired(3))
+    lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    lab.desired = desired(3, of=image("6.10.6"))
     assert carry_out(lab)[:2] == ["destroy:z-b1,z-b2,z-b3", "provision:z-b1,z-b2,z-b3"]
     assert_rolled(lab)
 
 
 def test_a_node_that_vanished_before_its_join_is_made_and_seeded_again():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-b2").state = NodeState.VANISHED
-    assert ids(plan_roll(lab.wanted, lab.observe()))[:3] == [
+    assert ids(plan_roll(lab.desired, lab.observe()))[:3] == [
         "provision:z-b2",
         "seed:z-b2",
         "join:z-b2",
@@ -145,18 +145,18 @@ def test_a_node_that_vanished_before_its_join_is_made_and_seeded_again():
 
 
 def test_a_seed_that_is_too_old_is_made_again():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.write(125_000)
-    assert ids(plan_roll(lab.wanted, lab.observe()))[0] == "seed:z-b2,z-b3"
+    assert ids(plan_roll(lab.desired, lab.observe()))[0] == "seed:z-b2,z-b3"
 
 
 def test_a_new_member_whose_machine_vanished_is_replaced_in_its_place():
     """Measured: a server replaced under its address, name and id needs no delserver."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(5):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-b2").state = NodeState.VANISHED
     assert carry_out(lab)[:3] == ["provision:z-b2", "seed:z-b2", "join:z-b2"]
     assert_rolled(lab)
@@ -164,9 +164,9 @@ def test_a_new_member_whose_machine_vanished_is_replaced_in_its_place():
 
 def test_a_leader_of_the_new_generation_makes_the_hand_over_unnecessary():
     """The old leader died of itself after the first join, and came back as a follower."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(4):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-a1").vip, lab.named("z-b2").vip = False, True
     lab.leader = next(s.id for s in lab.servers if s.name == "z-b2")
     done = carry_out(lab)
@@ -175,38 +175,38 @@ def test_a_leader_of_the_new_generation_makes_the_hand_over_unnecessary():
 
 
 def test_the_wrong_winner_of_the_election_leads_on_and_the_rest_is_put_right():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.winner = "z-b3"
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     assert lab.elections == 1
     assert_rolled(lab)
 
 
 def test_nobody_is_steered_once_a_new_server_leads():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     lab.winner = "z-b3"
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     lab.named("z-b1").oned = False
-    (join,) = plan_roll(lab.wanted, lab.observe()).steps
+    (join,) = plan_roll(lab.desired, lab.observe()).steps
     assert (join.id, join.steered) == ("join:z-b1", False)
 
 
 @pytest.mark.parametrize(("size", "goal"), [(1, 1), (1, 3), (3, 1)])
 def test_a_single_server_is_refused(size, goal):
-    lab = zone(wanted(goal), size)
+    lab = zone(desired(goal), size)
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     assert "a zone of one server cannot be rolled" in refusal.value.details[0]
     assert "planned outage" in refusal.value.details[0]
 
 
 def test_a_restart_that_would_cost_the_quorum_is_refused_with_its_arithmetic():
-    lab = zone(wanted(2), version="6.10.5")
+    lab = zone(desired(2), version="6.10.5")
     lab.named("z-a2").known = frozenset({"1@10.0.0.12"})
     with pytest.raises(RefusedError, match="would lose the quorum: restart z-a2") as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     assert refusal.value.details[1].endswith("2 of 2 needed, 1 healthy seen, no quorum")
 
 
@@ -214,7 +214,7 @@ def test_a_restart_that_would_cost_the_quorum_is_refused_with_its_arithmetic():
 
 labs = st.builds(
     lambda size, goal, strategy, leader, slot, first_id: zone(
-        wanted(goal, strategy), size, leader=leader % size, slot=slot, first_id=first_id
+        desired(goal, strategy), size, leader=leader % size, slot=slot, first_id=first_id
     ),
     size=st.integers(2, 9),
     goal=st.integers(2, 9),
@@ -231,8 +231,8 @@ relaxed = settings(
 @relaxed
 @given(labs)
 def test_after_every_prefix_a_new_plan_is_the_rest_and_the_zone_was_safe(lab):
-    before, goal = len(lab.servers), lab.wanted.size
-    plan = plan_roll(lab.wanted, lab.observe())
+    before, goal = len(lab.servers), lab.desired.size
+    plan = plan_roll(lab.desired, lab.observe())
     assert sum(isinstance(a, HandOver) for a in plan.steps) == 1
     while plan.steps:
         step = plan.transitions[0]
@@ -241,10 +241,10 @@ def test_after_every_prefix_a_new_plan_is_the_rest_and_the_zone_was_safe(lab):
         lab.do(step.step)  # objects by itself if the zone is in danger meanwhile
         assert (step.after.voters, step.after.healthy) == (len(lab.servers), lab.healthy)
         assert lab.healthy >= min(before, goal)
-        if lab.wanted.strategy == "one-by-one":
+        if lab.desired.strategy == "one-by-one":
             assert len(lab.servers) <= max(before, goal) + 1
         lab.write(25)
-        rest = plan_roll(lab.wanted, lab.observe())
+        rest = plan_roll(lab.desired, lab.observe())
         assert rest.rest_of(plan), (ids(plan), ids(rest))
         plan = rest
     assert lab.elections == 1
@@ -259,7 +259,7 @@ crashes = st.dictionaries(st.integers(0, 40), st.integers(0, 10), max_size=12)
 @given(labs, crashes)
 def test_after_any_crashes_the_roll_ends_all_the_same(lab, crashes):
     for number in range(ENOUGH):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         assert sum(isinstance(a, HandOver) for a in plan.steps) <= 1
@@ -276,14 +276,14 @@ def test_after_any_crashes_the_roll_ends_all_the_same(lab, crashes):
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_each_action_may_be_interrupted_after_each_of_its_steps(strategy):
     """Once through, and at every point a branch: crashed there, planned anew, to the end."""
-    trunk = zone(wanted(3, strategy))
-    while planned := plan_roll(trunk.wanted, trunk.observe()).steps:
+    trunk = zone(desired(3, strategy))
+    while planned := plan_roll(trunk.desired, trunk.observe()).steps:
         for carried_out in range(len(trunk.steps(planned[0]))):
             lab = trunk.copy()
             for step in lab.steps(planned[0])[:carried_out]:
                 step()
             lab.write(10)
-            again = plan_roll(lab.wanted, lab.observe()).steps
+            again = plan_roll(lab.desired, lab.observe()).steps
             # What was left of the action comes first; then the plan is as it was.
             assert again[-len(planned) + 1 :] == planned[1:] or len(planned) == 1
             carry_out(lab)
@@ -297,7 +297,7 @@ def test_each_action_may_be_interrupted_after_each_of_its_steps(strategy):
 def test_machines_that_vanish_before_they_join_do_no_harm(lab, data):
     vanished = 0
     for _ in range(ENOUGH):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         lab.do(plan.steps[0])
@@ -330,7 +330,7 @@ HARM = {
 def test_a_harmed_zone_is_refused_or_rolled_safely(lab, before, harm):
     """At any point of a rollout: whatever the planner then proposes must not endanger it."""
     for _ in range(before):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         lab.do(plan.steps[0])
@@ -342,7 +342,7 @@ def test_a_harmed_zone_is_refused_or_rolled_safely(lab, before, harm):
     if not lab.runs(next(s for s in lab.servers if s.id == lab.leader)):
         lab.leader = None
     with contextlib.suppress(RefusedError, UnavailableError):
-        while plan := plan_roll(lab.wanted, lab.observe()):
+        while plan := plan_roll(lab.desired, lab.observe()):
             assert all(step.during.holds for step in plan)
             lab.do(plan.transitions[0].step)
             lab.write(10)
@@ -350,8 +350,8 @@ def test_a_harmed_zone_is_refused_or_rolled_safely(lab, before, harm):
 
 
 def test_provisioning_never_names_a_node_that_a_member_runs_on():
-    lab = zone(wanted(5, "one-by-one"), 3)
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    lab = zone(desired(5, "one-by-one"), 3)
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         if isinstance(plan[0], Provision):
             listed = {s.address for s in lab.servers}
             assert listed.isdisjoint({spec.address for spec in plan[0].nodes})

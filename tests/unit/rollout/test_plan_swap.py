@@ -7,9 +7,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.danger import DangerError
+from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import image, next_release, wanted
 
 from onebaton import planner
 from onebaton.errors import RefusedError, UnavailableError
@@ -29,7 +29,7 @@ relaxed = settings(
 
 
 def of(size: int = 3, *, leader: int = 0, slot: str | None = "a", first_id: int = 0) -> Lab:
-    return zone(wanted(size, "swap"), leader=leader, slot=slot, first_id=first_id)
+    return zone(desired(size, "swap"), leader=leader, slot=slot, first_id=first_id)
 
 
 def assert_swapped(lab: Lab, servers: list[Server]) -> None:
@@ -39,18 +39,18 @@ def assert_swapped(lab: Lab, servers: list[Server]) -> None:
     for server in lab.servers:
         machine = lab.machines[server.address]
         assert machine.spec is not None
-        assert machine.spec.image_digest == lab.wanted.image.digest
+        assert machine.spec.image_digest == lab.desired.image.digest
         assert (machine.name, machine.server_id) == (server.name, server.id)
-        assert machine.election_timeout_ms == lab.wanted.oned.election_timeout_ms
+        assert machine.election_timeout_ms == lab.desired.oned.election_timeout_ms
         assert machine.vip == (server.id == lab.leader)
         assert lab.listed <= machine.known
         assert lab.caught_up(server)
-    assert plan_roll(lab.wanted, lab.observe()) == Plan()
+    assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
 def reasons(lab: Lab) -> str:
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     return " ".join([refusal.value.message, *refusal.value.details, str(refusal.value.resolution)])
 
 
@@ -67,7 +67,7 @@ def test_a_zone_of_three():
         *("swap:0:z-a1", "seed:z-a1", "join:z-a1"),
         "restore:z-a2",
     ]
-    assert ids(plan_roll(lab.wanted, lab.observe())) == expected
+    assert ids(plan_roll(lab.desired, lab.observe())) == expected
     assert carry_out(lab) == expected
     assert lab.elections == 1
     assert_swapped(lab, before)
@@ -75,14 +75,14 @@ def test_a_zone_of_three():
 
 def test_the_quorum_at_each_step():
     during = [
-        str(step.during).split(", surv")[0] for step in plan_roll(of().wanted, of().observe())
+        str(step.during).split(", surv")[0] for step in plan_roll(of().desired, of().observe())
     ]
     assert set(during[:-1]) == {"2 of 3 needed, 2 healthy seen"}
     assert during[-1] == "2 of 3 needed, 3 healthy seen"
 
 
 def test_only_the_one_that_shall_lead_is_steered():
-    plan = plan_roll(of(5).wanted, of(5).observe())
+    plan = plan_roll(of(5).desired, of(5).observe())
     steered = [a.node for a in plan.steps if a.id.startswith("join") and a.steered]
     assert steered == ["z-a2"]
 
@@ -98,7 +98,7 @@ def test_back_and_forth_in_the_same_places():
     lab = of()
     before = list(lab.servers)
     carry_out(lab)
-    lab.wanted = wanted(3, "swap", of=image("6.10.6"))
+    lab.desired = desired(3, "swap", of=image("6.10.6"))
     carry_out(lab)
     assert_swapped(lab, before)
 
@@ -119,7 +119,7 @@ def test_a_machine_that_vanishes_while_another_one_is_exchanged():
     lab = of(5)
     before = list(lab.servers)
     for _ in range(2):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-a4").state, lab.named("z-a4").oned = NodeState.VANISHED, False
     lab.late_allowed = 2
     assert carry_out(lab)[:4] == ["join:z-a2", "provision:z-a4", "seed:z-a4", "join:z-a4"]
@@ -131,7 +131,7 @@ def test_a_leader_that_was_swapped_needs_no_hand_over():
     lab = of()
     before = list(lab.servers)
     for _ in range(6):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.leader = 2
     lab.named("z-a1").vip, lab.named("z-a3").vip = False, True
     done = carry_out(lab)
@@ -152,7 +152,7 @@ def test_a_zone_in_which_nobody_can_be_missed(size):
 @pytest.mark.parametrize("goal", [3, 7])
 def test_another_size(goal):
     lab = of(5)
-    lab.wanted = wanted(goal, "swap")
+    lab.desired = desired(goal, "swap")
     assert f"5 servers listed, {goal} wanted" in reasons(lab)
     assert "rollout.strategy to surge" in reasons(lab)
 
@@ -179,12 +179,12 @@ def test_another_server_that_is_down_or_late_or_parked():
     lab.named("z-a2").index = 0
     assert "records behind" in reasons(lab)
     lab = of()
-    lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+    lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-a3").oned = False
     assert "no quorum" in reasons(lab)
     lab = of()
     machine = lab.named("z-a2")
-    machine.put_away()
+    machine.is_stopped_and_masked()
     machine.parked_at = 1.0
     assert "onebaton unpark z-a2" in reasons(lab)
 
@@ -192,7 +192,7 @@ def test_another_server_that_is_down_or_late_or_parked():
 def test_a_machine_that_is_switched_off_may_come_back():
     lab = of()
     machine = lab.named("z-a2")
-    machine.put_away()
+    machine.is_stopped_and_masked()
     machine.state = NodeState.STOPPED
     assert "z-a2" in reasons(lab)
 
@@ -200,8 +200,8 @@ def test_a_machine_that_is_switched_off_may_come_back():
 def test_a_new_machine_that_is_switched_off_is_not_made_anew():
     """It is a member, and may hold what the others do not."""
     lab = of(5)
-    while plan_roll(lab.wanted, lab.observe()).steps[0].id != "swap:2:z-a3":
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+    while plan_roll(lab.desired, lab.observe()).steps[0].id != "swap:2:z-a3":
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     before = list(lab.servers)
     new = lab.named("z-a2")
     new.state, new.oned = NodeState.STOPPED, False
@@ -216,20 +216,20 @@ def test_what_is_wrong_with_a_new_machine_does_not_keep_it_from_being_swapped_ba
     lab = of()
     before = list(lab.servers)
     for _ in range(1 if harm == "does not boot" else 3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     machine = lab.named("z-a2")
     machine.oned = harm == "lags"
     machine.index = 0 if harm == "lags" else machine.index
     machine.ssh = harm != "does not boot"
-    forward = plan_roll(lab.wanted, lab.observe()) if harm != "lags" else Plan()
+    forward = plan_roll(lab.desired, lab.observe()) if harm != "lags" else Plan()
     assert (ids(forward) or ["-"])[0] == {
         "does not boot": "provision:z-a2",  # waits for it
         "does not start": "join:z-a2",
         "lags": "-",
     }[harm]
-    lab.wanted = replace(wanted(3, "swap", of=image("6.10.0")), given_up=lab.wanted.image.digest)
+    lab.desired = replace(desired(3, "swap", of=image("6.10.0")), given_up=lab.desired.image.digest)
     assert (
-        ids(plan_swap_back(lab.wanted, lab.observe()))
+        ids(plan_swap_back(lab.desired, lab.observe()))
         == [
             "swap:1:z-a2",
             "seed:z-a2",
@@ -238,7 +238,7 @@ def test_what_is_wrong_with_a_new_machine_does_not_keep_it_from_being_swapped_ba
         ][:3]
     )
     machine.ssh = True
-    while plan := plan_swap_back(lab.wanted, lab.observe()).steps:
+    while plan := plan_swap_back(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
         lab.write(10)
     assert lab.elections == 0
@@ -253,15 +253,15 @@ def test_a_log_that_outruns_the_seeds():
 
 
 def test_a_surge_that_is_half_done_is_not_swapped_nor_a_swap_surged():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(4):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    lab.wanted = wanted(3, "swap")
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    lab.desired = desired(3, "swap")
     assert "is not in a place of generation" in reasons(lab)
     lab = of()
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    lab.wanted = wanted(3)
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    lab.desired = desired(3)
     assert "the address of the new node z-a1 is in use" in reasons(lab)
 
 
@@ -269,10 +269,10 @@ def test_a_half_done_swap_is_swapped_back_though_its_first_image_is_older():
     lab = of()
     before = list(lab.servers)
     for _ in range(5):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
         lab.write(10)
-    old = replace(wanted(3, "swap", of=image("6.10.0")), given_up=lab.wanted.image.digest)
-    lab.wanted = old
+    old = replace(desired(3, "swap", of=image("6.10.0")), given_up=lab.desired.image.digest)
+    lab.desired = old
     with pytest.raises(RefusedError, match="nothing more was done"):
         plan_roll(old, lab.observe())
     done = []
@@ -303,7 +303,7 @@ labs = st.builds(
 @given(labs)
 def test_after_every_prefix_a_new_plan_is_the_rest_and_the_zone_was_safe(lab):
     before = list(lab.servers)
-    plan = plan_roll(lab.wanted, lab.observe())
+    plan = plan_roll(lab.desired, lab.observe())
     assert sum(isinstance(a, HandOver) for a in plan.steps) == 1
     assert isinstance(plan.steps[-4], Swap)
     assert plan.steps[-4].server.id == lab.leader
@@ -316,7 +316,7 @@ def test_after_every_prefix_a_new_plan_is_the_rest_and_the_zone_was_safe(lab):
         assert lab.healthy >= len(before) - 1
         assert sorted(lab.servers) == before
         lab.write(25)
-        rest = plan_roll(lab.wanted, lab.observe())
+        rest = plan_roll(lab.desired, lab.observe())
         assert rest.rest_of(plan), (ids(plan), ids(rest))
         plan = rest
     assert lab.elections == 1
@@ -332,7 +332,7 @@ crashes = st.dictionaries(st.integers(0, 40), st.integers(0, 10), max_size=12)
 def test_after_any_crashes_it_ends_all_the_same(lab, crashes):
     before = list(lab.servers)
     for number in range(ENOUGH):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         assert all(step.during.holds for step in plan)
@@ -351,13 +351,13 @@ def test_each_action_may_be_interrupted_after_each_of_its_steps():
     """Once through, and at every point a branch: crashed there, planned anew, to the end."""
     trunk = of()
     before = list(trunk.servers)
-    while planned := plan_roll(trunk.wanted, trunk.observe()).steps:
+    while planned := plan_roll(trunk.desired, trunk.observe()).steps:
         for carried_out in range(len(trunk.steps(planned[0]))):
             lab = trunk.copy()
             for step in lab.steps(planned[0])[:carried_out]:
                 step()
             lab.write(10)
-            again = plan_roll(lab.wanted, lab.observe()).steps
+            again = plan_roll(lab.desired, lab.observe()).steps
             # What was left of the action comes first; then the plan is as it was.
             assert again[-len(planned) + 1 :] == planned[1:] or len(planned) == 1
             carry_out(lab)
@@ -388,7 +388,7 @@ def test_a_harmed_zone_is_refused_or_swapped_safely(lab, before, harm):
     """At any point: whatever the planner then proposes must not endanger it."""
     servers = list(lab.servers)
     for _ in range(before):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         lab.do(plan.steps[0])
@@ -401,7 +401,7 @@ def test_a_harmed_zone_is_refused_or_swapped_safely(lab, before, harm):
         lab.leader = None
     lab.late_allowed = max(1, len(lab.servers) - lab.healthy)
     with contextlib.suppress(RefusedError, UnavailableError):
-        while plan := plan_roll(lab.wanted, lab.observe()):
+        while plan := plan_roll(lab.desired, lab.observe()):
             assert all(step.during.holds for step in plan)
             lab.do(plan.transitions[0].step)
             lab.write(10)
@@ -420,9 +420,9 @@ def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
     monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", broken)
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     monkeypatch.setattr(planner, "require_bearable", lambda *_: None)
-    first, second, *_ = plan_roll(lab.wanted, lab.observe()).steps
+    first, second, *_ = plan_roll(lab.desired, lab.observe()).steps
     lab.do(first)
     with pytest.raises(DangerError, match="are healthy"):
         lab.do(second)

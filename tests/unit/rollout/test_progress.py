@@ -4,43 +4,43 @@ import json
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.zone import Lab, zone
 from tests.fakes.store import MemoryStore
-from tests.fakes.wanted import image, next_release, wanted
 
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.model import NodeState, Vip, World
 from onebaton.planner import plan_roll
 from onebaton.report.status import describe_abort, status_view
 from onebaton.rollout.progress import (
-    Goal,
-    UnderWay,
-    condemnations,
+    PendingChanges,
+    RolloutRecord,
     goal_of,
-    goals,
     half_done,
     other_goal,
+    replacement_note,
+    rollout_note,
 )
 from onebaton.rollout.repair import former_digest, plan_abort, plan_swap_back
-from onebaton.rollout.situation import Condemned, Wanted
+from onebaton.rollout.situation import DesiredState, Replacement
 
-GOAL = goal_of(wanted(3), 1.5)
-OTHER = wanted(3, of=image("6.10.6"))
+GOAL = goal_of(desired(3), 1.5)
+OTHER = desired(3, of=image("6.10.6"))
 
 
 def forward(lab: Lab, steps: int) -> None:
     for _ in range(steps):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
         lab.write(25)
 
 
 def test_it_comes_back_as_it_was_noted():
-    note = goals(MemoryStore())
+    note = rollout_note(MemoryStore())
     assert note.load() is None
     note.save(GOAL)
-    assert note.load() == GOAL == Goal("onebaton/z:6.10.5", "sha256:6.10.5", "6.10.5", 1.5)
-    world = zone(wanted(3)).observe()
-    note.save(goal_of(wanted(3, "swap"), 2.5, world))
+    assert note.load() == GOAL == RolloutRecord("onebaton/z:6.10.5", "sha256:6.10.5", "6.10.5", 1.5)
+    world = zone(desired(3)).observe()
+    note.save(goal_of(desired(3, "swap"), 2.5, world))
     assert note.load().strategy == "swap"
     assert note.load().endpoints == tuple(server.endpoint for server in world.zone.servers)
     note.forget()
@@ -50,11 +50,11 @@ def test_it_comes_back_as_it_was_noted():
 
 def test_each_note_has_a_file_of_its_own():
     store = MemoryStore()
-    one = Condemned("z-a2", "10.0.0.12", "i", "sha256:6.10.0")
-    condemnations(store).save(one)
-    goals(store).save(GOAL)
-    goals(store).forget()
-    assert condemnations(store).load() == one
+    one = Replacement("z-a2", "10.0.0.12", "i", "sha256:6.10.0")
+    replacement_note(store).save(one)
+    rollout_note(store).save(GOAL)
+    rollout_note(store).forget()
+    assert replacement_note(store).load() == one
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_what_cannot_be_read_is_no_note(content, told):
     store = MemoryStore()
     store.write("rollout.json", content)
     with pytest.raises(UnreadableError) as error:
-        goals(store).load()
+        rollout_note(store).load()
     assert error.value.status == Status.UNREADABLE
     assert told in " ".join(error.value.details)
     assert "rollout.json" in error.value.message
@@ -86,11 +86,11 @@ def test_what_cannot_be_read_is_no_note(content, told):
 
 @pytest.mark.parametrize("steps", [1, 2, 3, 4, 5, 6, 7, 8])
 def test_another_image_is_refused_from_the_first_node_to_the_last_old_server(steps):
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     forward(lab, steps)
     world = lab.observe()
     assert half_done(GOAL, world)
-    assert not [*other_goal(lab.wanted, world, GOAL)]
+    assert not [*other_goal(lab.desired, world, GOAL)]
     (found,) = other_goal(OTHER, world, GOAL)
     for said in ("onebaton/z:6.10.5", "onebaton/z:6.10.6"):
         assert said in found.what
@@ -100,7 +100,7 @@ def test_another_image_is_refused_from_the_first_node_to_the_last_old_server(ste
 
 
 def test_the_note_alone_refuses_nothing():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     assert not [*other_goal(OTHER, lab.observe(), GOAL)], "no node of it was made"
     forward(lab, 9)
     assert len(lab.servers) == 3
@@ -109,9 +109,9 @@ def test_the_note_alone_refuses_nothing():
 
 
 def test_after_an_abort_another_image_is_welcome():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     forward(lab, 4)
-    while plan := plan_abort(lab.wanted, lab.observe()).steps:
+    while plan := plan_abort(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     assert not [*other_goal(OTHER, lab.observe(), GOAL)]
 
@@ -119,7 +119,7 @@ def test_after_an_abort_another_image_is_welcome():
 def test_a_cut_over_that_was_prepared_counts_as_well():
     lab = zone(next_release(3))
     forward(lab, 4)
-    (found,) = other_goal(OTHER, lab.observe(), goal_of(lab.wanted, 0.0))
+    (found,) = other_goal(OTHER, lab.observe(), goal_of(lab.desired, 0.0))
     assert "outside of it" in found.evidence
 
 
@@ -128,26 +128,26 @@ def test_what_a_cut_over_left_is_not_half_done():
     lab = zone(next_release(3), version="6.10.5")
     forward(lab, 8)
     world = lab.observe()
-    assert world.prior is not None
+    assert world.last_cutover is not None
     assert half_done(GOAL, world) == []
 
 
 def test_the_status_tells_of_it():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     forward(lab, 3)
     vip = Vip("10.0.0.100", 24, "eth0")
-    (note,) = status_view(lab.observe(), vip, 0.0, UnderWay(GOAL)).notes
+    (note,) = status_view(lab.observe(), vip, 0.0, PendingChanges(GOAL)).notes
     assert "onebaton abort" in note
     assert status_view(lab.observe(), vip, 0.0).notes == ()
 
 
 def test_a_swap_is_half_done_while_machines_of_both_images_share_their_places():
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     forward(lab, 5)
-    goal, world = goal_of(lab.wanted, 1.5), lab.observe()
+    goal, world = goal_of(lab.desired, 1.5), lab.observe()
     assert [node.spec.name for node in half_done(goal, world)] == ["z-a2", "z-a3"]
     vip = Vip("10.0.0.100", 24, "eth0")
-    view = status_view(world, vip, 0.0, UnderWay(goal))
+    view = status_view(world, vip, 0.0, PendingChanges(goal))
     (note,) = view.notes
     assert "a rollout by swap to onebaton/z:6.10.5" in note
     assert [row.image for row in view.nodes] == [
@@ -161,43 +161,43 @@ def test_a_swap_is_half_done_while_machines_of_both_images_share_their_places():
 
 @pytest.mark.parametrize(("begun", "now"), [("swap", "surge"), ("one-by-one", "swap")])
 def test_a_swap_is_not_gone_on_with_beside_the_old_machines_nor_the_other_way_round(begun, now):
-    lab = zone(wanted(3, begun))
+    lab = zone(desired(3, begun))
     forward(lab, 3)
-    (found,) = other_goal(wanted(3, now), lab.observe(), goal_of(lab.wanted, 1.5))
+    (found,) = other_goal(desired(3, now), lab.observe(), goal_of(lab.desired, 1.5))
     assert f"begun as {begun}, and rollout.strategy is {now}" in found.what
     assert f"rollout.strategy to {begun}" in found.way_out
-    assert not [*other_goal(wanted(3, begun), lab.observe(), goal_of(lab.wanted, 1.5))]
+    assert not [*other_goal(desired(3, begun), lab.observe(), goal_of(lab.desired, 1.5))]
 
 
 def test_an_operator_is_told_what_is_made_anew():
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     forward(lab, 5)
     former = replace(
-        wanted(3, "swap", of=image("6.10.0")), given_up=former_of(lab.wanted, lab.observe())
+        desired(3, "swap", of=image("6.10.0")), given_up=former_of(lab.desired, lab.observe())
     )
     assert describe_abort(plan_swap_back(former, lab.observe())) == (
         "make z-a3, z-a2 anew from the image they had, one at a time"
     )
 
 
-def former_of(given_up: Wanted, world: World) -> str:
+def former_of(given_up: DesiredState, world: World) -> str:
     """The digest that is given up, once the one to go back to was told from the machines."""
     assert former_digest(given_up, world) == "sha256:6.10.0"
     return given_up.image.digest
 
 
 def test_there_is_nothing_to_swap_back_to_once_every_machine_is_new():
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     forward(lab, 9)
     with pytest.raises(RefusedError, match=r"every server runs onebaton/z:6\.10\.5") as refusal:
-        former_digest(lab.wanted, lab.observe())
+        former_digest(lab.desired, lab.observe())
     assert "onebaton rollout" in str(refusal.value.resolution)
 
 
 def test_an_operator_is_told_what_leaves():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     forward(lab, 4)
     lab.named("z-b1").state = NodeState.VANISHED
-    assert describe_abort(plan_abort(lab.wanted, lab.observe())) == (
+    assert describe_abort(plan_abort(lab.desired, lab.observe())) == (
         "take z-b1, z-b2 out of the zone and destroy z-b1, z-b2, z-b3"
     )

@@ -7,10 +7,10 @@ import pytest
 from tests.fakes.store import MemoryStore
 
 from onebaton.errors import Status, UnreadableError
-from onebaton.model import Prior, PriorPhase, Schema, Server, Zone
-from onebaton.rollout.progress import priors
+from onebaton.model import CutoverPhase, CutoverRecord, Schema, Server, Zone
+from onebaton.rollout.progress import cutover_note
 
-PRIOR = Prior(
+PRIOR = CutoverRecord(
     zone=Zone(
         0,
         "lab",
@@ -26,31 +26,31 @@ PRIOR = Prior(
     version="6.10.5",
     image_digest="sha256:7",
     way="stand-by",
-    phase=PriorPhase.CUTTING,
+    phase=CutoverPhase.CUTTING,
     began_at=1.25,
 )
 
 
 @pytest.mark.parametrize(
-    "prior",
+    "last_cutover",
     [
         PRIOR,
         replace(PRIOR, cut_index=4711, version=None),
-        replace(PRIOR, phase=PriorPhase.SERVED, cut_index=4711, served_at=7.5),
+        replace(PRIOR, phase=CutoverPhase.SERVED, cut_index=4711, served_at=7.5),
     ],
 )
-def test_it_comes_back_as_it_was_written(prior):
+def test_it_comes_back_as_it_was_written(last_cutover):
     store = MemoryStore()
-    assert priors(store).load() is None
-    priors(store).save(prior)
-    assert priors(store).load() == prior
-    priors(store).forget()
-    assert priors(store).load() is None
+    assert cutover_note(store).load() is None
+    cutover_note(store).save(last_cutover)
+    assert cutover_note(store).load() == last_cutover
+    cutover_note(store).forget()
+    assert cutover_note(store).load() is None
 
 
 def _broken(**change: object) -> bytes:
     store = MemoryStore()
-    priors(store).save(PRIOR)
+    cutover_note(store).save(PRIOR)
     data = json.loads(store.content["cutover.json"])
     data["prior"] |= change
     return json.dumps(data).encode()
@@ -71,7 +71,7 @@ def test_what_cannot_be_read_is_never_taken_for_no_cut_over(content, said):
     store = MemoryStore()
     store.write("cutover.json", content)
     with pytest.raises(UnreadableError) as caught:
-        priors(store).load()
+        cutover_note(store).load()
     assert caught.value.status is Status.UNREADABLE == 65
     assert any(said in detail for detail in caught.value.details)
     # It stays there to be looked at.

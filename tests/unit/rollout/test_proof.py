@@ -4,24 +4,24 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired
 from tests.fakes.simulated.machines import SCHEMA, FakeDatabase, FakeFrontEnds, FakeMachine
 from tests.fakes.simulated.tool import Tool, running_zone
-from tests.fakes.wanted import wanted
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.rollout.steps.hand_over import prove_nothing_lost
-from onebaton.rollout.steps.proof import MAX_ROUNDS, until_level
+from onebaton.rollout.steps.proof import MAX_ROUNDS, until_caught_up
 
 
 def taken(rounds: Sequence[int]) -> int:
     """How many of these rounds it takes."""
     left = list(rounds)
-    until_level(
+    until_caught_up(
         lambda: left.pop(0),
         tiny=20,
-        source=Host("z-a2", "10.0.0.12"),
-        host=Host("z-b1", "10.0.0.21"),
+        source=SshTarget("z-a2", "10.0.0.12"),
+        host=SshTarget("z-b1", "10.0.0.21"),
         slow="its log can be shipped",
     )
     return len(rounds) - len(left)
@@ -49,7 +49,7 @@ def test_a_zone_that_runs_away_is_told() -> None:
 
 
 def test_a_hand_over_proves_that_no_write_was_lost() -> None:
-    old, new = Host("z-a1", "10.0.0.11"), Host("z-b1", "10.0.0.21")
+    old, new = SshTarget("z-a1", "10.0.0.11"), SshTarget("z-b1", "10.0.0.21")
     ours, theirs = FakeDatabase(SCHEMA), FakeDatabase(SCHEMA)
     for key in "abc":
         ours.append(4, ("t", key, "1"))
@@ -59,19 +59,19 @@ def test_a_hand_over_proves_that_no_write_was_lost() -> None:
         "z-a1": FakeMachine(database=ours),
         "z-b1": FakeMachine(database=theirs, active=True),
     }
-    tool = Tool(running_zone(wanted(3)), wanted(3))
-    site = replace(tool.site, frontends=FakeFrontEnds(machines))
-    assert prove_nothing_lost(site, old, new) == "no acknowledged write lost"
+    tool = Tool(running_zone(desired(3)), desired(3))
+    ctx = replace(tool.ctx, frontends=FakeFrontEnds(machines))
+    assert prove_nothing_lost(ctx, old, new) == "no acknowledged write lost"
 
     # Clients were told that these are written. Where one was, the new leader has another record.
     for shown in ("different histories", "z-a1 applied record 4, z-b1 only 3"):
         ours.append(4, ("t", "e", "1"))
         with pytest.raises(StepFailedError, match="z-b1 lacks writes that z-a1 had") as failed:
-            prove_nothing_lost(site, old, new)
+            prove_nothing_lost(ctx, old, new)
         assert shown in failed.value.details[0]
         # No later run destroys the only copy.
         assert machines["z-a1"].parked_at is not None
 
     machines["z-a1"].reachable = False
-    assert prove_nothing_lost(site, old, new) is None
+    assert prove_nothing_lost(ctx, old, new) is None
     assert "it is not known whether a write was lost" in tool.reporter.warnings[0]

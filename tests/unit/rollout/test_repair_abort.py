@@ -5,9 +5,9 @@ import contextlib
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.plans import ids
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import next_release, wanted
 
 from onebaton.errors import RefusedError
 from onebaton.model import NodeState
@@ -24,7 +24,7 @@ def forward(lab: Lab, steps: int) -> list[str]:
     """Carry out so many actions of a roll, or all there are."""
     done = []
     for _ in range(steps):
-        plan = plan_roll(lab.wanted, lab.observe())
+        plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
             break
         lab.do(plan.steps[0])
@@ -36,13 +36,13 @@ def forward(lab: Lab, steps: int) -> list[str]:
 def go_back(lab: Lab) -> list[str]:
     """Observe, plan, carry out the first action, and again; ids of the actions done."""
     done = []
-    plan = plan_abort(lab.wanted, lab.observe())
+    plan = plan_abort(lab.desired, lab.observe())
     while plan.steps:
         assert plan.transitions[0].during.holds
         lab.do(plan.steps[0])
         lab.write(25)
         done.append(plan.steps[0].id)
-        rest = plan_abort(lab.wanted, lab.observe())
+        rest = plan_abort(lab.desired, lab.observe())
         assert rest.rest_of(plan), (ids(plan), ids(rest))
         plan = rest
     return done
@@ -62,12 +62,12 @@ def assert_old(lab: Lab, before: Lab) -> None:
 
 def reasons(lab: Lab) -> str:
     with pytest.raises(RefusedError) as refusal:
-        plan_abort(lab.wanted, lab.observe())
+        plan_abort(lab.desired, lab.observe())
     return " ".join(refusal.value.details)
 
 
 def test_after_all_joined() -> None:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     before = lab.copy()
     assert forward(lab, 5)[-1] == "join:z-b3"
     assert go_back(lab) == [
@@ -80,12 +80,12 @@ def test_after_all_joined() -> None:
 
 
 def test_nothing_new_is_there() -> None:
-    lab = zone(wanted(3))
-    assert plan_abort(lab.wanted, lab.observe()) == Plan()
+    lab = zone(desired(3))
+    assert plan_abort(lab.desired, lab.observe()) == Plan()
 
 
 def test_nodes_that_are_no_members_yet_go_without_anything_else() -> None:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     before = lab.copy()
     forward(lab, 2)
     assert go_back(lab) == ["destroy:z-b1,z-b2,z-b3"]
@@ -93,7 +93,7 @@ def test_nodes_that_are_no_members_yet_go_without_anything_else() -> None:
 
 
 def test_a_new_server_whose_machine_is_gone_leaves_first() -> None:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     before = lab.copy()
     forward(lab, 4)
     lab.named("z-b1").state = NodeState.VANISHED
@@ -102,7 +102,7 @@ def test_a_new_server_whose_machine_is_gone_leaves_first() -> None:
 
 
 def test_a_new_server_that_cannot_be_reached_goes_with_its_machine() -> None:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     before = lab.copy()
     forward(lab, 4)
     machine = lab.named("z-b2")
@@ -131,7 +131,7 @@ def test_a_cut_over_that_was_carried_out_is_taken_back_by_rollback() -> None:
 def test_a_cut_over_that_was_begun_is_taken_back_by_rollback() -> None:
     lab = zone(next_release(3))
     forward(lab, 4)
-    for step in lab.steps(plan_roll(lab.wanted, lab.observe()).steps[0])[:2]:
+    for step in lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[:2]:
         step()
     assert "a cut-over is under way" in reasons(lab)
     assert "onebaton rollback" in reasons(lab)
@@ -139,7 +139,7 @@ def test_a_cut_over_that_was_begun_is_taken_back_by_rollback() -> None:
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_there_is_no_way_back_once_an_old_server_of_three_is_retired(strategy) -> None:
-    lab = zone(wanted(3, strategy))
+    lab = zone(desired(3, strategy))
     for _ in range(30):
         done = forward(lab, 1)
         if done[0].startswith("retire"):
@@ -149,7 +149,7 @@ def test_there_is_no_way_back_once_an_old_server_of_three_is_retired(strategy) -
 
 
 def test_of_five_old_servers_three_are_enough() -> None:
-    lab = zone(wanted(5))
+    lab = zone(desired(5))
     while not forward(lab, 1)[0].startswith("retire"):
         pass
     forward(lab, 1)
@@ -160,16 +160,16 @@ def test_of_five_old_servers_three_are_enough() -> None:
 
 
 def test_an_old_server_that_is_being_retired_is_not_left_behind() -> None:
-    lab = zone(wanted(5))
-    while not plan_roll(lab.wanted, lab.observe()).steps[0].id.startswith("retire"):
+    lab = zone(desired(5))
+    while not plan_roll(lab.desired, lab.observe()).steps[0].id.startswith("retire"):
         forward(lab, 1)
-    retire = plan_roll(lab.wanted, lab.observe()).steps[0]
+    retire = plan_roll(lab.desired, lab.observe()).steps[0]
     lab.steps(retire)[0]()
     assert "z-a2 does not serve" in reasons(lab)
 
 
 def test_a_new_leader_is_not_deposed() -> None:
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     while not forward(lab, 1)[0].startswith("hand-over"):
         pass
     assert "a new server leads already" in reasons(lab)
@@ -178,16 +178,16 @@ def test_a_new_leader_is_not_deposed() -> None:
 
 
 def test_a_hand_over_that_was_begun_is_seen_through() -> None:
-    lab = zone(wanted(3))
-    while not plan_roll(lab.wanted, lab.observe()).steps[0].id.startswith("hand-over"):
+    lab = zone(desired(3))
+    while not plan_roll(lab.desired, lab.observe()).steps[0].id.startswith("hand-over"):
         forward(lab, 1)
-    lab.steps(plan_roll(lab.wanted, lab.observe()).steps[0])[0]()
+    lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
     assert "hand-over to the new generation is under way" in reasons(lab)
 
 
 def test_the_quorum_is_kept_on_the_way() -> None:
     """Two new servers, and an old one that is down: going back would end with two of three."""
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     forward(lab, 4)
     lab.named("z-a2").oned = False
     assert "the old server z-a2 does not serve" in reasons(lab)
@@ -195,7 +195,7 @@ def test_the_quorum_is_kept_on_the_way() -> None:
 
 labs = st.builds(
     lambda size, strategy, leader, slot: zone(
-        wanted(size, strategy), size, leader=leader % size, slot=slot
+        desired(size, strategy), size, leader=leader % size, slot=slot
     ),
     size=st.integers(3, 7),
     strategy=st.sampled_from(["surge", "one-by-one"]),
@@ -216,21 +216,21 @@ def test_from_anywhere_in_a_roll_and_killed_anywhere_it_is_safe_or_refused(
 ):
     before = lab.copy()
     forward(lab, steps)
-    planned = plan_roll(lab.wanted, lab.observe()).steps
+    planned = plan_roll(lab.desired, lab.observe()).steps
     for step in lab.steps(planned[0])[:part] if planned else ():
         step()
         lab.survive()
     lab.write(5)
     retired = {s.id for s in before.servers} - {s.id for s in lab.servers}
     try:
-        plan_abort(lab.wanted, lab.observe())
+        plan_abort(lab.desired, lab.observe())
     except RefusedError:
         old = [s for s in lab.servers if s in before.servers]
         # Refused only where something of the old generation is gone, or going.
         assert retired or lab.leader not in {s.id for s in old} or not all(map(lab.runs, old))
         return
     for number in range(60):
-        plan = plan_abort(lab.wanted, lab.observe())
+        plan = plan_abort(lab.desired, lab.observe())
         if not plan.steps:
             break
         assert all(step.during.holds for step in plan)
@@ -239,9 +239,9 @@ def test_from_anywhere_in_a_roll_and_killed_anywhere_it_is_safe_or_refused(
             step()
             lab.survive()
         lab.write(5)
-    assert plan_abort(lab.wanted, lab.observe()) == Plan()
+    assert plan_abort(lab.desired, lab.observe()) == Plan()
     assert lab.elections == 0
-    digest = lab.wanted.image.digest
+    digest = lab.desired.image.digest
     assert not [m for m in lab.machines.values() if m.spec and m.spec.image_digest == digest]
     if not retired:
         assert_old(lab, before)
@@ -262,7 +262,7 @@ def test_a_harmed_zone_goes_back_safely_or_not_at_all(lab, steps, place, harm):
     if not lab.runs(next(s for s in lab.servers if s.id == lab.leader)):
         lab.leader = None
     with contextlib.suppress(RefusedError):
-        while plan := plan_abort(lab.wanted, lab.observe()).transitions:
+        while plan := plan_abort(lab.desired, lab.observe()).transitions:
             assert all(step.during.holds for step in plan)
             lab.do(plan[0].step)
             lab.write(5)

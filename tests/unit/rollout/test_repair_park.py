@@ -3,8 +3,8 @@
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import image, next_release, wanted
 
 from onebaton.errors import RefusedError, Status, UsageError
 from onebaton.model import NodeState
@@ -13,7 +13,7 @@ from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import plan_abort, plan_park, plan_unpark
 
-GOAL = wanted(3, of=image("6.10.0"))
+GOAL = desired(3, of=image("6.10.0"))
 relaxed = settings(
     max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
 )
@@ -21,7 +21,7 @@ relaxed = settings(
 
 def carry_out(lab: Lab, plan) -> list[str]:
     done = []
-    while actions := plan(lab.wanted, lab.observe(), "z-a2").transitions:
+    while actions := plan(lab.desired, lab.observe(), "z-a2").transitions:
         assert all(step.during.holds for step in actions)
         lab.do(actions[0].step)
         lab.write(25)
@@ -32,7 +32,7 @@ def carry_out(lab: Lab, plan) -> list[str]:
 
 def reasons(plan, lab: Lab, name: str = "z-a2") -> str:
     with pytest.raises(RefusedError) as refusal:
-        plan(lab.wanted, lab.observe(), name)
+        plan(lab.desired, lab.observe(), name)
     return " ".join(refusal.value.details)
 
 
@@ -107,7 +107,7 @@ def test_it_is_not_parked_where_the_others_have_no_majority():
     lab.named("z-a3").oned = False
     told = reasons(plan_park, lab)
     assert "2 of 3 needed, 1 healthy seen, no quorum" in told
-    assert "no quorum" in reasons(plan_park, zone(wanted(2, of=image("6.10.0"))))
+    assert "no quorum" in reasons(plan_park, zone(desired(2, of=image("6.10.0"))))
 
 
 def test_one_that_is_down_can_be_parked():
@@ -130,12 +130,12 @@ def test_a_name_that_nobody_has():
 
 
 def test_servers_of_somebody_else_are_parked_as_well():
-    lab = zone(wanted(3), slot=None)
-    lab.do(plan_park(lab.wanted, lab.observe(), "one-2").steps[0])
-    assert plan_unpark(lab.wanted, lab.observe(), "one-2").steps[0].id == "restart:one-2"
+    lab = zone(desired(3), slot=None)
+    lab.do(plan_park(lab.desired, lab.observe(), "one-2").steps[0])
+    assert plan_unpark(lab.desired, lab.observe(), "one-2").steps[0].id == "restart:one-2"
 
 
-@pytest.mark.parametrize("goal", [GOAL, wanted(3), wanted(5), next_release(3)])
+@pytest.mark.parametrize("goal", [GOAL, desired(3), desired(5), next_release(3)])
 def test_no_rollout_is_begun_meanwhile(goal):
     lab = parked_zone(goal)
     with pytest.raises(RefusedError) as refusal:
@@ -147,30 +147,30 @@ def test_no_rollout_is_begun_meanwhile(goal):
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_nor_is_one_gone_on_with(strategy, steps):
     """Stopped and masked is what a roll leaves that retires it: the note makes the difference."""
-    lab = zone(wanted(3, strategy))
+    lab = zone(desired(3, strategy))
     for _ in range(steps):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
         lab.write(25)
     name = next(s.name for s in lab.servers if s.id != lab.leader)
-    lab.do(plan_park(lab.wanted, lab.observe(), name).steps[0])
+    lab.do(plan_park(lab.desired, lab.observe(), name).steps[0])
     with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.wanted, lab.observe())
+        plan_roll(lab.desired, lab.observe())
     assert f"onebaton unpark {name}" in " ".join(refusal.value.details)
-    while plan := plan_unpark(lab.wanted, lab.observe(), name).steps:
+    while plan := plan_unpark(lab.desired, lab.observe(), name).steps:
         lab.do(plan[0])
-    while plan := plan_roll(lab.wanted, lab.observe()).steps:
+    while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
         lab.write(25)
     assert lab.elections == 1
 
 
 def test_nor_is_one_given_up():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(4):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
-    lab.do(plan_park(lab.wanted, lab.observe(), "z-a2").steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
+    lab.do(plan_park(lab.desired, lab.observe(), "z-a2").steps[0])
     with pytest.raises(RefusedError) as refusal:
-        plan_abort(lab.wanted, lab.observe())
+        plan_abort(lab.desired, lab.observe())
     assert "onebaton unpark z-a2" in " ".join(refusal.value.details)
 
 
@@ -188,9 +188,9 @@ def test_one_that_was_started_by_hand_is_still_noted():
     lab.named("z-a2").oned = True
     lab.named("z-a2").index = lab.index
     with pytest.raises(RefusedError, match="nothing more was done"):
-        plan_roll(wanted(3), lab.observe())
+        plan_roll(desired(3), lab.observe())
     assert carry_out(lab, plan_unpark) == ["restart:z-a2"]
-    plan_roll(wanted(3), lab.observe())
+    plan_roll(desired(3), lab.observe())
 
 
 def test_without_a_leader_nobody_comes_back():
@@ -208,7 +208,7 @@ def test_without_a_leader_nobody_comes_back():
     st.dictionaries(st.integers(0, 12), st.integers(0, 4), max_size=6),
 )
 def test_killed_anywhere_it_goes_on(size, leader, place, meanwhile, crashes):
-    goal = wanted(size, of=image("6.10.0"))
+    goal = desired(size, of=image("6.10.0"))
     lab = zone(goal, leader=leader % size)
     before = list(lab.servers)
     name = before[place % size].name

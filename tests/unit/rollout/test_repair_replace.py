@@ -6,28 +6,28 @@ from dataclasses import replace
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of
-from onebaton.rollout.repair import condemn, plan_park, plan_replace, size_of
-from onebaton.rollout.situation import Condemned, Wanted
+from onebaton.rollout.repair import begin_replacement, plan_park, plan_replace, size_of
+from onebaton.rollout.situation import DesiredState, Replacement
 
-GOAL = wanted(3, of=image("6.10.0"))
+GOAL = desired(3, of=image("6.10.0"))
 relaxed = settings(
     max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
 )
 
 
-def goal_for(lab: Lab, one: Condemned) -> Wanted:
-    return replace(lab.wanted, size=size_of(lab.observe(), one), condemned=one)
+def goal_for(lab: Lab, one: Replacement) -> DesiredState:
+    return replace(lab.desired, size=size_of(lab.observe(), one), replacement=one)
 
 
-def carry_out(lab: Lab, one: Condemned) -> list[str]:
+def carry_out(lab: Lab, one: Replacement) -> list[str]:
     """Observe, plan, carry out the first action, and again; ids of the actions done."""
     done = []
     plan = plan_replace(goal_for(lab, one), lab.observe())
@@ -43,12 +43,12 @@ def carry_out(lab: Lab, one: Condemned) -> list[str]:
 
 
 def of(size: int = 3, *, leader: int = 0) -> Lab:
-    return zone(wanted(size, of=image("6.10.0")), size, leader=leader)
+    return zone(desired(size, of=image("6.10.0")), size, leader=leader)
 
 
-def assert_replaced(lab: Lab, one: Condemned) -> None:
+def assert_replaced(lab: Lab, one: Replacement) -> None:
     """As many serve as before, under the same names, and another machine in the place."""
-    names = {f"z-a{i + 1}" for i in range(lab.wanted.size)}
+    names = {f"z-a{i + 1}" for i in range(lab.desired.size)}
     assert {s.name for s in lab.servers} == names == {m.name for m in lab.machines.values()}
     assert lab.machines[one.address].instance != one.instance
     for server in lab.servers:
@@ -58,11 +58,11 @@ def assert_replaced(lab: Lab, one: Condemned) -> None:
         assert machine.vip == (server.id == lab.leader)
         others = lab.listed - {server.known_as}
         assert server.id == lab.leader or others <= machine.known
-    assert plan_roll(lab.wanted, lab.observe()) == Plan()
+    assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
 def reasons(lab: Lab, name: str) -> str:
-    one = condemn(lab.observe(), name, None)
+    one = begin_replacement(lab.observe(), name, None)
     with pytest.raises(RefusedError) as refusal:
         plan_replace(goal_for(lab, one), lab.observe())
     return " ".join([refusal.value.message, *refusal.value.details, str(refusal.value.resolution)])
@@ -70,7 +70,7 @@ def reasons(lab: Lab, name: str) -> str:
 
 def test_a_suspect_follower():
     lab = of()
-    one = condemn(lab.observe(), "z-a2", None)
+    one = begin_replacement(lab.observe(), "z-a2", None)
     assert carry_out(lab, one) == [
         "retire:1:z-a2",
         "destroy:z-a2",
@@ -94,7 +94,7 @@ def test_a_machine_that_does_not_answer_goes_before_its_server(harm):
         "switched off": NodeState.STOPPED,
         "no ssh": NodeState.RUNNING,
     }[harm]
-    one = condemn(lab.observe(), "z-a2", None)
+    one = begin_replacement(lab.observe(), "z-a2", None)
     assert carry_out(lab, one)[:2] == ["fence:1:z-a2", "provision:z-a2"]
     assert lab.elections == 0
     assert_replaced(lab, one)
@@ -102,7 +102,7 @@ def test_a_machine_that_does_not_answer_goes_before_its_server(harm):
 
 def test_a_leader_hands_over_to_a_server_that_the_others_know():
     lab = of(leader=0)
-    one = condemn(lab.observe(), "z-a1", None)
+    one = begin_replacement(lab.observe(), "z-a1", None)
     assert carry_out(lab, one)[:4] == [
         "restart:z-a2",
         "hand-over:0:z-a1:z-a2",
@@ -117,7 +117,7 @@ def test_a_killed_leader_that_kept_the_virtual_ip():
     """Its follower hook did not run: two machines hold it (measured note)."""
     lab = of(leader=1)
     lab.named("z-a1").oned, lab.named("z-a1").vip = False, True
-    one = condemn(lab.observe(), "z-a1", None)
+    one = begin_replacement(lab.observe(), "z-a1", None)
     assert carry_out(lab, one)[0] == "retire:0:z-a1"
     assert_replaced(lab, one)
 
@@ -125,7 +125,7 @@ def test_a_killed_leader_that_kept_the_virtual_ip():
 def test_a_parked_server():
     lab = of()
     lab.do(plan_park(GOAL, lab.observe(), "z-a2").steps[0])
-    one = condemn(lab.observe(), "z-a2", None)
+    one = begin_replacement(lab.observe(), "z-a2", None)
     assert carry_out(lab, one)[0] == "retire:1:z-a2"
     assert_replaced(lab, one)
 
@@ -154,35 +154,35 @@ def test_images_of_machines_on_its_own_disk_are_not_destroyed():
         if m.facts is not None
     ]
     world = replace(world, members=tuple(members))
-    one = condemn(world, "z-a2", None)
+    one = begin_replacement(world, "z-a2", None)
     with pytest.raises(RefusedError) as refusal:
         plan_replace(goal_for(lab, one), world)
     assert "holds images on its own disk" in refusal.value.details[0]
 
 
 def test_machines_of_somebody_else_and_names_that_nobody_has():
-    lab = zone(wanted(3), slot=None)
+    lab = zone(desired(3), slot=None)
     with pytest.raises(RefusedError, match="not a machine that onebaton made"):
-        condemn(lab.observe(), "one-2", None)
+        begin_replacement(lab.observe(), "one-2", None)
     with pytest.raises(UsageError):
-        condemn(lab.observe(), "z-a7", None)
+        begin_replacement(lab.observe(), "z-a7", None)
 
 
 def test_a_roll_is_finished_first():
-    lab = zone(wanted(3))
+    lab = zone(desired(3))
     for _ in range(3):
-        lab.do(plan_roll(lab.wanted, lab.observe()).steps[0])
+        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     with pytest.raises(RefusedError, match="half-done"):
-        condemn(lab.observe(), "z-a2", goal_of(lab.wanted, 0.0))
+        begin_replacement(lab.observe(), "z-a2", goal_of(lab.desired, 0.0))
     # The same without a note of it: the image is that of the machine to be replaced.
-    lab.wanted = wanted(3, of=image("6.10.0"))
+    lab.desired = desired(3, of=image("6.10.0"))
     assert "Finish the rollout" in reasons(lab, "z-a2")
 
 
 def test_the_new_machine_is_not_replaced_again():
     """The machine is told by its identity: under its name there is another one now."""
     lab = of()
-    one = condemn(lab.observe(), "z-a2", None)
+    one = begin_replacement(lab.observe(), "z-a2", None)
     carry_out(lab, one)
     assert plan_replace(goal_for(lab, one), lab.observe()) == Plan()
 
@@ -203,7 +203,7 @@ def test_killed_anywhere_it_goes_on(size, leader, place, harm, crashes):
         lab.named(name).oned = False
         if harm == "gone":
             lab.named(name).state = NodeState.VANISHED
-    one = condemn(lab.observe(), name, None)
+    one = begin_replacement(lab.observe(), name, None)
     for number in range(100):
         plan = plan_replace(goal_for(lab, one), lab.observe()).transitions
         if not plan:
@@ -222,7 +222,7 @@ def test_killed_anywhere_it_goes_on(size, leader, place, harm, crashes):
 @given(st.integers(0, 8), st.integers(0, 2), st.sampled_from(["down", "no ssh", "gone", "late"]))
 def test_a_zone_that_is_harmed_on_the_way_is_refused_or_stays_safe(before, place, harm):
     lab = of()
-    one = condemn(lab.observe(), "z-a2", None)
+    one = begin_replacement(lab.observe(), "z-a2", None)
     for _ in range(before):
         plan = plan_replace(goal_for(lab, one), lab.observe())
         if plan.steps:

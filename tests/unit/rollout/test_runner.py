@@ -12,10 +12,10 @@ from tests.fakes.reporter import ListReporter
 from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
 from onebaton.model import Quorum
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.runner import Chronicle, Clearance, Runner
+from onebaton.rollout.runner import Clearance, Runner, RunRecorder
 from onebaton.rollout.steps.step import Step
 from onebaton.state import journal
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 QUORUM = Quorum(3, 3)
 
@@ -81,26 +81,26 @@ class Letters:
 def runner(tmp_path, world, stop=None):
     clock = VirtualClock()
     return Runner(
-        site=SimpleNamespace(clock=clock),
+        ctx=SimpleNamespace(clock=clock),
         reporter=ListReporter(),
         observe=world.observe,
         decide=world.decide,
-        journal=journal.Journal(FolderStore(tmp_path), clock, "run"),
+        journal=journal.Journal(DirectoryStore(tmp_path), clock, "run"),
         stop=stop or threading.Event(),
-        hand_back="onebaton rollout",
-        chronicle=Chronicle("run", clock),
+        resume_command="onebaton rollout",
+        recorder=RunRecorder("run", clock),
     )
 
 
 def events(tmp_path):
-    return [(e.event, e.step) for e in journal.read(FolderStore(tmp_path), "run")]
+    return [(e.event, e.step) for e in journal.read(DirectoryStore(tmp_path), "run")]
 
 
 def test_every_step_is_checked_applied_verified_and_journalled(tmp_path):
     world = Letters(["a", "b"])
     one = runner(tmp_path, world)
     one.run()
-    taken = one.chronicle.steps
+    taken = one.recorder.steps
     assert [t.step_id for t in taken] == ["destroy:a", "destroy:b"]
     assert world.log == [f"{verb} {x}" for x in "ab" for verb in ("check", "apply", "verify")]
     assert events(tmp_path) == [
@@ -118,7 +118,7 @@ def test_a_step_found_done_is_verified_all_the_same(tmp_path):
     world.check = lambda letter: bool(world.letters.remove(letter))
     one = runner(tmp_path, world)
     one.run()
-    taken = one.chronicle.steps
+    taken = one.recorder.steps
     assert world.log == ["check a", "verify a"]
     assert taken[0].outcome == "skipped"
 
@@ -188,11 +188,11 @@ def test_a_second_interrupt_stops_within_a_step(tmp_path):
 
 def test_what_is_asked_before_a_step_decides_and_the_world_is_looked_at_again(tmp_path):
     world = Letters(["a", "b"])
-    asked = iter([Clearance.LOOK_AGAIN, Clearance.GO, Clearance.LOOK_AGAIN, Clearance.STOP])
+    asked = iter([Clearance.OBSERVE_AGAIN, Clearance.GO, Clearance.OBSERVE_AGAIN, Clearance.STOP])
     seen = []
     one = runner(tmp_path, world)
     one.run(seen=seen.append, reached=lambda _world, _plan: next(asked))
-    assert [t.step_id for t in one.chronicle.steps] == ["destroy:a"]
+    assert [t.step_id for t in one.recorder.steps] == ["destroy:a"]
     assert seen == [("a", "b"), ("a", "b"), ("b",), ("b",)]
     assert events(tmp_path)[-1] == ("stopped", "destroy:b")
 
@@ -203,7 +203,7 @@ def test_a_world_that_changed_while_it_was_waited_stops_the_run(tmp_path):
     def wait(_world, plan):
         if len(plan) == 1 and "x" not in world.letters:
             world.letters.append("x")
-            return Clearance.LOOK_AGAIN
+            return Clearance.OBSERVE_AGAIN
         return Clearance.GO
 
     with pytest.raises(RefusedError, match="not as the last step should have left it"):
@@ -223,7 +223,7 @@ def test_each_step_that_was_tried_is_told(tmp_path):
     one = runner(tmp_path, world)
     with pytest.raises(StepFailedError):
         one.run()
-    assert [(t.step_id, t.outcome) for t in one.chronicle.steps] == [
+    assert [(t.step_id, t.outcome) for t in one.recorder.steps] == [
         ("destroy:a", "done"),
         ("destroy:b", "failed"),
     ]

@@ -3,18 +3,18 @@
 from dataclasses import replace
 
 import pytest
+from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import zone
-from tests.fakes.wanted import image, wanted
 
 from onebaton.config.schema import Stage
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     Health,
     Member,
     NodeSpec,
-    Prior,
-    PriorPhase,
     Quorum,
     RaftState,
     RaftStatus,
@@ -27,7 +27,7 @@ from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.stages import CUT, ROLL, itinerary
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join, Restart, Restore
+from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.retire import Retire
 from onebaton.rollout.steps.step import Step
@@ -67,7 +67,7 @@ SURGE: list[tuple[Step, Stage]] = [
     (Retire(server(1)), "handed-over"),
     (HAND_OVER, "handed-over"),
     (Retire(server(0)), "handed-over"),
-    (Restore("z-b1"), "retired"),
+    (ResetElectionTimeout("z-b1"), "retired"),
     (Destroy(("z-a1",)), "retired"),
 ]
 ONE_BY_ONE: list[tuple[Step, Stage]] = [
@@ -117,14 +117,14 @@ def test_each_step_has_its_stage_whatever_was_done_before_it(steps, stages):
 
 
 def test_a_swap_waits_before_and_after_its_followers_and_never_while_one_is_down():
-    lab = zone(wanted(3, "swap"))
+    lab = zone(desired(3, "swap"))
     stages = []
-    while left := plan_roll(lab.wanted, lab.observe()):
+    while left := plan_roll(lab.desired, lab.observe()):
         world = lab.observe()
-        found = itinerary(world, left, lab.wanted.image.digest)
+        found = itinerary(world, left, lab.desired.image.digest)
         assert found.stages is ROLL
         assert len(found.ahead) == len(left)
-        waits = not found.must_go_on
+        waits = not found.must_continue
         assert waits == (lab.healthy == 3), left.steps[0].id
         stages.append((left.steps[0].id, found.ahead[0], waits))
         lab.do(left.steps[0])
@@ -144,9 +144,9 @@ def test_a_swap_waits_before_and_after_its_followers_and_never_while_one_is_down
     ]
 
 
-@pytest.mark.parametrize("phase", PriorPhase)
+@pytest.mark.parametrize("phase", CutoverPhase)
 def test_after_a_cut_all_that_is_left_are_joins(phase):
-    prior = Prior(
+    last_cutover = CutoverRecord(
         zone=ZONE,
         leader_id=0,
         node="z-b1",
@@ -157,9 +157,9 @@ def test_after_a_cut_all_that_is_left_are_joins(phase):
         phase=phase,
         began_at=1.0,
     )
-    world = replace(WORLD, prior=prior)
+    world = replace(WORLD, last_cutover=last_cutover)
     found = itinerary(world, plan(SEED, join("z-b2")), IMAGE.digest)
-    if phase is PriorPhase.FINAL:
+    if phase is CutoverPhase.FINAL:
         assert found.ahead == ("provisioned", "joined")
         return
     assert found.ahead == ("joined", "joined")

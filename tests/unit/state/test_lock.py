@@ -12,7 +12,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import LockedError, UnavailableError, UnreadableError
 from onebaton.state import lock
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 
 def hold(store, *, break_lock=False, reporter=None, at=lock.YOUNG_S):
@@ -30,7 +30,7 @@ def leave_behind(store, **changes):
 
 
 def test_the_lock_is_free_again_after_the_block(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with hold(store):
         assert store.read(lock.KEY) is not None
     assert store.read(lock.KEY) is None
@@ -39,14 +39,14 @@ def test_the_lock_is_free_again_after_the_block(tmp_path):
 
 
 def test_the_lock_is_free_again_after_an_error(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with pytest.raises(ZeroDivisionError), hold(store):
         _ = 1 / 0
     assert store.read(lock.KEY) is None
 
 
 def test_what_went_wrong_is_told_where_the_lock_cannot_be_removed(tmp_path):
-    class ReadOnly(FolderStore):
+    class ReadOnly(DirectoryStore):
         def delete(self, key):
             raise UnavailableError(f"cannot remove {key}")
 
@@ -57,7 +57,7 @@ def test_what_went_wrong_is_told_where_the_lock_cannot_be_removed(tmp_path):
 
 
 def test_a_living_owner_is_respected_and_named(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with hold(store), pytest.raises(LockedError) as refused, hold(store):
         pass
     assert "onebaton rollout" in refused.value.details[0]
@@ -65,7 +65,7 @@ def test_a_living_owner_is_respected_and_named(tmp_path):
 
 
 def test_a_process_of_this_host_that_is_gone_loses_the_lock(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, pid=2**22 + 1)
     reporter = ListReporter()
     with hold(store, reporter=reporter):
@@ -76,10 +76,10 @@ def test_a_process_of_this_host_that_is_gone_loses_the_lock(tmp_path):
 HOLD = """
 import sys, time
 from pathlib import Path
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 from onebaton.state import lock
 from onebaton.cluster import SystemClock
-with lock.held(FolderStore(Path(sys.argv[1])), SystemClock(), None, "onebaton rollout"):
+with lock.held(DirectoryStore(Path(sys.argv[1])), SystemClock(), None, "onebaton rollout"):
     print("held", flush=True)
     time.sleep(60)
 """
@@ -87,7 +87,7 @@ with lock.held(FolderStore(Path(sys.argv[1])), SystemClock(), None, "onebaton ro
 
 def test_a_killed_owner_that_nobody_reaped_loses_the_lock(tmp_path):
     """As under a process 1 that never looks after its children."""
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     argv = [sys.executable, "-c", HOLD, str(tmp_path)]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as owner:
         assert owner.stdout.readline() == "held\n"
@@ -101,7 +101,7 @@ def test_a_killed_owner_that_nobody_reaped_loses_the_lock(tmp_path):
 
 
 def test_a_later_process_with_the_same_id_is_not_the_owner(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with hold(store):
         boot = json.loads(store.read(lock.KEY))["born"].partition(":")[0]
     leave_behind(store, born=f"{boot}:1")
@@ -111,7 +111,7 @@ def test_a_later_process_with_the_same_id_is_not_the_owner(tmp_path):
 
 def test_a_machine_that_was_started_anew_has_none_of_its_processes(tmp_path, monkeypatch):
     monkeypatch.setattr(lock, "machine_digest", lambda: "this one")
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, born="another-boot:1")
     with hold(store):
         pass
@@ -132,7 +132,7 @@ def test_another_machine_of_the_same_name_may_have_a_living_owner(
     tmp_path, monkeypatch, machine, other
 ):
     monkeypatch.setattr(lock, "machine_digest", lambda: machine)
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, **other)
     with pytest.raises(LockedError), hold(store):
         pass
@@ -141,7 +141,7 @@ def test_another_machine_of_the_same_name_may_have_a_living_owner(
 
 
 def test_another_hosts_lock_is_broken_only_knowingly(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, host=f"not-{socket.gethostname()}")
     with pytest.raises(LockedError), hold(store):
         pass
@@ -151,7 +151,7 @@ def test_another_hosts_lock_is_broken_only_knowingly(tmp_path):
 
 
 def test_who_holds_it_is_told_and_whether_that_can_be_seen_from_here(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     assert lock.holder(store) is None
     with hold(store):
         assert lock.holder(store).is_here
@@ -163,14 +163,14 @@ def test_who_holds_it_is_told_and_whether_that_can_be_seen_from_here(tmp_path):
 
 
 def test_an_unreadable_lock_is_not_passed_over(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     store.write(lock.KEY, b"{")
     with pytest.raises(UnreadableError), hold(store):
         pass
 
 
 def test_a_run_whose_lock_was_broken_learns_of_it(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with hold(store) as mine:
         mine.require()
         with hold(store, break_lock=True), pytest.raises(LockedError, match="broke the lock"):
@@ -180,7 +180,7 @@ def test_a_run_whose_lock_was_broken_learns_of_it(tmp_path):
 
 
 def test_of_two_who_break_the_lock_of_a_dead_run_the_second_is_refused(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, host="runner-7")
     with hold(store, break_lock=True) as first:
         second = hold(store, break_lock=True, at=1.5 * lock.YOUNG_S)
@@ -191,7 +191,7 @@ def test_of_two_who_break_the_lock_of_a_dead_run_the_second_is_refused(tmp_path)
 
 
 def test_the_lock_of_a_clone_being_made_may_be_broken_while_it_lives(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     leave_behind(store, host="runner-7", command="onebaton clone create drill --config c.yaml")
     with pytest.raises(LockedError) as refused, hold(store):
         pass
@@ -199,7 +199,7 @@ def test_the_lock_of_a_clone_being_made_may_be_broken_while_it_lives(tmp_path):
 
 
 def test_the_end_of_a_broken_run_leaves_the_other_runs_lock(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     with hold(store):
         other = hold(store, break_lock=True)
         theirs = other.__enter__()

@@ -5,11 +5,11 @@ from tests.fakes.clock import VirtualClock
 
 from onebaton.errors import UnreadableError
 from onebaton.state import journal
-from onebaton.state.store import FolderStore
+from onebaton.state.store import DirectoryStore
 
 
 def test_entries_are_read_in_the_order_they_were_written(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     run = journal.Journal(store, VirtualClock(start=100.0), "20261122T141500-rollout")
     run.write("begun", text="onebaton rollout")
     for number in range(12):
@@ -22,7 +22,7 @@ def test_entries_are_read_in_the_order_they_were_written(tmp_path):
 
 
 def test_the_step_that_the_latest_run_is_at(tmp_path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     assert journal.current_step(store, since=0.0) == ""
     latest = journal.Journal(store, VirtualClock(start=100.0), "20261122T141500-rollout")
     latest.write("started", step="join:z-b1", text="join z-b1")
@@ -36,7 +36,7 @@ def test_the_step_that_the_latest_run_is_at(tmp_path):
 
 @pytest.mark.parametrize("content", [b"", b"{", b'{"run": "x"}', b'{"unknown": 1}'])
 def test_an_unreadable_entry_is_named(tmp_path, content):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     store.write("journal/r/00001.json", content)
     with pytest.raises(UnreadableError, match=r"journal/r/00001\.json"):
         list(journal.read(store, "r"))

@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from onebaton.errors import UnavailableError
-from onebaton.state.store import FolderStore, os
+from onebaton.state.store import DirectoryStore, os
 
 
 def test_a_write_that_breaks_off_leaves_the_old_content_and_no_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     store.write("images/a.json", b"old")
 
     def full(_: int) -> None:
@@ -34,13 +34,13 @@ def test_a_write_that_is_complete_when_the_folder_becomes_read_only_has_not_fail
         raise OSError(30, "Read-only file system")
 
     monkeypatch.setattr(Path, "unlink", read_only)
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     store.write("images/a.json", b"new")
     assert store.read("images/a.json") == b"new"
 
 
 def test_files_being_written_are_no_keys(tmp_path: Path):
-    store = FolderStore(tmp_path)
+    store = DirectoryStore(tmp_path)
     store.write("images/a.json", b"")
     (tmp_path / "images" / ".writing-xyz").write_bytes(b"half")
     assert list(store.keys("images/")) == ["images/a.json"]
@@ -49,4 +49,4 @@ def test_files_being_written_are_no_keys(tmp_path: Path):
 def test_a_folder_in_the_place_of_a_file_is_told(tmp_path: Path):
     (tmp_path / "a").mkdir()
     with pytest.raises(UnavailableError, match="cannot read"):
-        FolderStore(tmp_path).read("a")
+        DirectoryStore(tmp_path).read("a")

@@ -14,17 +14,17 @@ from tests.fakes.simulated.raft import Oned, endpoint
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
     FrontEndFacts,
     Health,
-    Host,
     Node,
     NodeSpec,
     NodeState,
-    Prior,
-    PriorPhase,
     RaftState,
     Schema,
     Server,
+    SshTarget,
     Unknown,
     World,
     Zone,
@@ -52,13 +52,13 @@ class Machines:
 
     def __init__(self, **facts: FrontEndFacts | Unknown) -> None:
         self.facts = facts
-        self.asked: list[Host] = []
+        self.asked: list[SshTarget] = []
 
-    def facts_of(self, hosts: Sequence[Host]) -> dict[str, FrontEndFacts | Unknown]:
+    def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         self.asked += hosts
         return {h.name: self.facts.get(h.name, Unknown("no answer over ssh")) for h in hosts}
 
-    def stored_zone(self, host: Host) -> NoReturn:
+    def stored_zone(self, host: SshTarget) -> NoReturn:
         raise UnavailableError(f"MariaDB does not answer on {host.name}")
 
 
@@ -342,7 +342,7 @@ def test_nodes_that_are_no_members(cluster):
     assert set(world.node_facts) == {"b1"}
     assert world.vip_holders == ("b1",)
     assert member(world, "n2").node is None
-    assert member(world, "n2").host == Host("n2", "10.0.0.12")
+    assert member(world, "n2").host == SshTarget("n2", "10.0.0.12")
     asked = [(h.name, h.address) for h in machines.asked]
     assert asked == [
         ("a1", "10.0.0.11"),
@@ -410,7 +410,7 @@ OLD = Zone(
     True,
     tuple(Server(i, f"n{i + 1}", endpoint(f"10.0.0.{11 + i}")) for i in range(3)),
 )
-PRIOR = Prior(
+PRIOR = CutoverRecord(
     zone=OLD,
     leader_id=0,
     node="b1",
@@ -418,7 +418,7 @@ PRIOR = Prior(
     version="6.10.0",
     image_digest="sha256:2",
     way="stand-by",
-    phase=PriorPhase.CUTTING,
+    phase=CutoverPhase.CUTTING,
     began_at=0.0,
 )
 NEW = Server(3, "b1", endpoint("10.0.0.21"))
@@ -431,11 +431,11 @@ def new_candidate() -> SimulatedCluster:
     return cluster
 
 
-@pytest.mark.parametrize("phase", list(PriorPhase))
+@pytest.mark.parametrize("phase", list(CutoverPhase))
 def test_the_record_of_a_cut_over_is_part_of_the_world(cluster, phase):
-    prior = replace(PRIOR, phase=phase)
-    world = look(cluster, prior=prior)
-    assert world.prior == prior
+    last_cutover = replace(PRIOR, phase=phase)
+    world = look(cluster, last_cutover=last_cutover)
+    assert world.last_cutover == last_cutover
     assert world.leader is not None
     assert world.zone.servers == OLD.servers
 
@@ -445,7 +445,7 @@ def test_while_cutting_over_nobody_but_the_vip_speaks_for_the_zone():
     cluster = new_candidate()
     spare = node("b1", "10.0.0.21")
     machines = Machines(b1=FACTS, a1=replace(FACTS, oned_active=False, oned_masked=True))
-    world = look(cluster, prior=PRIOR, frontends=machines, platform=Nodes(N1, N2, N3, spare))
+    world = look(cluster, last_cutover=PRIOR, frontends=machines, platform=Nodes(N1, N2, N3, spare))
     assert world.zone == OLD
     assert [m.server for m in world.members] == list(OLD.servers)
     assert world.leader is None
@@ -458,15 +458,17 @@ def test_while_cutting_over_nobody_but_the_vip_speaks_for_the_zone():
 
 
 def test_the_new_zone_is_the_zone_once_it_answers_at_the_vip():
-    world = look(quiet_zone(b1=NEW.address), prior=PRIOR, platform=Nodes(node("b1", "10.0.0.21")))
+    world = look(
+        quiet_zone(b1=NEW.address), last_cutover=PRIOR, platform=Nodes(node("b1", "10.0.0.21"))
+    )
     assert [m.server.name for m in world.members] == ["b1"]
     assert world.leader is not None
 
 
-@pytest.mark.parametrize("phase", [PriorPhase.SERVED, PriorPhase.FINAL])
+@pytest.mark.parametrize("phase", [CutoverPhase.SERVED, CutoverPhase.FINAL])
 def test_a_zone_that_is_down_after_a_cut_over_is_unreachable_and_not_the_old_one(phase):
     with pytest.raises(UnavailableError):
-        look(SimulatedCluster([]), prior=replace(PRIOR, phase=phase), endpoints=[VIP])
+        look(SimulatedCluster([]), last_cutover=replace(PRIOR, phase=phase), endpoints=[VIP])
 
 
 def test_a_stand_by_that_is_held_does_not_speak_for_the_zone():

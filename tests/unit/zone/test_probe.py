@@ -16,7 +16,7 @@ from onebaton.cutover.cut import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import Health, Member, RaftState, Server, World, Zone
 from onebaton.operation import ServerProbe
-from onebaton.rollout.steps.join import Restore
+from onebaton.rollout.steps.join import ResetElectionTimeout
 from onebaton.views import GapRow
 from onebaton.zone.probe import (
     CHECK_PREFIX,
@@ -253,7 +253,7 @@ def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
 
 def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is_seen():
     with running(n2=N2) as scene:
-        ServerProbe(scene.probe).before(Restore("n2"))
+        ServerProbe(scene.probe).before(ResetElectionTimeout("n2"))
         scene.run(10)
         reads = found(scene, VIP_TARGET, "read")
         assert 19 <= reads.requests <= 22
@@ -264,7 +264,7 @@ def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is
 @pytest.mark.parametrize("begin", [2.05, 2.25, 2.45])
 def test_an_unexpected_outage_is_probed_at_the_full_rate_and_not_understated(begin):
     with running() as scene:
-        ServerProbe(scene.probe).before(Restore("n2"))
+        ServerProbe(scene.probe).before(ResetElectionTimeout("n2"))
         scene.outage(VIP, begin, begin + 3, refuse)
         scene.run(8)
         reads = found(scene, VIP_TARGET, "read")

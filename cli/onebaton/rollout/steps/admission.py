@@ -8,30 +8,30 @@ to a zone that has one already.
 from collections.abc import Sequence
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Host, Member, RaftState, Server, WaitingState
+from onebaton.model import Member, RaftState, Server, SshTarget, WaitingState
 from onebaton.rollout.steps.proof import require_reached_now
-from onebaton.rollout.steps.step import Site, require_leads
+from onebaton.rollout.steps.step import StepContext, require_leads
 
 #: The term in which a new server waits. No leader has a lower one.
 FIRST_TERM = 1
 
 
 def start_outside(
-    site: Site, host: Host, server: Server, servers: Sequence[Server], *, steered: bool
+    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, steered: bool
 ) -> None:
     """Begin to start a waiting server that the zone does not list yet.
 
     :param servers: the zone's servers after all joins.
     """
-    site.configure(host, server.id, servers, steered=steered)
-    site.frontends.start_waiting(host, server, term=FIRST_TERM, future=servers)
+    ctx.configure(host, server.id, servers, steered=steered)
+    ctx.frontends.start_waiting(host, server, term=FIRST_TERM, future=servers)
 
 
 def is_waiting_as(
-    site: Site, host: Host, server: Server, servers: Sequence[Server], *, steered: bool
+    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, steered: bool
 ) -> bool:
     """Whether :func:`start_outside` was called with these arguments, and the server still waits."""
-    facts = site.frontends.facts(host)
+    facts = ctx.frontends.facts(host)
     known, expected = (
         {one.partition("#")[0] for one in names}
         for names in (facts.known_servers, (one.known_as for one in servers))
@@ -39,12 +39,12 @@ def is_waiting_as(
     return (
         facts.waiting in (WaitingState.STARTING, WaitingState.READY)
         and facts.server_id == server.id
-        and facts.election_timeout_ms == site.timeout_ms(steered=steered)
+        and facts.election_timeout_ms == ctx.timeout_ms(steered=steered)
         and known == expected
     )
 
 
-def list_server(site: Site, leader: Member, host: Host, server: Server) -> None:
+def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Server) -> None:
     """Add a waiting server to the zone, if it is running and ready at this moment.
 
     It counts for the quorum at once. If the zone has one server, or one that is down, no write is
@@ -52,12 +52,12 @@ def list_server(site: Site, leader: Member, host: Host, server: Server) -> None:
 
     :raises StepFailedError: if it is not ready, or gets another id; it is stopped then.
     """
-    term = require_leads(site, leader.server).term
-    site.frontends.admit(host, term=term)
+    term = require_leads(ctx, leader.server).term
+    ctx.frontends.admit(host, term=term)
     try:
-        require_reached_now(site, leader.host, host, server)
-        _require_ready(site, server, term)
-        given = site.api.add_server(leader.server.endpoint, server.name, server.endpoint)
+        require_reached_now(ctx, leader.host, host, server)
+        _require_ready(ctx, server, term)
+        given = ctx.api.add_server(leader.server.endpoint, server.name, server.endpoint)
         if given != server.id:
             raise StepFailedError(
                 f"the zone calls {host.name} server {given}, and it was started as "
@@ -65,14 +65,14 @@ def list_server(site: Site, leader: Member, host: Host, server: Server) -> None:
                 resolution="It was stopped. Run the same command again: it resumes from there.",
             )
     except StepFailedError:
-        site.frontends.cut_off_leader(host, drain_s=0.0)
+        ctx.frontends.cut_off_leader(host, drain_s=0.0)
         raise
 
 
-def _require_ready(site: Site, server: Server, term: int) -> None:
+def _require_ready(ctx: StepContext, server: Server, term: int) -> None:
     """Check that it answers at the endpoint that will be listed, and cannot depose the leader."""
     try:
-        own = site.api.raft_status(server.endpoint)
+        own = ctx.api.raft_status(server.endpoint)
     except UnavailableError as error:
         seen = error.message
     else:

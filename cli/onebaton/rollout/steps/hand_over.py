@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import Health, Host, Member, Quorum, RaftState, Server, World
+from onebaton.model import Health, Member, Quorum, RaftState, Server, SshTarget, World
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import (
@@ -16,7 +16,14 @@ from onebaton.rollout.steps.proof import (
     wait_write_through,
     write_once,
 )
-from onebaton.rollout.steps.step import Site, Step, host_of, member_named, put_down, require_leads
+from onebaton.rollout.steps.step import (
+    Step,
+    StepContext,
+    host_of,
+    member_named,
+    require_leads,
+    stopped_member,
+)
 from onebaton.waiting import Pending
 
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier
@@ -59,7 +66,7 @@ class HandOver(Step):
 
         def moved(member: Member) -> Member:
             if member.server.id == self.from_server.id:
-                return put_down(member)
+                return stopped_member(member)
             is_next = member is situation.successor
             raft = member.raft and replace(
                 member.raft,
@@ -71,55 +78,55 @@ class HandOver(Step):
 
         return replace(situation.world, members=tuple(moved(m) for m in situation.world.members))
 
-    def compare(self, site: Site, world: World) -> None:
+    def compare(self, ctx: StepContext, world: World) -> None:
         """Refuse unless all databases are equal.
 
         They are compared once more, because the last of the old ones is lost with the old leader. A
         server that fails to apply a record marks it as applied all the same, and an earlier run
         that found a difference may simply have been started again.
         """
-        if self._is_begun(site, world):
+        if self._is_begun(ctx, world):
             return
         new, old_host = member_named(world, self.to_server), host_of(world, self.from_server)
-        require_parity(site, old_host, new.host)
+        require_parity(ctx, old_host, new.host)
         others = [m.host for m in world.members if m.host not in (old_host, new.host)]
-        on_all(others, partial(require_parity, site, new.host))
+        on_all(others, partial(require_parity, ctx, new.host))
 
-    def _is_begun(self, site: Site, world: World) -> bool:
+    def _is_begun(self, ctx: StepContext, world: World) -> bool:
         """Whether the new server leads, or the old one is stopped and masked.
 
         An earlier run did that, and only the election has to be waited for.
         """
-        if leads(site, member_named(world, self.to_server).server):
+        if leads(ctx, member_named(world, self.to_server).server):
             return True
-        old = site.frontends.facts(host_of(world, self.from_server))
+        old = ctx.frontends.facts(host_of(world, self.from_server))
         return old.oned_masked and not old.oned_active and not old.holds_vip
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse unless the old server leads, and all others take its records."""
-        if self._is_begun(site, world):
+        if self._is_begun(ctx, world):
             return False
         # A follower that stands still looks healthy until something is written.
-        write_once(site, site.vip_endpoint)
-        index = require_leads(site, self.from_server).log_index
+        write_once(ctx, ctx.vip_endpoint)
+        index = require_leads(ctx, self.from_server).log_index
         for member in world.members:
-            wait_has_record(site, member.server, index)
+            wait_has_record(ctx, member.server, index)
         new = member_named(world, self.to_server)
-        ahead = require_leads(site, self.from_server)
-        own = site.api.raft_status(new.server.endpoint)
+        ahead = require_leads(ctx, self.from_server)
+        own = ctx.api.raft_status(new.server.endpoint)
         if own.term != ahead.term:
             raise RefusedError(
                 f"{self.to_server} is in term {own.term}, the leader in {ahead.term}"
             )
         # Refuse instead of waiting: meanwhile the maintenance window may close, and operations may
         # begin that the hand-over would kill.
-        if ahead.log_index - own.log_index > site.gates.max_lag_records:
+        if ahead.log_index - own.log_index > ctx.gates.max_lag_records:
             raise RefusedError(
                 f"{self.to_server} is {ahead.log_index - own.log_index} records behind"
             )
         return True
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Wait until the chosen server has nearly all of the log, then kill the old leader.
 
         Servers do not vote for a candidate whose log is behind theirs, and the next attempt would
@@ -128,41 +135,41 @@ class HandOver(Step):
         endpoint = member_named(world, self.to_server).server.endpoint
 
         def poll() -> bool | Pending:
-            ahead = require_leads(site, self.from_server)
-            lag = ahead.log_index - site.api.raft_status(endpoint).log_index
+            ahead = require_leads(ctx, self.from_server)
+            lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
             return True if lag <= LEVEL_RECORDS else Pending(f"{lag} records behind")
 
-        site.wait_for(
+        ctx.wait_for(
             f"{self.to_server} to be level with {self.from_server.name}",
             poll,
-            timeout_s=site.timeouts.catch_up_s,
+            timeout_s=ctx.timeouts.catch_up_s,
             interval_s=0.1,
         )
-        site.frontends.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
+        ctx.frontends.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
 
-    def verify(self, site: Site, world: World) -> str | None:
+    def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)
         try:
-            wait_leads(site, new.server, interval_s=0.1)
+            wait_leads(ctx, new.server, interval_s=0.1)
         except DeadlineError:
-            self._start_again(site, world)
+            self._start_again(ctx, world)
             raise
-        wait_write_through(site, "the virtual IP", site.vip_endpoint)
-        wait_one_vip_holder(site, new.host)
-        return prove_nothing_lost(site, host_of(world, self.from_server), new.host)
+        wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
+        wait_one_vip_holder(ctx, new.host)
+        return prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
 
-    def _start_again(self, site: Site, world: World) -> None:
+    def _start_again(self, ctx: StepContext, world: World) -> None:
         """Start the old leader again if no server leads.
 
         Perhaps another server failed during the hand-over: with the old one there is a majority.
         """
-        if not any(leads(site, member.server) for member in world.members):
-            site.reporter.warn(f"no server leads: {self.from_server.name} is started again")
+        if not any(leads(ctx, member.server) for member in world.members):
+            ctx.reporter.warn(f"no server leads: {self.from_server.name} is started again")
             old = host_of(world, self.from_server)
-            site.frontends.start(old, timeout_s=site.timeouts.start_s)
+            ctx.frontends.start(old, timeout_s=ctx.timeouts.start_s)
 
 
-def prove_nothing_lost(site: Site, old: Host, new: Host) -> str | None:
+def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str | None:
     """Check that the new leader's log has the last record that the old leader applied.
 
     Then it has all acknowledged writes: in Raft, logs that share a record share all before it. The
@@ -173,25 +180,25 @@ def prove_nothing_lost(site: Site, old: Host, new: Host) -> str | None:
         later rollout destroys its machine.
     """
     try:
-        last = site.frontends.log_position(old).last_applied
-        reached = site.frontends.log_position(new).last_applied
+        last = ctx.frontends.log_position(old).last_applied
+        reached = ctx.frontends.log_position(new).last_applied
         details = [f"{old.name} applied record {last}, {new.name} only {reached}"]
         if reached >= last:
             # There is nothing to ship, but this is refused if the new leader has another record.
-            site.frontends.ship_log(new, old, up_to=last)
+            ctx.frontends.ship_log(new, old, up_to=last)
             return "no acknowledged write lost"
     except (UnavailableError, DeadlineError) as error:
-        site.reporter.warn(f"it is not known whether a write was lost: {error.message}")
+        ctx.reporter.warn(f"it is not known whether a write was lost: {error.message}")
         return None
     except RefusedError as error:
         details = [error.message, *error.details]
-    site.frontends.note_parked(old, site.clock.now())
+    ctx.frontends.note_parked(old, ctx.clock.now())
     raise StepFailedError(
         f"{new.name} lacks writes that {old.name} had acknowledged",
         details=details,
         resolution=f"Only the database on {old.name} has these writes. Save it before you run any "
         "other command, as root on that machine: mariadb-dump --single-transaction "
-        f"{site.database} > FILE. {old.name} was parked, so that no rollout destroys it. To go "
+        f"{ctx.database} > FILE. {old.name} was parked, so that no rollout destroys it. To go "
         f"on, drop its database, then `onebaton unpark {old.name}`, and run the same command "
         "again.",
     )

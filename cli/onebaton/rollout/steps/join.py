@@ -16,11 +16,11 @@ from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
     FrontEndFacts,
     Health,
-    Host,
     Member,
     NodeSpec,
     Quorum,
     Server,
+    SshTarget,
     WaitingState,
     World,
     grpc_endpoint,
@@ -32,15 +32,15 @@ from onebaton.rollout.steps.proof import (
     prepare_start,
     require_parity_or_stop,
     require_same_secrets,
-    ship_until_level,
+    ship_until_caught_up,
     wait_caught_up,
     wait_listed_by,
     wait_write_through,
 )
 from onebaton.rollout.steps.step import (
     FollowerStep,
-    Site,
     Step,
+    StepContext,
     booted,
     following,
     host_named,
@@ -94,8 +94,8 @@ class Join(Step):
         seeded = situation.facts_of(spec) or booted(situation)
         others = [m for m in world.members if m is not member]
         # A listed server that never heard from the leader is removed, and joins again.
-        if member is None or seeded.asks_nobody:
-            joining = ((s.name, situation.wanted.endpoint(s.address)) for s in (spec, *self.later))
+        if member is None or seeded.has_no_voting_peers:
+            joining = ((s.name, situation.desired.endpoint(s.address)) for s in (spec, *self.later))
             coming = servers_to_come([m.server for m in others], (Server(-1, *s) for s in joining))
             server, known = coming[0], known_in(world) | {one.known_as for one in coming}
         else:
@@ -110,52 +110,52 @@ class Join(Step):
             facts=replace(
                 running(situation, seeded, server_id=server.id, steered=self.steered),
                 known_servers=known,
-                asks_nobody=False,
+                has_no_voting_peers=False,
             ),
         )
         unlisted = {name: f for name, f in world.node_facts.items() if name != spec.name}
         knowing = (_knowing(situation, m, server) for m in others)
         return with_members(replace(world, node_facts=unlisted), (*knowing, joined))
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         restart = self._restart(world)
         if restart is not None:
-            return restart.check(site, world)
-        require_leads(site, leader_of(world).server)
+            return restart.check(ctx, world)
+        require_leads(ctx, leader_of(world).server)
         return True
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Start it if it does not run, complete its log, list it, wait until it is caught up."""
         restart = self._restart(world)
         if restart is not None:
-            restart.apply(site, world)
+            restart.apply(ctx, world)
             return
         host, source = host_named(world, self.node), host_named(world, self.source)
         leader = leader_of(world).server
-        listed = _others_listed(site, leader, host)
-        coming = self._coming(site, leader, host, listed)
+        listed = _others_listed(ctx, leader, host)
+        coming = self._coming(ctx, leader, host, listed)
         own, servers = coming[0], (*listed, *coming)
-        if not is_waiting_as(site, host, own, servers, steered=self.steered):
-            self._start_together(site, world, listed, coming)
+        if not is_waiting_as(ctx, host, own, servers, steered=self.steered):
+            self._start_together(ctx, world, listed, coming)
         # The records of a slow start are shipped during it. A failure shows in the node's own join.
-        ship = partial(site.frontends.ship_log, source, keep_list=True)
-        site.frontends.wait_admissible(
+        ship = partial(ctx.frontends.ship_log, source, keep_list=True)
+        ctx.frontends.wait_admissible(
             host,
-            timeout_s=site.timeouts.start_s,
+            timeout_s=ctx.timeouts.start_s,
             meanwhile=partial(on_each, self._starting(world), ship),
         )
         # With other secrets it would reject the leader's calls, and force an election.
-        require_same_secrets(site, source, host)
-        _require_followed(site, leader, source)
+        require_same_secrets(ctx, source, host)
+        _require_followed(ctx, leader, source)
         # Raft would send these records one at a time, while the server counts against the quorum.
-        ship_until_level(site, source, host, outside=True)
-        list_server(site, leader_of(world), host, own)
-        began = site.clock.monotonic()
-        wait_caught_up(_watching(site, world, host), leader, own)
-        waited = site.clock.monotonic() - began
-        site.reporter.note(f"{host.name} is caught up {waited:.1f} s after it was listed")
+        ship_until_caught_up(ctx, source, host, outside=True)
+        list_server(ctx, leader_of(world), host, own)
+        began = ctx.clock.monotonic()
+        wait_caught_up(_watching(ctx, world, host), leader, own)
+        waited = ctx.clock.monotonic() - began
+        ctx.reporter.note(f"{host.name} is caught up {waited:.1f} s after it was listed")
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Check that it accepts writes, and that its tables equal the source's.
 
         The write comes first, because a server that was just started applies no records until
@@ -164,69 +164,69 @@ class Join(Step):
         """
         restart = self._restart(world)
         if restart is not None:
-            restart.verify(site, world)
+            restart.verify(ctx, world)
             return
         host = host_named(world, self.node)
-        site = _watching(site, world, host)
-        wait_write_through(site, host.name, site.endpoint(host.address))
-        _note_known(site, world, host)
-        require_parity_or_stop(site, host_named(world, self.source), host)
+        ctx = _watching(ctx, world, host)
+        wait_write_through(ctx, host.name, ctx.endpoint(host.address))
+        _note_known(ctx, world, host)
+        require_parity_or_stop(ctx, host_named(world, self.source), host)
 
     def _restart(self, world: World) -> Restart | None:
         """The step to take instead if it is a member already, and has heard from the leader."""
         member = next((m for m in world.members if m.host.name == self.node), None)
-        if member is None or (member.facts is not None and member.facts.asks_nobody):
+        if member is None or (member.facts is not None and member.facts.has_no_voting_peers):
             return None
         return Restart(member.server, self.steered, self.source)
 
     def _coming(
-        self, site: Site, leader: Server, host: Host, listed: Sequence[Server]
+        self, ctx: StepContext, leader: Server, host: SshTarget, listed: Sequence[Server]
     ) -> tuple[Server, ...]:
         """This server and the later ones, as the zone will list them."""
-        version = site.api.version(leader.endpoint)
-        term = require_leads(site, leader).term
+        version = ctx.api.version(leader.endpoint)
+        term = require_leads(ctx, leader).term
         places = [(host.name, host.address), *((spec.name, spec.address) for spec in self.later)]
-        endpoints = ((name, site.endpoint(address)) for name, address in places)
+        endpoints = ((name, ctx.endpoint(address)) for name, address in places)
         return servers_to_come(
             listed,
             (Server(-1, name, at, grpc_endpoint(at, version), term) for name, at in endpoints),
         )
 
-    def _starting(self, world: World) -> list[Host]:
+    def _starting(self, world: World) -> list[SshTarget]:
         """Its machine, and those that are started at the same time."""
         names = (self.node, *(spec.name for spec in self.later if self.together))
         return [host_named(world, name) for name in names]
 
     def _start_together(
-        self, site: Site, world: World, listed: Sequence[Server], coming: Sequence[Server]
+        self, ctx: StepContext, world: World, listed: Sequence[Server], coming: Sequence[Server]
     ) -> None:
         """Start it outside of the zone, together with the later ones if they are seeded."""
         leading, source = leader_of(world).host, host_named(world, self.source)
         servers = (*listed, *coming)
         its = {server.name: server for server in coming}
 
-        def prepare(host: Host) -> None:
+        def prepare(host: SshTarget) -> None:
             # An interrupted run may have left it running.
-            if site.frontends.facts(host).oned_active:
-                site.frontends.cut_off_leader(host, drain_s=0.0)
-            prepare_start(site, leading, source, host, its[host.name], outside=True)
+            if ctx.frontends.facts(host).oned_active:
+                ctx.frontends.cut_off_leader(host, drain_s=0.0)
+            prepare_start(ctx, leading, source, host, its[host.name], outside=True)
 
-        def start(host: Host) -> None:
+        def start(host: SshTarget) -> None:
             steered = self.steered and host.name == self.node
-            start_outside(site, host, its[host.name], servers, steered=steered)
+            start_outside(ctx, host, its[host.name], servers, steered=steered)
 
         hosts = self._starting(world)
         on_all(hosts, prepare)
-        site.reporter.progress(f"starting oned on {', '.join(host.name for host in hosts)}")
+        ctx.reporter.progress(f"starting oned on {', '.join(host.name for host in hosts)}")
         on_all(hosts, start)
 
 
-def _watching(site: Site, world: World, host: Host) -> Site:
+def _watching(ctx: StepContext, world: World, host: SshTarget) -> StepContext:
     """A site whose waits end as soon as a zone's second server fails: the zone is down then."""
 
     def watch() -> None:
         try:
-            site.api.raft_status(site.endpoint(host.address))
+            ctx.api.raft_status(ctx.endpoint(host.address))
         except UnavailableError as error:
             raise StepFailedError(
                 f"{host.name} failed right after it was listed",
@@ -235,7 +235,7 @@ def _watching(site: Site, world: World, host: Host) -> Site:
                 "again.",
             ) from error
 
-    return replace(site, watch=watch) if len(world.members) == 1 else site
+    return replace(ctx, watch=watch) if len(world.members) == 1 else ctx
 
 
 def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
@@ -248,22 +248,22 @@ def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
     return replace(member, facts=replace(member.facts, known_servers=known))
 
 
-def _others_listed(site: Site, leader: Server, host: Host) -> tuple[Server, ...]:
+def _others_listed(ctx: StepContext, leader: Server, host: SshTarget) -> tuple[Server, ...]:
     """The zone's servers without the one that joins, which is deleted if it is listed.
 
     A leader talks only to servers that it knew as a candidate (docs/opennebula.md, "Known
     servers"). If the leader changed just when this server was listed, the new leader may never talk
     to it. So it has to be deleted, and added again.
     """
-    servers = site.api.zone(leader.endpoint).servers
-    unheard = [one for one in servers if one.endpoint == site.endpoint(host.address)]
+    servers = ctx.api.zone(leader.endpoint).servers
+    unheard = [one for one in servers if one.endpoint == ctx.endpoint(host.address)]
     for server in unheard:
-        site.frontends.cut_off_leader(host, drain_s=0.0)
-        site.api.delete_server(leader.endpoint, server.id)
+        ctx.frontends.cut_off_leader(host, drain_s=0.0)
+        ctx.api.delete_server(leader.endpoint, server.id)
     return tuple(server for server in servers if server not in unheard)
 
 
-def _require_followed(site: Site, leader: Server, source: Host) -> None:
+def _require_followed(ctx: StepContext, leader: Server, source: SshTarget) -> None:
     """Check that another server follows the leader.
 
     A leader that is cut off from the others still believes that it leads. It could not list the new
@@ -271,8 +271,8 @@ def _require_followed(site: Site, leader: Server, source: Host) -> None:
 
     :raises RefusedError: if another server leads by now.
     """
-    term = require_leads(site, leader).term
-    follower = site.api.raft_status(site.endpoint(source.address))
+    term = require_leads(ctx, leader).term
+    follower = ctx.api.raft_status(ctx.endpoint(source.address))
     if follower.term != term:
         raise RefusedError(
             f"{leader.name} leads in term {term}, and {source.name} is in term "
@@ -281,25 +281,25 @@ def _require_followed(site: Site, leader: Server, source: Host) -> None:
         )
 
 
-def _note_known(site: Site, world: World, host: Host) -> None:
+def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
     """Note on the machines that the joined server knows the zone, and which members know it.
 
     Members that were told of it at their start may have forgotten it: a server that stands for
     election reads its list anew. So it is noted only for those that are still in the same term.
     """
     leader = leader_of(world).server
-    term = require_leads(site, leader).term
-    servers = site.api.zone(leader.endpoint).servers
+    term = require_leads(ctx, leader).term
+    servers = ctx.api.zone(leader.endpoint).servers
     listed = [replace(server, foreseen_in=term) for server in servers]
-    site.frontends.note_known(host, listed)
+    ctx.frontends.note_known(host, listed)
     own = next(server for server in listed if server.address == host.address)
     for member in world.members:
         known = member.facts.known_servers if member.facts is not None else frozenset()
         if not any(f"@{host.address}#" in one for one in known):
             continue
-        wait_listed_by(site, member.host, own)
-        if site.api.raft_status(site.endpoint(member.host.address)).term == term:
-            site.frontends.note_known(member.host, [own])
+        wait_listed_by(ctx, member.host, own)
+        if ctx.api.raft_status(ctx.endpoint(member.host.address)).term == term:
+            ctx.frontends.note_known(member.host, [own])
 
 
 @dataclass(frozen=True, slots=True)
@@ -339,7 +339,7 @@ class Restart(FollowerStep):
 
         return with_member(situation.world, self.server, back)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Stop it if it needs a restart, start it as a waiting server, and admit it.
 
         The log is copied in bulk before that. The leader remembers where the server stopped, and
@@ -347,9 +347,9 @@ class Restart(FollowerStep):
         on.
         """
         leader, source = leader_of(world), host_named(world, self.source)
-        host, timeout_ms = host_of(world, self.server), site.timeout_ms(steered=self.steered)
-        servers = site.api.zone(leader.server.endpoint).servers
-        facts = site.frontends.facts(host)
+        host, timeout_ms = host_of(world, self.server), ctx.timeout_ms(steered=self.steered)
+        servers = ctx.api.zone(leader.server.endpoint).servers
+        facts = ctx.frontends.facts(host)
         is_ours = any(node.host == host for node in world.nodes)
         if facts.waiting is WaitingState.ADMITTED:
             return
@@ -361,36 +361,36 @@ class Restart(FollowerStep):
             in_time = facts.election_timeout_ms == timeout_ms or (one_is_down and not self.steered)
             if not is_ours or (knows and in_time):
                 return
-            site.frontends.stop(host, mask=False, timeout_s=site.timeouts.stop_s)
+            ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
         else:
             if facts.waiting is not None:
-                site.frontends.stop(host, mask=False, timeout_s=site.timeouts.stop_s)
-            prepare_start(site, leader.host, source, host, self.server)
+                ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
+            prepare_start(ctx, leader.host, source, host, self.server)
         if is_ours:
-            site.configure(host, self.server.id, servers, steered=self.steered)
+            ctx.configure(host, self.server.id, servers, steered=self.steered)
         # A server that was just listed must get the record that lists it with the log. Without it,
         # it would still vote, and could elect a leader together with a source that is cut off.
-        wait_listed_by(site, source, self.server)
-        site.frontends.ship_log(source, host)
-        term = require_leads(site, leader.server).term
-        site.frontends.start_waiting(host, self.server, term=term)
-        site.frontends.wait_admissible(host, timeout_s=site.timeouts.start_s)
-        ship_until_level(site, source, host)
-        site.api.reset_server(leader.server.endpoint, self.server.id)
-        site.frontends.admit(host, term=term)
+        wait_listed_by(ctx, source, self.server)
+        ctx.frontends.ship_log(source, host)
+        term = require_leads(ctx, leader.server).term
+        ctx.frontends.start_waiting(host, self.server, term=term)
+        ctx.frontends.wait_admissible(host, timeout_s=ctx.timeouts.start_s)
+        ship_until_caught_up(ctx, source, host)
+        ctx.api.reset_server(leader.server.endpoint, self.server.id)
+        ctx.frontends.admit(host, term=term)
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Check that it is caught up, accepts writes, and has equal tables; then unpark it."""
         host = host_of(world, self.server)
-        wait_caught_up(site, leader_of(world).server, self.server)
-        wait_write_through(site, host.name, self.server.endpoint)
-        require_parity_or_stop(site, host_named(world, self.source), host)
-        if site.frontends.facts(host).parked_at is not None:
-            site.frontends.note_parked(host, None)
+        wait_caught_up(ctx, leader_of(world).server, self.server)
+        wait_write_through(ctx, host.name, self.server.endpoint)
+        require_parity_or_stop(ctx, host_named(world, self.source), host)
+        if ctx.frontends.facts(host).parked_at is not None:
+            ctx.frontends.note_parked(host, None)
 
 
 @dataclass(frozen=True, slots=True)
-class Restore(Step):
+class ResetElectionTimeout(Step):
     """Write the usual election timeout into ``oned.conf``, for the next start.
 
     ``oned`` is not restarted, because that would be an election. The databases that only a
@@ -408,7 +408,7 @@ class Restore(Step):
         return f"restore the election timeout of {self.node}"
 
     def world_after(self, situation: Situation) -> World:
-        leader, timeout_ms = situation.leader, situation.wanted.oned.election_timeout_ms
+        leader, timeout_ms = situation.leader, situation.desired.oned.election_timeout_ms
         is_leader = leader is not None and leader.host.name == self.node
 
         def restored(facts: FrontEndFacts) -> FrontEndFacts:
@@ -417,12 +417,12 @@ class Restore(Step):
 
         return with_facts(situation.world, (self.node,), restored)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         member = member_named(world, self.node)
         if member.facts is not None and member.facts.ahead is not None:
             # The node comes last: as long as it has its stage, this step is planned again.
             others = (m for m in world.members if m is not member and m.node and m.facts)
-            on_all([other.host for other in others], site.standby.settle)
-            site.standby.settle(member.host)
-        servers = site.api.zone(member.server.endpoint).servers
-        site.configure(member.host, member.server.id, servers)
+            on_all([other.host for other in others], ctx.standby.settle)
+            ctx.standby.settle(member.host)
+        servers = ctx.api.zone(member.server.endpoint).servers
+        ctx.configure(member.host, member.server.id, servers)

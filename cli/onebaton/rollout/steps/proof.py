@@ -19,15 +19,15 @@ from onebaton.model import (
     GRPC_PORT,
     FrontEndFacts,
     Health,
-    Host,
     LogPosition,
     Member,
     RaftState,
     Server,
+    SshTarget,
     World,
 )
 from onebaton.parallel import on_all
-from onebaton.rollout.steps.step import Site, require_leads
+from onebaton.rollout.steps.step import StepContext, require_leads
 from onebaton.waiting import Pending
 from onebaton.zone.probe import CHECK_PREFIX
 
@@ -37,46 +37,48 @@ MAX_LOOKS = 12
 HOOK_S = 10.0
 
 
-def _require_reached(site: Site, leader: Host, host: Host, server: Server) -> None:
+def _require_reached(ctx: StepContext, leader: SshTarget, host: SshTarget, server: Server) -> None:
     """Check that the leader's machine and a new server's reach each other, before that starts.
 
     A server that the leader does not reach stands for election again and again, and deposes it.
     """
-    ports = _raft_ports(site, server)
+    ports = _raft_ports(ctx, server)
 
     def poll() -> bool | Pending:
         # The new machine first: it announces its address, which another one may have had before.
         for one, other in ((host, leader), (leader, host)):
-            silent = site.frontends.unreached(one, other, ports)
+            silent = ctx.frontends.unreached(one, other, ports)
             if silent:
                 return Pending(f"{other.name} does not answer {one.name} on port {_join(silent)}")
         return True
 
     try:
-        site.wait_for(
+        ctx.wait_for(
             f"{leader.name} and {host.name} to reach each other",
             poll,
-            timeout_s=site.timeouts.election_s,
+            timeout_s=ctx.timeouts.election_s,
         )
     except DeadlineError as error:
         raise _unreached(leader, host, ports, "started", error.details) from error
 
 
-def require_reached_now(site: Site, leader: Host, host: Host, server: Server) -> None:
+def require_reached_now(
+    ctx: StepContext, leader: SshTarget, host: SshTarget, server: Server
+) -> None:
     """Check once that the leader's machine reaches a server that is about to be listed."""
-    ports = _raft_ports(site, server)
-    if silent := site.frontends.unreached(leader, host, ports):
+    ports = _raft_ports(ctx, server)
+    if silent := ctx.frontends.unreached(leader, host, ports):
         seen = f"{host.name} does not answer {leader.name} on port {_join(silent)}"
         raise _unreached(leader, host, ports, "listed", [seen])
 
 
-def _raft_ports(site: Site, server: Server) -> tuple[int, ...]:
+def _raft_ports(ctx: StepContext, server: Server) -> tuple[int, ...]:
     """Raft uses gRPC if a server is listed with such an endpoint."""
-    return (site.port, GRPC_PORT) if server.grpc else (site.port,)
+    return (ctx.port, GRPC_PORT) if server.grpc else (ctx.port,)
 
 
 def _unreached(
-    leader: Host, host: Host, ports: Sequence[int], not_done: str, details: Sequence[str]
+    leader: SshTarget, host: SshTarget, ports: Sequence[int], not_done: str, details: Sequence[str]
 ) -> StepFailedError:
     return StepFailedError(
         f"{leader.name} and {host.name} do not reach each other; {host.name} would stand for "
@@ -91,56 +93,56 @@ def _join(ports: Sequence[int]) -> str:
     return " and ".join(map(str, ports))
 
 
-def leads(site: Site, server: Server) -> bool:
+def leads(ctx: StepContext, server: Server) -> bool:
     """Whether a server answers, and says that it leads."""
     try:
-        return site.api.raft_status(server.endpoint).state is RaftState.LEADER
+        return ctx.api.raft_status(server.endpoint).state is RaftState.LEADER
     except (RefusedError, UnavailableError):
         return False
 
 
-def wait_leads(site: Site, server: Server, *, interval_s: float = 0.5) -> None:
+def wait_leads(ctx: StepContext, server: Server, *, interval_s: float = 0.5) -> None:
     def poll() -> bool | Pending:
-        state = site.api.raft_status(server.endpoint).state
+        state = ctx.api.raft_status(server.endpoint).state
         return state is RaftState.LEADER or Pending(state.name.lower())
 
-    site.wait_for(
+    ctx.wait_for(
         f"{server.name} to lead",
         poll,
-        timeout_s=site.timeouts.election_s,
+        timeout_s=ctx.timeouts.election_s,
         interval_s=interval_s,
         through_refusals=True,
     )
 
 
-def wait_leads_alone(site: Site, host: Host) -> None:
+def wait_leads_alone(ctx: StepContext, host: SshTarget) -> None:
     """Wait until a zone's only server leads, holds the virtual IP, and accepts a write."""
-    endpoint = site.endpoint(host.address)
+    endpoint = ctx.endpoint(host.address)
     woken_at: float | None = None
 
     def poll() -> bool | Pending:
         nonlocal woken_at
-        own = site.api.raft_status(endpoint)
-        now = site.clock.monotonic()
-        is_late = woken_at is None or now - woken_at > site.oned.election_timeout_ms / 1000 + 1
+        own = ctx.api.raft_status(endpoint)
+        now = ctx.clock.monotonic()
+        is_late = woken_at is None or now - woken_at > ctx.oned.election_timeout_ms / 1000 + 1
         if own.state is RaftState.FOLLOWER and is_late:
             # No other server can lead. An empty heartbeat ends its warm-up of 15 s early.
-            site.api.heartbeat(endpoint, own.term + 1)
+            ctx.api.heartbeat(endpoint, own.term + 1)
             woken_at = now
         return own.state is RaftState.LEADER or Pending(own.state.name.lower())
 
-    site.wait_for(
+    ctx.wait_for(
         f"{host.name} to lead its zone",
         poll,
-        timeout_s=site.timeouts.election_s,
+        timeout_s=ctx.timeouts.election_s,
         interval_s=0.2,
         through_refusals=True,
     )
-    wait_write_through(site, "the virtual IP", site.vip_endpoint)
-    wait_one_vip_holder(site, host)
+    wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
+    wait_one_vip_holder(ctx, host)
 
 
-def require_put_away(host: Host, facts: FrontEndFacts) -> None:
+def require_stopped_and_masked(host: SshTarget, facts: FrontEndFacts) -> None:
     """Check that ``oned`` is stopped and masked, and that the machine holds no virtual IP."""
     if facts.oned_active or not facts.oned_masked or facts.holds_vip:
         raise StepFailedError(
@@ -150,7 +152,7 @@ def require_put_away(host: Host, facts: FrontEndFacts) -> None:
         )
 
 
-def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
+def wait_caught_up(ctx: StepContext, leader: Server, member: Server) -> None:
     """Wait until a member is seen caught up several times in a row.
 
     That is: it is in the leader's term, and lacks no more records than the gate allows, compared
@@ -161,9 +163,9 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
     def poll() -> bool | Pending:
         nonlocal in_a_row
         seen_before, in_a_row = in_a_row, 0
-        ahead = require_leads(site, leader)
+        ahead = require_leads(ctx, leader)
         try:
-            own = site.api.raft_status(member.endpoint)
+            own = ctx.api.raft_status(member.endpoint)
         except ZoneRefusal as refusal:
             return Pending(refusal.message)
         lag = ahead.log_index - own.log_index
@@ -176,19 +178,19 @@ def wait_caught_up(site: Site, leader: Server, member: Server) -> None:
             return Pending(
                 f"{own.state.name.lower()} in term {own.term}, the leader's is {ahead.term}"
             )
-        if lag > site.gates.max_lag_records:
+        if lag > ctx.gates.max_lag_records:
             return Pending(f"{lag} records behind")
         in_a_row = seen_before + 1
-        if in_a_row < site.gates.caught_up_in_a_row:
-            return Pending(f"caught up, seen {in_a_row} of {site.gates.caught_up_in_a_row} times")
+        if in_a_row < ctx.gates.caught_up_in_a_row:
+            return Pending(f"caught up, seen {in_a_row} of {ctx.gates.caught_up_in_a_row} times")
         return True
 
-    site.wait_for(
-        f"{member.name} to catch up", poll, timeout_s=site.timeouts.catch_up_s, interval_s=0.1
+    ctx.wait_for(
+        f"{member.name} to catch up", poll, timeout_s=ctx.timeouts.catch_up_s, interval_s=0.1
     )
 
 
-def wait_for_slow_followers(site: Site, world: World) -> bool:
+def wait_for_slow_followers(ctx: StepContext, world: World) -> bool:
     """Wait for followers that run, but lag or answered too late, as they do on a busy machine.
 
     :returns: whether there were any, and all have caught up.
@@ -198,12 +200,12 @@ def wait_for_slow_followers(site: Site, world: World) -> bool:
         return False
     try:
         for server in slow:
-            wait_caught_up(site, leader.server, server)
+            wait_caught_up(ctx, leader.server, server)
             # It may have the record that changed the list, and not have applied it yet.
-            site.wait_for(
+            ctx.wait_for(
                 f"{server.name} to have the leader's server list",
-                partial(_has_list, site, server, world.zone.servers),
-                timeout_s=site.timeouts.election_s,
+                partial(_has_list, ctx, server, world.zone.servers),
+                timeout_s=ctx.timeouts.election_s,
             )
     except (DeadlineError, RefusedError, StepFailedError):
         return False
@@ -219,57 +221,59 @@ def _is_slow(member: Member) -> bool:
     return member.raft.state is RaftState.FOLLOWER
 
 
-def _has_list(site: Site, server: Server, listed: Sequence[Server]) -> bool | Pending:
-    return {*site.api.zone(server.endpoint).servers} == {*listed} or Pending("it has another one")
+def _has_list(ctx: StepContext, server: Server, listed: Sequence[Server]) -> bool | Pending:
+    return {*ctx.api.zone(server.endpoint).servers} == {*listed} or Pending("it has another one")
 
 
-def wait_listed_by(site: Site, host: Host, server: Server) -> None:
+def wait_listed_by(ctx: StepContext, host: SshTarget, server: Server) -> None:
     """Wait until a machine's own copy of the zone's list has a server."""
-    endpoint = site.endpoint(host.address)
-    site.wait_for(
+    endpoint = ctx.endpoint(host.address)
+    ctx.wait_for(
         f"{host.name} to list {server.name}",
-        lambda: server in site.api.zone(endpoint).servers or Pending("it does not yet"),
-        timeout_s=site.timeouts.catch_up_s,
+        lambda: server in ctx.api.zone(endpoint).servers or Pending("it does not yet"),
+        timeout_s=ctx.timeouts.catch_up_s,
         interval_s=0.1,
     )
 
 
-def wait_write_through(site: Site, name: str, endpoint: str, *, interval_s: float = 0.3) -> None:
+def wait_write_through(
+    ctx: StepContext, name: str, endpoint: str, *, interval_s: float = 0.3
+) -> None:
     """Wait until a harmless write through one endpoint succeeds.
 
     Only a write proves health: a server that does not know its leader looks healthy, and refuses
     every write that it should forward (docs/opennebula.md, "Known servers").
     """
-    site.wait_for(
+    ctx.wait_for(
         f"a write through {name}",
-        lambda: write_once(site, endpoint),
-        timeout_s=site.timeouts.election_s,
+        lambda: write_once(ctx, endpoint),
+        timeout_s=ctx.timeouts.election_s,
         interval_s=interval_s,
         through_refusals=True,
     )
 
 
-def write_once(site: Site, endpoint: str) -> None:
+def write_once(ctx: StepContext, endpoint: str) -> None:
     """Create a document through an endpoint, and delete it through the virtual IP.
 
     :raises UnavailableError: if there is no answer.
     :raises ZoneRefusal: if the answer is a refusal.
     """
-    document = site.api.create_document(endpoint, f"{CHECK_PREFIX}{uuid.uuid4().hex[:12]}")
+    document = ctx.api.create_document(endpoint, f"{CHECK_PREFIX}{uuid.uuid4().hex[:12]}")
     # Retried if it is refused, for instance in an election: otherwise the document would stay.
-    site.wait_for(
+    ctx.wait_for(
         "the write to be undone",
-        lambda: site.api.delete_document(site.vip_endpoint, document),
-        timeout_s=site.timeouts.election_s,
+        lambda: ctx.api.delete_document(ctx.vip_endpoint, document),
+        timeout_s=ctx.timeouts.election_s,
         through_refusals=True,
     )
 
 
-def wait_one_vip_holder(site: Site, expected: Host) -> None:
+def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
     """Wait until the expected machine, and no other, holds the zone's virtual IPs."""
 
     def poll() -> bool | Pending:
-        world = site.observe()
+        world = ctx.observe()
         holders, missing = world.vip_holders, world.missing_vips
         if holders == (expected.name,) and missing:
             return Pending(f"{', '.join(missing)} is still to come")
@@ -277,19 +281,19 @@ def wait_one_vip_holder(site: Site, expected: Host) -> None:
             f"held by {', '.join(holders) or 'no machine'}"
         )
 
-    addresses = ", ".join(vip.address for vip in site.vips)
-    site.wait_for(
+    addresses = ", ".join(vip.address for vip in ctx.vips)
+    ctx.wait_for(
         f"the virtual IP {addresses} to be on {expected.name} alone",
         poll,
         # The vendor's hook takes them one after the other.
-        timeout_s=site.timeouts.election_s + HOOK_S * (len(site.vips) - 1),
+        timeout_s=ctx.timeouts.election_s + HOOK_S * (len(ctx.vips) - 1),
     )
 
 
-def require_same_secrets(site: Site, source: Host, *targets: Host) -> None:
+def require_same_secrets(ctx: StepContext, source: SshTarget, *targets: SshTarget) -> None:
     """Compare the secrets of nodes: a listed server with others deposes the leader
     (docs/opennebula.md, "Secrets")."""
-    digests = on_all([source, *targets], site.frontends.secret_digest)
+    digests = on_all([source, *targets], ctx.frontends.secret_digest)
     for target in targets:
         if digests[source] is None or digests[target] != digests[source]:
             raise StepFailedError(
@@ -302,7 +306,7 @@ class TablesDifferError(StepFailedError):
     """Two databases have different contents at the same log index."""
 
 
-def require_good_source(site: Site, world: World, source: Host) -> None:
+def require_good_source(ctx: StepContext, world: World, source: SshTarget) -> None:
     """Check that a follower's database equals the leader's, before anything is copied from it.
 
     It may differ unnoticed, because a record whose SQL failed is marked as applied
@@ -312,7 +316,7 @@ def require_good_source(site: Site, world: World, source: Host) -> None:
     if leader is None or leader.host.name == source.name:
         return
     require_parity(
-        site,
+        ctx,
         leader.host,
         source,
         resolution=f"Nothing was copied from {source.name}. Have it seeded anew: `onebaton park "
@@ -321,7 +325,7 @@ def require_good_source(site: Site, world: World, source: Host) -> None:
 
 
 def require_parity(
-    site: Site, source: Host, target: Host, *, resolution: str | None = None
+    ctx: StepContext, source: SshTarget, target: SshTarget, *, resolution: str | None = None
 ) -> None:
     """Compare two databases, table by table, when both have applied the log up to the same index.
 
@@ -330,10 +334,10 @@ def require_parity(
     """
 
     def poll() -> bool | Pending:
-        (one, ours), (other, theirs) = site.frontends.checksums_at_equal_index(source, target)
+        (one, ours), (other, theirs) = ctx.frontends.checksums_at_equal_index(source, target)
         if one.last_applied != other.last_applied:
             # In a quiet zone, the one that is behind moves on only with the next write.
-            write_once(site, site.vip_endpoint)
+            write_once(ctx, ctx.vip_endpoint)
             return Pending(
                 f"{source.name} at {one.last_applied}, {target.name} at {other.last_applied}"
             )
@@ -351,26 +355,26 @@ def require_parity(
             )
         return True
 
-    site.wait_for(
+    ctx.wait_for(
         f"{target.name} and {source.name} at an equal log index",
         poll,
-        timeout_s=site.timeouts.catch_up_s,
+        timeout_s=ctx.timeouts.catch_up_s,
         interval_s=0.2,
     )
 
 
-def require_parity_or_stop(site: Site, source: Host, host: Host) -> None:
+def require_parity_or_stop(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
     """Compare a running server's tables; stop it if they differ, because it might be elected."""
     try:
-        require_parity(site, source, host)
+        require_parity(ctx, source, host)
     except TablesDifferError:
-        site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
+        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         raise
 
 
 def require_parity_brought(
-    site: Site,
-    source: Host,
+    ctx: StepContext,
+    source: SshTarget,
     target: str,
     *,
     bring: Callable[[int], object],
@@ -392,7 +396,7 @@ def require_parity_brought(
     """
     equal = {*but}
     for look in range(MAX_LOOKS):
-        position, ours = site.frontends.table_checksums(source)
+        position, ours = ctx.frontends.table_checksums(source)
         bring(position.last_applied)
         reached, theirs = read()
         if reached.last_applied != position.last_applied:
@@ -430,8 +434,8 @@ NO_SMALLER = 0.7
 RUNS_AWAY = 1.5
 
 
-def until_level(
-    bring: Callable[[], int], *, tiny: int, source: Host, host: Host, slow: str
+def until_caught_up(
+    bring: Callable[[], int], *, tiny: int, source: SshTarget, host: SshTarget, slow: str
 ) -> None:
     """Copy log records in rounds, until a round is tiny or rounds do not become smaller.
 
@@ -455,20 +459,28 @@ def until_level(
 
 
 def prepare_start(
-    site: Site, leading: Host, source: Host, host: Host, server: Server, *, outside: bool = False
+    ctx: StepContext,
+    leading: SshTarget,
+    source: SshTarget,
+    host: SshTarget,
+    server: Server,
+    *,
+    outside: bool = False,
 ) -> None:
     """Check that a seeded node can be started as a server of the zone; this ships the log too.
 
     :param leading: the leader's machine.
-    :param outside: see :func:`ship_until_level`.
+    :param outside: see :func:`ship_until_caught_up`.
     """
-    _require_reached(site, leading, host, server)
-    require_same_secrets(site, source, host)
-    require_parity_before_start(site, source, host, outside=outside)
+    _require_reached(ctx, leading, host, server)
+    require_same_secrets(ctx, source, host)
+    require_parity_before_start(ctx, source, host, outside=outside)
 
 
-def ship_until_level(site: Site, source: Host, host: Host, *, outside: bool = False) -> int:
-    """Copy the log from one machine to another, in rounds (:func:`until_level`).
+def ship_until_caught_up(
+    ctx: StepContext, source: SshTarget, host: SshTarget, *, outside: bool = False
+) -> int:
+    """Copy the log from one machine to another, in rounds (:func:`until_caught_up`).
 
     :param outside: the zone does not list the node yet, and it keeps its own list of servers.
     :returns: how many records were copied.
@@ -477,30 +489,30 @@ def ship_until_level(site: Site, source: Host, host: Host, *, outside: bool = Fa
 
     def ship() -> int:
         nonlocal total
-        shipped = site.frontends.ship_log(source, host, keep_list=outside)
+        shipped = ctx.frontends.ship_log(source, host, keep_list=outside)
         total += shipped
-        site.reporter.progress(f"{shipped} log records shipped to {host.name}")
+        ctx.reporter.progress(f"{shipped} log records shipped to {host.name}")
         return shipped
 
     slow = "its log can be shipped"
-    until_level(ship, tiny=SMALL_ROUND_RECORDS, source=source, host=host, slow=slow)
+    until_caught_up(ship, tiny=SMALL_ROUND_RECORDS, source=source, host=host, slow=slow)
     return total
 
 
 def require_parity_before_start(
-    site: Site, source: Host, host: Host, *, outside: bool = False
+    ctx: StepContext, source: SshTarget, host: SshTarget, *, outside: bool = False
 ) -> None:
     """Check that a seeded node's database equals its source's.
 
-    :param outside: see :func:`ship_until_level`. The list of servers is then not compared: the node
-        gets it with the record that lists it.
+    :param outside: see :func:`ship_until_caught_up`. The list of servers is then not compared: the
+        node gets it with the record that lists it.
     """
     require_parity_brought(
-        site,
+        ctx,
         source,
         host.name,
-        bring=lambda index: site.frontends.ship_log(source, host, up_to=index, keep_list=outside),
-        read=lambda: site.frontends.table_checksums(host),
+        bring=lambda index: ctx.frontends.ship_log(source, host, up_to=index, keep_list=outside),
+        read=lambda: ctx.frontends.table_checksums(host),
         but={"zone_pool"} if outside else (),
         resolution=(
             "It does not run, and does no harm. Drop its database, then run the same command "
@@ -509,16 +521,16 @@ def require_parity_before_start(
     )
 
 
-def wait_has_record(site: Site, server: Server, index: int) -> None:
+def wait_has_record(ctx: StepContext, server: Server, index: int) -> None:
     """Wait until a server's log reaches this index."""
 
     def poll() -> bool | Pending:
-        reached = site.api.raft_status(server.endpoint).log_index
+        reached = ctx.api.raft_status(server.endpoint).log_index
         return reached >= index or Pending(f"it is at {reached}")
 
-    site.wait_for(
+    ctx.wait_for(
         f"{server.name} to have record {index}",
         poll,
-        timeout_s=site.timeouts.election_s,
+        timeout_s=ctx.timeouts.election_s,
         interval_s=0.1,
     )

@@ -15,8 +15,8 @@ from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
 from onebaton.rollout.steps.step import (
-    Site,
     Step,
+    StepContext,
     carriers,
     host_named,
     nodes_wanted,
@@ -48,27 +48,27 @@ class Provision(Step):
     def world_after(self, situation: Situation) -> World:
         return with_nodes_made(situation, situation.world, self.nodes)
 
-    def check(self, site: Site, world: World) -> bool:
-        running = {n.spec for n in site.platform.nodes() if n.state is NodeState.RUNNING}
+    def check(self, ctx: StepContext, world: World) -> bool:
+        running = {n.spec for n in ctx.platform.nodes() if n.state is NodeState.RUNNING}
         return not running.issuperset(self.nodes)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Give the platform one list of the nodes that are there and those that are wanted.
 
         The platform replaces nodes that vanished, but not those that are only switched off, so
         these are destroyed first.
         """
-        nodes = site.platform.nodes()
+        nodes = ctx.platform.nodes()
         stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
         if off := stopped & {spec.name for spec in self.nodes}:
-            site.platform.apply(nodes_wanted(nodes, made=self.nodes, gone=off))
-        site.platform.apply(nodes_wanted(nodes, made=self.nodes))
+            ctx.platform.apply(nodes_wanted(nodes, made=self.nodes, gone=off))
+        ctx.platform.apply(nodes_wanted(nodes, made=self.nodes))
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Wait until every node has booted, answers over ssh, and runs its database."""
         names = {spec.name for spec in self.nodes}
-        hosts = [node.host for node in site.platform.nodes() if node.spec.name in names]
-        on_all(hosts, partial(site.frontends.wait_ready, timeout_s=site.timeouts.boot_s))
+        hosts = [node.host for node in ctx.platform.nodes() if node.spec.name in names]
+        on_all(hosts, partial(ctx.frontends.wait_ready, timeout_s=ctx.timeouts.boot_s))
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,28 +108,28 @@ class Seed(Step):
 
         return with_facts(situation.world, self.targets, seeded)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Stop what runs on the targets, then copy.
 
         A copy that was migrated ahead is discarded: its cut-over never happened, or is over.
         """
         source = host_named(world, self.source)
         targets = [host_named(world, name) for name in self.targets]
-        require_good_source(site, world, source)
-        for target, facts in on_all(targets, site.frontends.facts).items():
+        require_good_source(ctx, world, source)
+        for target, facts in on_all(targets, ctx.frontends.facts).items():
             if facts.ahead is not None:
-                site.standby.discard(target)
+                ctx.standby.discard(target)
             elif facts.oned_active:
-                site.frontends.stop(target, mask=False, timeout_s=site.timeouts.stop_s)
-        site.frontends.copy_secrets(source, targets)
-        site.frontends.apply_inventory(carriers(world, targets), targets)
-        site.frontends.inherit_configuration(source, targets, accepted=site.accepted)
-        site.frontends.seed(source, targets, timeout_s=site.seed_s(source))
+                ctx.frontends.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
+        ctx.frontends.copy_secrets(source, targets)
+        ctx.frontends.apply_inventory(carriers(world, targets), targets)
+        ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted)
+        ctx.frontends.seed(source, targets, timeout_s=ctx.seed_s(source))
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         """Compare the digests of the secrets: a server with other ones deposes the leader."""
         targets = (host_named(world, name) for name in self.targets)
-        require_same_secrets(site, host_named(world, self.source), *targets)
+        require_same_secrets(ctx, host_named(world, self.source), *targets)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,33 +148,33 @@ class Destroy(Step):
     def world_after(self, situation: Situation) -> World:
         return without_nodes(situation.world, self.names)
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse if one of them is a member: it may hold data that others lack."""
-        members = {member.host.name for member in site.observe().members}
+        members = {member.host.name for member in ctx.observe().members}
         if members & set(self.names):
             still = ", ".join(sorted(members & set(self.names)))
             raise RefusedError(f"still in the zone: {still}")
-        return bool(self._left(site))
+        return bool(self._left(ctx))
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Give the platform the list of nodes that stay.
 
         The list may be empty only if the zone runs on machines that are not ours.
         """
-        kept = nodes_wanted(site.platform.nodes(), gone=self.names)
-        if not kept and not site.observe().members:
+        kept = nodes_wanted(ctx.platform.nodes(), gone=self.names)
+        if not kept and not ctx.observe().members:
             raise RefusedError(
                 "this would destroy every node of the cluster",
                 resolution="See `onebaton status`. To give the whole zone up: `onebaton destroy`.",
             )
-        site.platform.apply(kept)
+        ctx.platform.apply(kept)
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         def poll() -> bool | Pending:
-            left = self._left(site)
+            left = self._left(ctx)
             return Pending(f"{', '.join(left)} still there") if left else True
 
-        site.wait_for("old nodes to be gone", poll, timeout_s=site.timeouts.boot_s)
+        ctx.wait_for("old nodes to be gone", poll, timeout_s=ctx.timeouts.boot_s)
 
-    def _left(self, site: Site) -> list[str]:
-        return sorted(n.spec.name for n in site.platform.nodes() if n.spec.name in self.names)
+    def _left(self, ctx: StepContext) -> list[str]:
+        return sorted(n.spec.name for n in ctx.platform.nodes() if n.spec.name in self.names)

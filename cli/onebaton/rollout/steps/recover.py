@@ -12,9 +12,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model import Host, Server, World
+from onebaton.model import Server, SshTarget, World
 from onebaton.rollout.steps.proof import wait_leads_alone, write_once
-from onebaton.rollout.steps.step import AGAIN, Site, Step, host_of, nodes_wanted
+from onebaton.rollout.steps.step import AGAIN, Step, StepContext, host_of, nodes_wanted
 
 #: A leader that applies no record of its log in this many seconds has no quorum.
 STALLED_S = 2.0
@@ -49,14 +49,16 @@ class Recover(Step):
         without = f" without {self.failed.name}, which has failed" if self.failed else " alone"
         return f"restore the quorum: {self.server.name} leads{without}"
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse if another server might lead, or if the zone does take writes.
 
         This machine may merely be unable to reach the second server.
         """
         if self.failed is None:
             return False
-        others = [n for n, f in world.node_facts.items() if f.oned_active and not f.asks_nobody]
+        others = [
+            n for n, f in world.node_facts.items() if f.oned_active and not f.has_no_voting_peers
+        ]
         if others:
             raise RefusedError(
                 f"oned runs on {', '.join(others)}, outside of the zone",
@@ -64,11 +66,11 @@ class Recover(Step):
             )
         second = next(m.facts for m in world.members if m.server == self.failed)
         is_seen_down = second is not None and not second.oned_active
-        if not is_seen_down and not _is_stalled(site, host_of(world, self.server)):
+        if not is_seen_down and not _is_stalled(ctx, host_of(world, self.server)):
             raise RefusedError(f"{self.server.name} is not seen without a quorum", resolution=AGAIN)
         return True
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Stop the failed server, and restart the leader without it.
 
         A machine that does not answer is destroyed while the leader starts: its ``oned`` might come
@@ -78,25 +80,25 @@ class Recover(Step):
         is_stopped = False
         if failed.facts is not None:
             with suppress(OnebatonError):
-                site.frontends.cut_off_leader(failed.host, drain_s=0.0)
+                ctx.frontends.cut_off_leader(failed.host, drain_s=0.0)
                 is_stopped = True
-        site.require_lock()
-        site.frontends.restart_alone(host_of(world, self.server), self.server)
+        ctx.require_lock()
+        ctx.frontends.restart_alone(host_of(world, self.server), self.server)
         if not is_stopped:
-            site.platform.apply(nodes_wanted(site.platform.nodes(), gone={failed.host.name}))
+            ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), gone={failed.host.name}))
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
-        site.frontends.start(host, timeout_s=site.timeouts.start_s)
-        wait_leads_alone(site, host)
+        ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s)
+        wait_leads_alone(ctx, host)
 
 
-def _is_stalled(site: Site, leader: Host) -> bool:
+def _is_stalled(ctx: StepContext, leader: SshTarget) -> bool:
     """Whether the leader's database has records that it does not apply, after a test write."""
-    before = site.frontends.log_position(leader)
+    before = ctx.frontends.log_position(leader)
     if before.last_index == before.last_applied:
         with suppress(OnebatonError):
-            write_once(site, site.vip_endpoint)
-    site.clock.sleep(STALLED_S)
-    after = site.frontends.log_position(leader)
+            write_once(ctx, ctx.vip_endpoint)
+    ctx.clock.sleep(STALLED_S)
+    after = ctx.frontends.log_position(leader)
     return before.last_applied == after.last_applied < after.last_index

@@ -12,18 +12,18 @@ from onebaton.model import (
     majority,
     short_name,
 )
-from onebaton.rollout.situation import Situation, put_away
-from onebaton.rollout.steps.proof import require_put_away, wait_leads
+from onebaton.rollout.situation import Situation, is_stopped_and_masked
+from onebaton.rollout.steps.proof import require_stopped_and_masked, wait_leads
 from onebaton.rollout.steps.step import (
     SOME_TIME,
     FollowerStep,
-    Site,
+    StepContext,
     host_of,
     leader_of,
     nodes_wanted,
-    put_down,
     require_leads,
     stopped,
+    stopped_member,
     with_member,
     with_members,
     with_nodes_made,
@@ -60,22 +60,22 @@ class Retire(FollowerStep):
         left = (m for m in world.members if m is not gone)
         return with_members(replace(world, node_facts=facts), left)
 
-    def check(self, site: Site, world: World) -> bool:
-        return FollowerStep.check(self, site, world) and _is_listed(site, world, self.server)
+    def check(self, ctx: StepContext, world: World) -> bool:
+        return FollowerStep.check(self, ctx, world) and _is_listed(ctx, world, self.server)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         host, leader = host_of(world, self.server), leader_of(world).server
-        _wait_held_by_others(site, leader, self.server)
+        _wait_held_by_others(ctx, leader, self.server)
         # The hand-over has stopped the old leader already.
-        is_stopped = any(m.host == host and put_away(m) for m in world.members)
+        is_stopped = any(m.host == host and is_stopped_and_masked(m) for m in world.members)
         if not is_stopped or host.name in world.vip_holders:
-            site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
-        require_put_away(host, site.frontends.facts(host))
-        require_leads(site, leader)
-        site.api.delete_server(leader.endpoint, self.server.id)
+            ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+        require_stopped_and_masked(host, ctx.frontends.facts(host))
+        require_leads(ctx, leader)
+        ctx.api.delete_server(leader.endpoint, self.server.id)
 
-    def verify(self, site: Site, world: World) -> None:
-        _wait_unlisted(site, world, self.server)
+    def verify(self, ctx: StepContext, world: World) -> None:
+        _wait_unlisted(ctx, world, self.server)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,47 +102,47 @@ class Fence(FollowerStep):
         world = without_nodes(situation.world, {self.node})
         return with_members(world, (m for m in world.members if m.server.id != self.server.id))
 
-    def check(self, site: Site, world: World) -> bool:
-        is_allowed = FollowerStep.check(self, site, world)
-        return is_allowed and (_is_listed(site, world, self.server) or self._is_there(site))
+    def check(self, ctx: StepContext, world: World) -> bool:
+        is_allowed = FollowerStep.check(self, ctx, world)
+        return is_allowed and (_is_listed(ctx, world, self.server) or self._is_there(ctx))
 
-    def apply(self, site: Site, world: World) -> None:
-        if self._is_there(site):
-            _wait_held_by_others(site, leader_of(world).server, self.server)
-            site.platform.apply(nodes_wanted(site.platform.nodes(), gone={self.node}))
-        if self._is_there(site):
+    def apply(self, ctx: StepContext, world: World) -> None:
+        if self._is_there(ctx):
+            _wait_held_by_others(ctx, leader_of(world).server, self.server)
+            ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), gone={self.node}))
+        if self._is_there(ctx):
             raise RefusedError(
                 f"{self.node} is not seen gone: {self.server.name} stays in the zone",
                 resolution="Look at what the platform holds of it, then run the command again.",
             )
         leader = leader_of(world).server
-        require_leads(site, leader)
-        if _is_listed(site, world, self.server):
-            site.api.delete_server(leader.endpoint, self.server.id)
+        require_leads(ctx, leader)
+        if _is_listed(ctx, world, self.server):
+            ctx.api.delete_server(leader.endpoint, self.server.id)
 
-    def verify(self, site: Site, world: World) -> None:
-        _wait_unlisted(site, world, self.server)
+    def verify(self, ctx: StepContext, world: World) -> None:
+        _wait_unlisted(ctx, world, self.server)
 
-    def _is_there(self, site: Site) -> bool:
-        return any(node.spec.name == self.node for node in site.platform.nodes())
+    def _is_there(self, ctx: StepContext) -> bool:
+        return any(node.spec.name == self.node for node in ctx.platform.nodes())
 
 
-def _is_listed(site: Site, world: World, server: Server) -> bool:
+def _is_listed(ctx: StepContext, world: World, server: Server) -> bool:
     """Whether the leader lists this very server, not another one that got its id."""
-    return server in site.api.zone(leader_of(world).server.endpoint).servers
+    return server in ctx.api.zone(leader_of(world).server.endpoint).servers
 
 
-def _wait_unlisted(site: Site, world: World, server: Server) -> None:
+def _wait_unlisted(ctx: StepContext, world: World, server: Server) -> None:
     leader = leader_of(world).server
 
     def poll() -> bool | Pending:
-        state = site.api.raft_status(leader.endpoint).state
+        state = ctx.api.raft_status(leader.endpoint).state
         if state is not RaftState.LEADER:
             return Pending(f"{leader.name} is {state.name.lower()}")
-        listed = {one.id for one in site.api.zone(leader.endpoint).servers}
+        listed = {one.id for one in ctx.api.zone(leader.endpoint).servers}
         return Pending("still listed") if server.id in listed else True
 
-    site.wait_for(f"{server.name} to be out of the zone", poll, timeout_s=site.timeouts.election_s)
+    ctx.wait_for(f"{server.name} to be out of the zone", poll, timeout_s=ctx.timeouts.election_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,22 +164,22 @@ class Park(FollowerStep):
     def world_after(self, situation: Situation) -> World:
         def parked(member: Member) -> Member:
             facts = member.facts and replace(member.facts, parked_at=SOME_TIME)
-            return put_down(replace(member, facts=facts))
+            return stopped_member(replace(member, facts=facts))
 
         return with_member(situation.world, self.server, parked)
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
-        _wait_held_by_others(site, leader_of(world).server, self.server)
+        _wait_held_by_others(ctx, leader_of(world).server, self.server)
         # An interrupted run may have noted the time already.
-        since = site.frontends.facts(host).parked_at
-        site.frontends.note_parked(host, since if since is not None else site.clock.now())
-        site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
+        since = ctx.frontends.facts(host).parked_at
+        ctx.frontends.note_parked(host, since if since is not None else ctx.clock.now())
+        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
 
-    def verify(self, site: Site, world: World) -> None:
+    def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
-        require_put_away(host, site.frontends.facts(host))
-        wait_leads(site, leader_of(world).server)
+        require_stopped_and_masked(host, ctx.frontends.facts(host))
+        wait_leads(ctx, leader_of(world).server)
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,65 +204,65 @@ class Swap(FollowerStep):
         )
 
     def world_after(self, situation: Situation) -> World:
-        world = with_member(situation.world, self.server, put_down)
+        world = with_member(situation.world, self.server, stopped_member)
         return with_nodes_made(situation, world, (self.node,))
 
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Stop the server, check that others have all its data, and replace the machine.
 
         A machine that did not answer over ssh before is destroyed without a stop: so it surely
         cannot vote any more.
         """
         host = host_of(world, self.server)
-        _wait_held_by_others(site, leader_of(world).server, self.server)
+        _wait_held_by_others(ctx, leader_of(world).server, self.server)
         try:
-            site.frontends.stop(host, mask=True, timeout_s=site.timeouts.stop_s)
-            require_put_away(host, site.frontends.facts(host))
+            ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+            require_stopped_and_masked(host, ctx.frontends.facts(host))
         except UnavailableError:
             if any(m.host == host and m.facts is not None for m in world.members):
                 raise
-        _wait_held_by_others(site, leader_of(world).server, self.server)
+        _wait_held_by_others(ctx, leader_of(world).server, self.server)
         # If another machine vanished meanwhile, it is replaced later.
-        site.platform.apply(nodes_wanted(site.platform.nodes(), made=[self.node]))
+        ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), made=[self.node]))
 
-    def verify(self, site: Site, world: World) -> None:
-        for node in site.platform.nodes():
+    def verify(self, ctx: StepContext, world: World) -> None:
+        for node in ctx.platform.nodes():
             if node.spec == self.node:
-                site.frontends.wait_ready(node.host, timeout_s=site.timeouts.boot_s)
-        wait_leads(site, leader_of(world).server)
+                ctx.frontends.wait_ready(node.host, timeout_s=ctx.timeouts.boot_s)
+        wait_leads(ctx, leader_of(world).server)
 
 
-def _wait_held_by_others(site: Site, leader: Server, leaving: Server) -> None:
+def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> None:
     """Wait until the other servers that have all the leader's records are a majority.
 
     Until then a confirmed write may be on a majority only because this server has it: its database
     must not be destroyed, and without it the zone may take no writes. Another server whose disk is
     full still answers, and is only a few records behind.
     """
-    servers = site.api.zone(leader.endpoint).servers
+    servers = ctx.api.zone(leader.endpoint).servers
     others = [server for server in servers if server.id != leaving.id]
-    index = require_leads(site, leader).log_index
+    index = require_leads(ctx, leader).log_index
     needed = majority(len(servers))
 
     def poll() -> bool | Pending:
-        term = require_leads(site, leader).term
-        holding = [one.name for one in others if _holds(site, one, term, index)]
+        term = require_leads(ctx, leader).term
+        holding = [one.name for one in others if _holds(ctx, one, term, index)]
         if len(holding) >= needed:
             return True
         return Pending(f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must")
 
-    site.wait_for(
+    ctx.wait_for(
         f"{needed} of the other servers to hold record {index}",
         poll,
-        timeout_s=site.timeouts.catch_up_s,
+        timeout_s=ctx.timeouts.catch_up_s,
         interval_s=0.2,
     )
 
 
-def _holds(site: Site, server: Server, term: int, index: int) -> bool:
+def _holds(ctx: StepContext, server: Server, term: int, index: int) -> bool:
     """Whether a server leads or follows in this term, and has the record."""
     try:
-        own = site.api.raft_status(server.endpoint)
+        own = ctx.api.raft_status(server.endpoint)
     except OnebatonError:
         return False
     serves = own.state in (RaftState.FOLLOWER, RaftState.LEADER)

@@ -16,20 +16,20 @@ from typing import ClassVar
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model import (
+    CutoverRecord,
     FrontEndFacts,
     Health,
-    Host,
     LogPosition,
     Member,
     Node,
     NodeSpec,
     NodeState,
-    Prior,
     Quorum,
     RaftState,
     RaftStatus,
     Secret,
     Server,
+    SshTarget,
     Vip,
     World,
     machine_of,
@@ -47,7 +47,7 @@ AGAIN = "Run the same command again: it plans anew from what it sees."
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class StepContext:
     """What steps work with: the interfaces to one cluster, and its limits.
 
     :param vips: the zone's virtual IPs; clients write through the first.
@@ -55,7 +55,7 @@ class Site:
     :param credentials: returns user and password for a new zone.
     :param steered_timeout_ms: election timeout of the server that is to lead next.
     :param standby: what a cut-over does on the new nodes.
-    :param priors: where the record of a cut-over is kept.
+    :param cutover_note: where the record of a cut-over is kept.
     :param database: name of the zone's database, for messages.
     :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
     :param max_outage_s: a cut-over that takes longer is taken back, if it still can be.
@@ -77,7 +77,7 @@ class Site:
     timeouts: Timeouts
     gates: Gates
     standby: StandBy
-    priors: Note[Prior]
+    cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
     accepted: frozenset[str] = frozenset()
     max_outage_s: float = 900.0
@@ -95,12 +95,17 @@ class Site:
     def timeout_ms(self, *, steered: bool) -> int:
         return self.steered_timeout_ms if steered else self.oned.election_timeout_ms
 
-    def seed_s(self, source: Host) -> float:
+    def seed_s(self, source: SshTarget) -> float:
         """How long a seed may take; a large database gets more than is configured."""
         return max(self.timeouts.seed_s, seeding_s(self.frontends.facts(source).database_bytes))
 
     def configure(
-        self, host: Host, server_id: int, servers: Sequence[Server] = (), *, steered: bool = False
+        self,
+        host: SshTarget,
+        server_id: int,
+        servers: Sequence[Server] = (),
+        *,
+        steered: bool = False,
     ) -> None:
         """Write a machine's ``oned.conf``; see :meth:`FrontEnds.configure`.
 
@@ -180,10 +185,10 @@ class Step(ABC):
         """
         return situation.world
 
-    def compare(self, site: Site, world: World) -> None:  # noqa: B027 - most steps have none
+    def compare(self, ctx: StepContext, world: World) -> None:  # noqa: B027 - most steps have none
         """Make checks that may take minutes, before the run waits for a maintenance window."""
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Whether it is still needed; changes nothing.
 
         An interrupted run may have done all of it already.
@@ -193,10 +198,10 @@ class Step(ABC):
         return True
 
     @abstractmethod
-    def apply(self, site: Site, world: World) -> None:
+    def apply(self, ctx: StepContext, world: World) -> None:
         """Do it. It must be possible to repeat this after a crash at any point."""
 
-    def verify(self, site: Site, world: World) -> str | None:
+    def verify(self, ctx: StepContext, world: World) -> str | None:
         """Wait until everything is as the next step needs it.
 
         :returns: what was proved, in a few words for the report's first line.
@@ -215,19 +220,19 @@ class FollowerStep(Step):
         is_down = any(m.server.id == self.server.id for m in situation.down)
         return situation.quorum if is_down else situation.quorum.stopping()
 
-    def check(self, site: Site, world: World) -> bool:
+    def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse if this server leads, or if the expected leader does not."""
         leader = leader_of(world).server
-        require_leads(site, leader)
+        require_leads(ctx, leader)
         if self.server.id == leader.id:
             raise RefusedError(f"{self.server.name} leads the zone")
         return True
 
 
-def is_needed(step: Step, site: Site, world: World, *, again: str) -> bool:
+def is_needed(step: Step, ctx: StepContext, world: World, *, again: str) -> bool:
     """Call a step's ``check``; a refusal then names the step, and the command to run ``again``."""
     try:
-        return step.check(site, world)
+        return step.check(ctx, world)
     except RefusedError as error:
         raise RefusedError(
             f"the next step must not be taken now: {error.message}",
@@ -247,9 +252,9 @@ def leader_of(world: World) -> Member:
     return world.leader
 
 
-def require_leads(site: Site, leader: Server) -> RaftStatus:
+def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:
     """Raise a RefusedError if this server does not lead any more; otherwise return its status."""
-    status = site.api.raft_status(leader.endpoint)
+    status = ctx.api.raft_status(leader.endpoint)
     if status.state is not RaftState.LEADER:
         raise RefusedError(
             f"{leader.name} was expected to lead and is now a {status.state.name.lower()}",
@@ -266,7 +271,7 @@ def member_named(world: World, name: str) -> Member:
     raise RefusedError(f"{name} is not a member of the zone", resolution=AGAIN)
 
 
-def host_named(world: World, name: str) -> Host:
+def host_named(world: World, name: str) -> SshTarget:
     """The machine of this name, member or not; raises RefusedError if there is none."""
     hosts = {node.spec.name: node.host for node in world.nodes}
     hosts |= {member.host.name: member.host for member in world.members}
@@ -275,14 +280,14 @@ def host_named(world: World, name: str) -> Host:
     return hosts[name]
 
 
-def carriers(world: World, besides: Container[Host] = ()) -> list[Host]:
+def carriers(world: World, besides: Container[SshTarget] = ()) -> list[SshTarget]:
     """The machines that carried files are read from: those of healthy servers, the leader first."""
     healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
     members = sorted(healthy, key=lambda member: not member.is_leader)
     return [member.host for member in members if member.host not in besides]
 
 
-def host_of(world: World, server: Server) -> Host:
+def host_of(world: World, server: Server) -> SshTarget:
     """The machine of a server, even if that is no member any more."""
     hosts = {member.server: member.host for member in world.members}
     return hosts.get(server) or machine_of(server, world.nodes)
@@ -292,16 +297,16 @@ def host_of(world: World, server: Server) -> Host:
 class Stopwatch:
     """Records and reports how many seconds each part of a step took."""
 
-    site: Site
+    ctx: StepContext
     parts: list[PartRow] = field(default_factory=list)
 
     def note(self, what: str, seconds: float) -> None:
         self.parts.append(PartRow(what, round(seconds, 2)))
-        self.site.reporter.note(f"{what}: {seconds:.1f} s")
+        self.ctx.reporter.note(f"{what}: {seconds:.1f} s")
 
     def since(self, begin: float, what: str) -> None:
         """Note a part that began at ``begin`` (monotonic seconds) and ends now."""
-        self.note(what, self.site.clock.monotonic() - begin)
+        self.note(what, self.ctx.clock.monotonic() - begin)
 
 
 # Helpers for world_after
@@ -400,7 +405,7 @@ def booted(situation: Situation) -> FrontEndFacts:
         oned_enabled=False,
         holds_vip=False,
         server_id=None,
-        package_version=situation.wanted.image.version,
+        package_version=situation.desired.image.version,
         database=None,
         schema=None,
         secret_digest=None,
@@ -413,7 +418,7 @@ def running(
     situation: Situation, facts: FrontEndFacts, *, server_id: int, steered: bool
 ) -> FrontEndFacts:
     """The facts of a node after its ``oned`` was started as a server of the zone."""
-    wanted = situation.wanted
+    desired = situation.desired
     return replace(
         facts,
         oned_active=True,
@@ -421,7 +426,7 @@ def running(
         oned_enabled=True,
         server_id=server_id,
         election_timeout_ms=(
-            wanted.steered_timeout_ms if steered else wanted.oned.election_timeout_ms
+            desired.steered_timeout_ms if steered else desired.oned.election_timeout_ms
         ),
     )
 
@@ -431,7 +436,7 @@ def stopped(facts: FrontEndFacts) -> FrontEndFacts:
     return replace(facts, oned_active=False, oned_masked=True, oned_enabled=False, holds_vip=False)
 
 
-def put_down(member: Member) -> Member:
+def stopped_member(member: Member) -> Member:
     """A member after its ``oned`` was stopped and masked."""
     facts = member.facts and stopped(member.facts)
     return replace(member, health=Health.UNHEALTHY, raft=None, lag=None, facts=facts)
@@ -451,7 +456,7 @@ def leading_alone(
             running(situation, facts, server_id=server.id, steered=steered),
             ahead=None,
             database=LogPosition(index, index, 1),
-            schema=situation.wanted.image.schema,
+            schema=situation.desired.image.schema,
             holds_vip=True,
             known_servers=frozenset({server.known_as}),
         ),

@@ -3,7 +3,7 @@
 import pytest
 
 from onebaton.cutover import trial_copy
-from onebaton.cutover.ahead_copy import (
+from onebaton.cutover.premigration import (
     Column,
     Table,
     digest_sql,

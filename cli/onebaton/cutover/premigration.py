@@ -28,7 +28,7 @@ from typing import Self
 from onebaton.cutover.migrator import Migrator, start_migrator
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
-from onebaton.model import Host, OnedbRun
+from onebaton.model import OnedbRun, SshTarget
 from onebaton.node import object_xml
 from onebaton.node.mariadb import Names, Rows, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
@@ -247,7 +247,7 @@ def _but_own(table: Table, side: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class AheadCopy:
+class Premigration:
     """The four databases on one node.
 
     :param session: a connection to the warm one.
@@ -256,7 +256,7 @@ class AheadCopy:
     """
 
     nodes: NewNodes
-    host: Host
+    host: SshTarget
     names: Names
     session: Session
     deadline: float
@@ -267,7 +267,7 @@ class AheadCopy:
     def open(
         cls,
         nodes: NewNodes,
-        host: Host,
+        host: SshTarget,
         names: Names,
         *,
         timeout_s: float,
@@ -605,7 +605,7 @@ def count_rows(ask: Callable[[str], Rows], database: str) -> dict[str, int]:
 
 
 def require_rows_kept(
-    before: Mapping[str, int], after: Mapping[str, int], accepted: Collection[str], host: Host
+    before: Mapping[str, int], after: Mapping[str, int], accepted: Collection[str], host: SshTarget
 ) -> None:
     """Refuse a migration that dropped rows, unless that was accepted for their table.
 

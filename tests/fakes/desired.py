@@ -7,7 +7,7 @@ from tests.fakes.simulated.machines import SCHEMA
 
 from onebaton.config.schema import Gates, OnedConfig
 from onebaton.model import Image, Schema
-from onebaton.rollout.situation import CutWish, Strategy, Wanted
+from onebaton.rollout.situation import CutoverOptions, DesiredState, Strategy
 from onebaton.views import RehearsalView, TableRow
 
 Way = Literal["auto", "stand-by", "plain"]
@@ -36,17 +36,17 @@ def image(version: str = "6.10.5", *, schema: Schema = SCHEMA) -> Image:
     )
 
 
-def wanted(
+def desired(
     size: int = 3,
     strategy: Strategy = "surge",
     *,
     of: Image | None = None,
     election_timeout_ms: int = NORMAL_MS,
     steered_timeout_ms: int = STEERED_MS,
-    cut: CutWish | None = None,
-) -> Wanted:
+    cut: CutoverOptions | None = None,
+) -> DesiredState:
     """A zone ``z`` of that size on 6.10.5."""
-    return Wanted(
+    return DesiredState(
         "z",
         size,
         strategy,
@@ -55,7 +55,7 @@ def wanted(
         gates=Gates(),
         oned=OnedConfig(election_timeout_ms=election_timeout_ms),
         steered_timeout_ms=steered_timeout_ms,
-        cut=cut or CutWish(),
+        cut=cut or CutoverOptions(),
     )
 
 
@@ -98,10 +98,10 @@ def next_release(
     way: Way = "auto",
     age_s: float = 3 * 3600.0,
     **changes: object,
-) -> Wanted:
+) -> DesiredState:
     """The same zone on 7.0.2, which has another schema.
 
     :param age_s: of the rehearsal; ``losses`` and ``changes`` are those of :func:`rehearsed`.
     """
-    cut = CutWish(way=way, rehearsal=rehearsed(*losses, **changes), rehearsal_age_s=age_s)
-    return wanted(size, strategy, of=image("7.0.2", schema=NEXT_SCHEMA), cut=cut)
+    cut = CutoverOptions(way=way, rehearsal=rehearsed(*losses, **changes), rehearsal_age_s=age_s)
+    return desired(size, strategy, of=image("7.0.2", schema=NEXT_SCHEMA), cut=cut)

@@ -9,9 +9,9 @@ import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.ahead_copy import AheadCopy
 from onebaton.cutover.new_nodes import NewNodes
-from onebaton.model import Host, OnedbRun
+from onebaton.cutover.premigration import Premigration
+from onebaton.model import OnedbRun, SshTarget
 from onebaton.node.mariadb import standby_names
 
 pytestmark = [
@@ -28,10 +28,10 @@ class Migrator(NewNodes):
 
     socket: Path
 
-    def open_database(self, host: Host, name: str) -> LocalDatabase:
+    def open_database(self, host: SshTarget, name: str) -> LocalDatabase:
         return LocalDatabase(self.socket, name, host.name)
 
-    def upgrade(self, host: Host, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
+    def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         there = self.open_database(host, database)
         there.rows("SELECT 1 FROM db_versioning", what="migrating", timeout_s=10)
         if there.rows("SELECT 1 FROM vm_import LIMIT 1", what="migrating", timeout_s=10):
@@ -53,7 +53,7 @@ def test_a_table_comes_and_goes_as_the_migrator_has_it(tmp_path: Path, *, had_ro
         migrated.change(f"{SCHEMA}{'' if had_rows else imports}", what="making", timeout_s=10)
         nodes = Migrator(None, DatabaseConfig(), "", 0, 0, socket)  # type: ignore[arg-type] # no ssh
         with warm.session(timeout_s=60) as session:
-            copy = AheadCopy(nodes, Host("node", ""), NAMES, session, time.monotonic() + 60)
+            copy = Premigration(nodes, SshTarget("node", ""), NAMES, session, time.monotonic() + 60)
             copy.note_changes()
             copy.try_out()
             for has_rows in (not had_rows, had_rows):

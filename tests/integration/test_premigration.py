@@ -14,12 +14,12 @@ import pytest
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.ahead_copy import USED, VERSIONS, AheadCopy
 from onebaton.cutover.new_nodes import NewNodes
+from onebaton.cutover.premigration import USED, VERSIONS, Premigration
 from onebaton.cutover.standby import SshStandBy
-from onebaton.cutover.trial_copy import AheadProof, Migrations
+from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import AheadStage, Host, LogPosition, Server, VirtualMachine
+from onebaton.model import LogPosition, PremigrationStage, Server, SshTarget, VirtualMachine
 from onebaton.node import object_xml, raft_log
 from onebaton.node.mariadb import NodeDatabase, literal
 from onebaton.node.raft_log import Contents, contents_of
@@ -39,15 +39,15 @@ class Road:
     """
 
     lab: Lab
-    source: Host
-    node: Host
+    source: SshTarget
+    node: SshTarget
     nodes: NewNodes
     ahead: SshStandBy
     strict: SshStandBy
     own: Server
     reports: list[str] = field(default_factory=list)
 
-    def sql(self, host: Host, database: str, statements: str) -> list[tuple[str, ...]]:
+    def sql(self, host: SshTarget, database: str, statements: str) -> list[tuple[str, ...]]:
         return NodeDatabase(self.lab.ssh, host, database).rows(
             statements, what="testing", timeout_s=60
         )
@@ -197,7 +197,7 @@ def test_the_seed_is_set_aside_and_its_copy_migrated_whole(road):
     run = road.ahead.begin(road.node, timeout_s=120)
     road.reports.append(f"begin: {time.monotonic() - begin:.2f} s, onedb {run.seconds:.2f} s")
     assert run.status == 0
-    assert road.ahead.stage(road.node) is AheadStage.MIGRATED
+    assert road.ahead.stage(road.node) is PremigrationStage.MIGRATED
     ((warm,),) = road.sql(road.node, "opennebula_warm", "SELECT version FROM db_versioning")
     assert warm == "6.10.0"
     assert road.lab.frontends.facts(road.node).schema.shared == "7.0.0"
@@ -207,12 +207,12 @@ def test_the_seed_is_set_aside_and_its_copy_migrated_whole(road):
 def test_a_seed_is_set_aside_once(road):
     before = road.contents("opennebula_warm")
     # As after a crash in the middle of the copy.
-    road.ahead.set_stage(road.node, AheadStage.WARM)
+    road.ahead.set_stage(road.node, PremigrationStage.WARM)
     road.sql(road.node, "mysql", "DROP DATABASE opennebula; CREATE DATABASE opennebula")
     with pytest.raises(StepFailedError, match="loses rows of document_pool") as caught:
         road.strict.begin(road.node, timeout_s=120)
     assert "document_pool: 30 → 20" in caught.value.details
-    assert road.ahead.stage(road.node) is AheadStage.WARM
+    assert road.ahead.stage(road.node) is PremigrationStage.WARM
     road.ahead.begin(road.node, timeout_s=120)
     assert road.contents("opennebula_warm") == before
     assert road.unequal() == []
@@ -344,9 +344,9 @@ def test_a_batch_that_was_interrupted_is_made_again(road, monkeypatch):
         raise KeyboardInterrupt
 
     for place, name in (
-        (AheadCopy, "bring"),
+        (Premigration, "bring"),
         (NewNodes, "upgrade"),
-        (AheadCopy, "_put_changed"),
+        (Premigration, "_put_changed"),
         (SshStandBy, "_require_level"),
     ):
         road.write(_vm(30, state=1), _history(30, 0, etime=1), "DELETE FROM vm_pool WHERE oid = 31")
@@ -424,7 +424,7 @@ def test_machines_are_told_with_their_state_and_last_host(road):
 
 
 def test_a_released_node_is_not_begun_anew(road):
-    road.ahead.set_stage(road.node, AheadStage.RELEASED)
+    road.ahead.set_stage(road.node, PremigrationStage.RELEASED)
     before = road.contents("opennebula")
     with pytest.raises(RefusedError, match="may have taken writes"):
         road.ahead.begin(road.node, timeout_s=60)
@@ -478,7 +478,7 @@ def migrations(road: Road) -> Migrations:
     return Migrations(road.nodes)
 
 
-def _prove(road: Road, migrations: Migrations) -> AheadProof:
+def _prove(road: Road, migrations: Migrations) -> PremigrationProof:
     """What a rehearsal does, with writes meanwhile."""
     migrations.clear(road.node)
     road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
