@@ -216,7 +216,7 @@ def require_told(lab: Lab, report: dict) -> None:
     """The last of the four runs tells what it did, and the reports before it what was before."""
     # What was done before it is not done again.
     ids = [step["step_id"].partition(":")[0] for step in report["steps"]]
-    assert ids == ["hand-over", "retire", "destroy", "restore", "sync"]
+    assert ids == ["hand-over", "retire", "verify", "destroy", "restore", "sync"]
     assert "hypervisors with new drivers: 1" in report["notes"]
     assert {step["outcome"] for step in report["steps"]} == {"done"}
     assert all(step["duration_s"] > 0 for step in report["steps"])

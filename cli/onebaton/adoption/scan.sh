@@ -93,8 +93,12 @@ fi
   sed -E 's/([ ,](pass|password2?|secret)=)[^,]*/\1/g' | tr ' ' '\t' | records mount
 is_recent /etc/fstab || { findmnt -r -n -s -o TARGET || true; } | records image-mount
 
-if is_recent /etc/hosts; then sed -n -E 's/#.*//; s/[ \t\r]+/ /g; /[^ ]/ p' /etc/hosts | records hosts; fi
-if [ ! -e $born ] || { [ ! -L /etc/resolv.conf ] && is_recent /etc/resolv.conf; }; then
+# A container's runtime writes these two files again at each start, before systemd runs.
+is_edited() {
+  is_recent "$1" && ! { [ -e $born ] && mountpoint -q "$1" && [ ! "$1" -nt /run/systemd/container ]; }
+}
+if is_edited /etc/hosts; then sed -n -E 's/#.*//; s/[ \t\r]+/ /g; /[^ ]/ p' /etc/hosts | records hosts; fi
+if [ ! -e $born ] || { [ ! -L /etc/resolv.conf ] && is_edited /etc/resolv.conf; }; then
   # The second file has the servers behind systemd-resolved's stub.
   cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | tr -d '\r' |
     awk '$1 == "nameserver" { print "nameserver\t" $2 }
