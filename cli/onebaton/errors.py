@@ -1,4 +1,4 @@
-"""Errors that say what happened, how things stand, and what to do next.
+"""Errors that state what happened, with details and a remedy.
 
 Every error that a user can meet is an :class:`OnebatonError`. Only ``main`` turns one into a
 message and an exit status.
@@ -26,7 +26,7 @@ class Status(IntEnum):
 
 
 class OnebatonError(Exception):
-    """Says what went wrong, with details and what to do.
+    """The base of all errors.
 
     :param message: one sentence: what happened, to what.
     :param details: further lines, each a sentence of its own (never a secret).
@@ -55,7 +55,7 @@ class UsageError(OnebatonError):
 
 
 class RefusedError(OnebatonError):
-    """The tool does not go on, because that would endanger the zone."""
+    """The tool stops, because continuing would endanger the zone."""
 
     status = Status.REFUSED
 
@@ -86,7 +86,7 @@ class UnreadableError(OnebatonError):
 
 
 class UnavailableError(OnebatonError):
-    """Something outside does not answer, or a program is missing."""
+    """Something outside does not answer, or a tool is missing."""
 
     status = Status.UNAVAILABLE
 
@@ -104,7 +104,7 @@ class DeadlineError(OnebatonError):
 
 
 class ConfigError(OnebatonError):
-    """The configuration is wrong; every mistake is listed in ``details``."""
+    """The configuration is wrong; every error is listed in ``details``."""
 
     status = Status.CONFIG
 

@@ -17,37 +17,37 @@ from onebaton.errors import OnebatonError, Status, UsageError
 
 #: The first word of a command: the module of ``onebaton.commands`` that has it, and its help.
 COMMANDS = {
-    "init": ("zone", "write a cluster.yaml to begin with"),
-    "adopt": ("adopt", "write the cluster.yaml of a living zone that was built otherwise"),
-    "inventory": ("adopt", "propose the fate of what the front-ends have and an image lacks"),
+    "init": ("zone", "write a first cluster.yaml"),
+    "adopt": ("zone", "write the cluster.yaml of an existing zone"),
+    "inventory": ("zone", "propose the fate of what the front-ends have and an image lacks"),
     "config": ("zone", "check a cluster.yaml, or print its JSON Schema"),
     "bake": ("images", "bake an image of a front-end, and test it"),
-    "rebake": ("images", "bake again if packages changed since, and show them"),
-    "images": ("images", "list, show, promote, revoke and prune the images that were baked"),
+    "rebake": ("images", "bake again if packages have changed, and show them"),
+    "images": ("images", "list, show, promote, revoke and prune the baked images"),
     "bootstrap": ("zone", "create a new zone from an image"),
     "plan": ("rollout", "show what a rollout would do, and why"),
     "rehearse": ("cutover", "try a change of the database schema on a copy"),
-    "clone": ("clones", "make and destroy fenced copies of the zone, to try things on"),
-    "rollout": ("rollout", "bring the zone onto the configured image, step by step"),
-    "continue": ("rollout", "approve the next stage of a rollout that waits, and go on"),
-    "abort": ("rollout", "give up a half-done rollout, and go back to the old generation"),
-    "rollback": ("cutover", "take the last cut-over back: the old generation serves again"),
+    "clone": ("clones", "create and destroy fenced copies of the zone, for staging"),
+    "rollout": ("rollout", "upgrade the zone to the configured image, step by step"),
+    "continue": ("rollout", "approve the next stage of a waiting rollout, and resume it"),
+    "abort": ("rollout", "abort an unfinished rollout, and return to the old generation"),
+    "rollback": ("cutover", "roll back the last cut-over: the old generation serves again"),
     "finalize": ("cutover", "destroy the old generation after a cut-over: no rollback after that"),
-    "backup": ("backups", "back the zone up: its database, secrets and changed configuration"),
+    "backup": ("backups", "back up the zone: its database, secrets and changed configuration"),
     "restore": ("backups", "restore a lost zone from a backup, on new machines"),
     "drill": ("backups", "restore the newest backup into a clone, and compare it with the zone"),
     "park": ("servers", "take a follower out of service; its id is kept"),
-    "unpark": ("servers", "bring a parked server back into service"),
+    "unpark": ("servers", "return a parked server to service"),
     "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
     "status": ("health", "show the zone, its servers and their nodes"),
     "report": ("health", "list the reports of all runs, or show one"),
-    "doctor": ("health", "examine the zone before a rollout: what stands in the way"),
+    "doctor": ("health", "examine the zone for anything that blocks a rollout"),
     "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
-    "logs": ("support", "show oned's logs of all servers, merged by time"),
+    "logs": ("health", "show oned's logs of all servers, merged by time"),
     "drift": ("health", "show where the zone differs from its configuration"),
-    "support": ("support", "pack what a bug report needs into one archive, without secrets"),
+    "support": ("health", "pack what a bug report needs into one archive, without secrets"),
     "destroy": ("zone", "destroy all nodes of the cluster"),
-    "completion": ("completion", "print the script that completes words in your shell"),
+    "completion": ("completion", "print the completion script for your shell"),
     "version": ("zone", "print the version"),
 }
 
@@ -55,7 +55,7 @@ COMMANDS = {
 def run() -> NoReturn:
     """Entry point of the installed command."""
     # SIGTERM and SIGHUP (a cancelled pipeline, a closed terminal) end a run as ^C does: every
-    # "finally" is carried out, so that no program that we started is left behind.
+    # "finally" is carried out, so that no child process is left behind.
     for sign in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(sign, signal.default_int_handler)
     # Nearly all objects of a short command are made by imports, and stay to its end. Collecting
@@ -105,7 +105,7 @@ def _carry_out(argv: Sequence[str]) -> int:
     if argv[0] not in COMMANDS:
         raise _unknown(argv[0])
     module, _ = COMMANDS[argv[0]]
-    from onebaton.commands.options import parse_and_run
+    from onebaton.commands.framework import parse_and_run
 
     status = parse_and_run(importlib.import_module(f"onebaton.commands.{module}").app, argv)
     return _interrupted() if status == Status.INTERRUPTED else status
@@ -116,13 +116,13 @@ def _help() -> str:
     lines = [f"  {name:<{width}}  {what}" for name, (_, what) in COMMANDS.items()]
     return "\n".join(
         [
-            f"onebaton {__version__}: replaces an OpenNebula control plane, never upgrades it.",
+            f"onebaton {__version__}: near-zero-downtime upgrades of OpenNebula front-ends.",
             "",
             "Usage: onebaton COMMAND [OPTIONS]",
             "",
             *lines,
             "",
-            "onebaton help COMMAND tells more.",
+            "For details: onebaton help COMMAND",
             "",
         ]
     )

@@ -18,8 +18,8 @@ from tests.fakes.remote_shell import LocalShell
 from tests.fakes.reporter import ListReporter
 from tests.integration.ec2_cloud import OURS, REGION, SECRET, Cloud, cloud, keys_of
 
-from onebaton.cluster import SystemClock
 from onebaton.config import schema
+from onebaton.context import SystemClock
 from onebaton.model import Image, NodeSpec, Schema
 from onebaton.platform.aws import AwsPlatform
 from onebaton.platform.terraform import S3Backend

@@ -20,8 +20,8 @@ from tests.fakes.simulated.machines import SCHEMA, FakeMachine
 from tests.integration import frontend_lab
 from tests.integration.frontend_lab import endpoint, front_ends
 
-from onebaton.cluster import SystemClock
 from onebaton.config.schema import DatabaseConfig
+from onebaton.context import SystemClock
 from onebaton.cutover.new_nodes import NewNodes
 from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import UnavailableError

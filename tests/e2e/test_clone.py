@@ -301,7 +301,7 @@ def test_without_a_fence_it_is_refused_and_nothing_starts(production: Lab):
 def changed_and_killed(lab: Lab, *words: str) -> None:
     """A clone whose making was killed between its change and its proof."""
     with running(lab.command("clone", "create", "bent", *words)) as command:
-        command.wait_for_line("the copy is changed")
+        command.wait_for_line("the copy is scrubbed")
         command.signal(signal.SIGKILL)
         killed = command.finish()
     killed.show("clone create, killed before the proof")

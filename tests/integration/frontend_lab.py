@@ -20,8 +20,8 @@ from tests.e2e.traffic import DeadlineTransport
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
-from onebaton.cluster import SystemClock
 from onebaton.config.schema import SshConfig
+from onebaton.context import SystemClock
 from onebaton.model import Secret, Server, SshTarget, Vip
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seed_pipes import SeedByPipes

@@ -6,7 +6,7 @@ trying from the machines is the same on every platform, and tried where machines
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -14,12 +14,12 @@ from tests.contract.aws_lab import KEY, NETWORK, SUBNETS, AwsLab, aws_lab
 from tests.integration.ec2_cloud import REGION
 
 from onebaton.clone.clone import Clone
-from onebaton.cluster import Options
-from onebaton.commands.clones import write_config
+from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model import NodeSpec
-from onebaton.operation import open_cluster
+from onebaton.options import Options
 from onebaton.ports import Platform
+from onebaton.usecases.cloning import write_config
 
 pytestmark = pytest.mark.integration
 
@@ -138,7 +138,7 @@ def made(lab: AwsLab, folder: Path, closing: ExitStack) -> CloneLab:
             clones_subnet=subnet,
         )
     )
-    options = Options(path, lab.reporter)
+    production = closing.enter_context(Context(Options(path), lab.reporter, print))
     noted = Clone(
         name="try",
         zone=f"{lab.cluster}-try",
@@ -150,9 +150,9 @@ def made(lab: AwsLab, folder: Path, closing: ExitStack) -> CloneLab:
         expires_at=0.0,
         ttl="1d",
     )
-    write_config(closing.enter_context(open_cluster(options)), noted)
+    write_config(production, noted)
     (folder / ".onebaton/clones/try/oneadmin_password").write_text("secret")
-    copy = closing.enter_context(open_cluster(replace(options, clone="try")))
+    copy = closing.enter_context(production.derive(clone="try"))
     return CloneLab(lab, copy.platform, noted.zone, vpc, subnet)
 
 

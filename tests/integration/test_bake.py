@@ -14,8 +14,8 @@ from threading import Thread
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.cluster import SystemClock
 from onebaton.config import schema
+from onebaton.context import SystemClock
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.image.bake import PackerBuilder, TrialFailedError, bake_image
 from onebaton.image.catalogue import Catalogue, changed_packages

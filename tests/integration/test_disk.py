@@ -10,8 +10,8 @@ import pytest
 from tests.contract.kvm_lab import bridge, host
 from tests.fakes.reporter import ListReporter
 
-from onebaton.cluster import SystemClock
 from onebaton.config import schema
+from onebaton.context import SystemClock
 from onebaton.errors import UnavailableError
 from onebaton.image.bake import PackerBuilder
 from onebaton.model import NodeSpec, NodeState, SshTarget

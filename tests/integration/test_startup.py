@@ -27,7 +27,7 @@ def loaded(code: str) -> set[str]:
         "from onebaton.main import main; main(['status', '--wrong'])",
         "from onebaton.main import main; main(['__complete', 'bash', 'park', ''])",
         "import onebaton.commands.zone",
-        "import onebaton.operation",
+        "import onebaton.usecases",
     ],
 )
 def test_nothing_slow_is_imported(code):
@@ -42,7 +42,7 @@ def test_the_help_does_not_even_need_typer():
 
 def test_a_cluster_is_opened_without_what_only_some_commands_need():
     needed = {"pydantic", "python_terraform", "ruamel"}
-    assert loaded("import onebaton.cluster").intersection((*SLOW, "debian")) - needed == set()
+    assert loaded("import onebaton.context").intersection((*SLOW, "debian")) - needed == set()
 
 
 def test_a_plain_log_does_not_need_rich():

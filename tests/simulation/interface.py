@@ -8,7 +8,7 @@ import importlib
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Literal, get_args, get_origin, get_type_hints
+from typing import Any
 
 import typer
 from pydantic import TypeAdapter
@@ -97,14 +97,14 @@ def _commands() -> Iterator[str]:
 
 def _command(command: Any, path: str) -> Iterator[str]:  # noqa: ANN401 - differs between releases of typer
     yield path
-    types = get_type_hints(command.callback) if command.params else {}
     arguments = [one for one in command.params if one.param_type_name == "argument"]
     for one in command.params:
         is_argument = one in arguments
         names = [f"#{arguments.index(one) + 1}"] if is_argument else one.opts + one.secondary_opts
         for name in names:
             yield f"{path} {name}"
-            yield from (f"{path} {name}={value}" for value in _literals(types[one.name]))
+            choices = one.shell_complete(typer.Context(command), "")
+            yield from (f"{path} {name}={choice.value}" for choice in choices if choice.value)
             if one.required:
                 yield f"{path} {name}{REQUIRED}"
         if one.envvar:
@@ -113,11 +113,6 @@ def _command(command: Any, path: str) -> Iterator[str]:  # noqa: ANN401 - differ
         yield from _command(inner, f"{path} {name}")
         if name == getattr(command, "default_command", None):
             yield from _command(inner, path)
-
-
-def _literals(annotation: object) -> Iterator[object]:
-    for part in get_args(annotation):
-        yield from [part] if get_origin(annotation) is Literal else _literals(part)
 
 
 def _keys(schema: Mapping[str, Any], kinds: Mapping[str, Any], path: str) -> Iterator[str]:

@@ -1,10 +1,12 @@
 """Plays a schedule: rolls, lets faults fall, heals them, rolls again, and looks at the end."""
 
+import contextlib
 import itertools
 import random
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from unittest import mock
 
 from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import desired
@@ -15,6 +17,7 @@ from tests.simulation.schedules import Fault, Schedule, draw_start_s
 from onebaton.errors import OnebatonError
 from onebaton.model import World, majority
 from onebaton.rollout.situation import DesiredState
+from onebaton.zone.observe import Observer
 
 #: How often the tool is run while faults fall, and at most after they were healed.
 RUNS, RUNS_HEALED = 6, 8
@@ -38,15 +41,19 @@ class Outcome:
     fallen: Counter[str] = field(default_factory=Counter)
 
 
-class WatchedTool(Tool):
-    """A run of the tool, of which the cluster knows when it looked last."""
+@contextlib.contextmanager
+def _watching(cluster: StormyCluster) -> Iterator[None]:
+    """Let the cluster know when the tool last observed it."""
+    observe = Observer.look
 
-    def observe(self) -> World:
-        begin = self.cluster.clock.now()
-        world = super().observe()
-        assert isinstance(self.cluster, StormyCluster)
-        self.cluster.observed_at = begin
+    def watched(observer: Observer) -> World:
+        begin = cluster.clock.now()
+        world = observe(observer)
+        cluster.observed_at = begin
         return world
+
+    with mock.patch.object(Observer, "look", watched):
+        yield
 
 
 class Play:
@@ -126,7 +133,8 @@ class Play:
         self._tell(f"run {self.outcome.runs}")
         self._pause_s = AGAIN_AFTER_S
         try:
-            WatchedTool(self.cluster, self.goal).roll()
+            with _watching(self.cluster):
+                Tool(self.cluster, self.goal).roll()
         except DiedError:
             self._tell("the tool died")
             return False

@@ -109,7 +109,7 @@ def test_a_cut_over_that_was_only_prepared_leaves_the_zone_alone(moment: str) ->
 def test_a_cut_over_that_was_carried_out_is_not_given_up() -> None:
     goal = cutover.goal_of()
     cluster = cutover.zone(goal)
-    Tool(cluster, goal).roll()
+    assert let_die(cluster, Tool(cluster, goal).roll, "after add_server z-b2")
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).abort()
     assert "onebaton rollback" in " ".join(error.value.details)

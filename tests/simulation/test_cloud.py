@@ -6,17 +6,20 @@ from pathlib import Path
 import pytest
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired
-from tests.fakes.simulated.commands import Commands, commands, make_folder, simulate, wired
+from tests.fakes.simulated.commands import Commands, commands, simulate, wired
+from tests.fakes.simulated.context import make_folder
 from tests.fakes.simulated.cutover import goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 
+from onebaton.adoption.inventory import Inventory
+from onebaton.adoption.item import Item
 from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import Failure
 from onebaton.cloud.guard import Findings
 from onebaton.main import main
-from onebaton.model import Undecided, World
+from onebaton.model import World
 
 NO_LOGIN = Findings((Failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
 NO_PORT = Findings((Failure("port:443", "z-b1", "nothing listens"),))
@@ -133,10 +136,10 @@ def test_a_replaced_node_is_introduced_to_the_hypervisors(make_zone, cloud):
 
 @pytest.mark.parametrize(("own", "status"), [(True, 3), (False, 4)])
 def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, status):
-    job = Undecided("/etc/cron.d/purge", "added file", ("z-a1", "one-1"), "baked")
-    zone = make_zone(own=own, find_undecided=lambda _world: (job,))
+    job = Item("/etc/cron.d/purge", "added file", "baked", servers=("z-a1", "one-1"))
+    zone = make_zone(own=own, take_inventory=lambda _hosts: Inventory((job,), {}))
     assert zone.run("plan") == status
-    assert job.item in zone.out + zone.err
+    assert job.id in zone.out + zone.err
     assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
 
 

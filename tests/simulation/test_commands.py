@@ -12,14 +12,14 @@ from tests.fakes.desired import desired
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import let_die, nobody_looks
-from tests.fakes.simulated.commands import make_folder, wired
+from tests.fakes.simulated.commands import wired
+from tests.fakes.simulated.context import make_folder
 from tests.fakes.simulated.cutover import accept_loss, assert_served_by_the_old, goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 from tests.fakes.terminal import Terminal
 
-from onebaton.commands import rollout
 from onebaton.errors import StepFailedError
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import Catalogue
@@ -48,7 +48,7 @@ def test_before_a_leader_is_replaced_it_is_told_what_its_hand_over_kills(tmp_pat
             capsys.readouterr()
             assert main(["replace", node, "-c", str(file)]) == 2
             said = capsys.readouterr().err
-            assert ("kills what runs: image 7 (debian) CLONE" in said) == is_told, said
+            assert ("aborts running operations: image 7 (debian) CLONE" in said) == is_told, said
 
 
 def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):
@@ -164,7 +164,9 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
 def answering(monkeypatch, answers: str) -> None:
     """A person is at the terminal, and types this."""
     monkeypatch.setattr("sys.stdin", Terminal(answers))
-    monkeypatch.setattr(console, "is_live", lambda _environ, *streams: sys.stdin in streams)
+    monkeypatch.setattr(
+        "onebaton.commands.rollout.is_live", lambda _environ, *streams: sys.stdin in streams
+    )
 
 
 def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, capsys):
@@ -174,7 +176,7 @@ def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, caps
         answering(monkeypatch, "n\n")
         assert main(words) == 130
         said = capsys.readouterr().err
-        assert said.index("provision z-b1") < said.index("Carry this plan out?")
+        assert said.index("provision z-b1") < said.index("Carry out this plan?")
         assert said.endswith("nothing was changed\n")
         assert len(cluster.platform.nodes()) == 3
         assert "lock.json" not in store.content
@@ -182,7 +184,7 @@ def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, caps
         answering(monkeypatch, "y\ny\n")
         asked = []
 
-        def confirm(what: str) -> None:
+        def confirm(what: str, _word: str) -> None:
             asked.append(what)
             if len(asked) == 1:
                 cluster.raft.oneds["z-a1"].election_timeout_ms = 1
@@ -191,7 +193,7 @@ def test_a_person_is_shown_the_plan_and_asked(tmp_path, store, monkeypatch, caps
                 cluster.bring_back("z-a1")
                 cluster.clock.sleep(20)
 
-        monkeypatch.setattr(rollout, "confirm", confirm)
+        monkeypatch.setattr("onebaton.commands.framework.ask", confirm)
         assert main(words) == 0
         assert len(asked) == 2
     assert_rolled(cluster, desired(3))
@@ -209,7 +211,7 @@ def test_an_interrupted_hand_over_is_seen_through_without_a_question(
         assert let_die(cluster, partial(main, words), moment)
         answering(monkeypatch, "y\n")
         assert main(words) == 0
-    assert ("Carry this plan out?" in capsys.readouterr().err) == is_asked
+    assert ("Carry out this plan?" in capsys.readouterr().err) == is_asked
     assert_rolled(cluster, desired(3))
 
 
@@ -278,7 +280,7 @@ def test_hypervisors_follow_in_waves_and_none_of_them_fails_a_rollout(tmp_path, 
         said = capsys.readouterr()
         assert json.loads(said.out)["ending"] == "interrupted"
         assert "updating the drivers of hypervisors 1 to 2 of 5" in said.err
-        assert f"To go on: onebaton rollout --config {file}" in said.err
+        assert f"To resume: onebaton rollout --config {file}" in said.err
         assert hosts.waves == [(0, 1)]
 
         hosts.meanwhile = lambda: None
@@ -352,7 +354,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
         assert "the zone has 2 of 3 servers" in told
         assert main(["abort", *words, "--yes"]) == 0
         told = capsys.readouterr().out
-        assert "no rollout is half-done" in told
+        assert "no rollout is unfinished" in told
         assert half_done in told
         # Nobody is here to ask, and nothing is left to be destroyed.
         assert main(["replace", "z-a2", *words]) == 0
@@ -368,7 +370,7 @@ def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, sto
     with wired(cluster, store):
         assert main(["abort", "-c", str(make_folder(tmp_path / "z")), "--yes"]) == 0
     told = capsys.readouterr().out
-    assert "no rollout is half-done" in told
+    assert "no rollout is unfinished" in told
     assert "`onebaton rollback` brings it back" in told
 
 
@@ -455,7 +457,7 @@ def test_machines_of_another_cluster_are_left_alone_by_every_command(tmp_path, s
     with wired(cluster, store):
         for command in (*changing, ["plan"], ["replace", "one-2", "-y"], ["status"], ["doctor"]):
             assert main([*command, "-c", str(file)]) == 4
-            assert "one-2 was made by prod" in capsys.readouterr().err
+            assert "one-2 was created by prod" in capsys.readouterr().err
         assert {method for method, _ in cluster.frontends.calls} == {"facts"}
         assert cluster.platform.nodes() == ()
         # Those that nobody marked are taken over.
@@ -480,7 +482,7 @@ def test_no_report_is_kept_yet(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
     with wired(running_zone(desired(3)), store):
         assert main(["report", "-c", str(file)]) == 0
-        assert capsys.readouterr().out.startswith("no report is kept yet")
+        assert capsys.readouterr().out.startswith("there is no report yet")
         assert main(["report", "last", "-c", str(file)]) == 2
         assert main(["report", "--out", "x.html", "-c", str(file)]) == 2
 
@@ -512,7 +514,7 @@ def test_a_cut_over_is_final_once_somebody_agreed(tmp_path, store, capsys):
     words = ["finalize", "-c", str(make_folder(tmp_path / "z"))]
     with wired(cluster, store):
         assert main(words) == 2
-        assert "destroy z-a1, z-a2, z-a3, and give up the way back" in capsys.readouterr().err
+        assert "destroy z-a1, z-a2, z-a3, and rule out a rollback" in capsys.readouterr().err
         assert main([*words, "--yes"]) == 0
         assert "the last cut-over is final" in capsys.readouterr().out
         assert main(words) == 0

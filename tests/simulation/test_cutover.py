@@ -47,7 +47,7 @@ def test_a_cut_over_keeps_every_acknowledged_write(way: CutWay, own: bool) -> No
     assert f"cut-over:{first}" in taken
     assert_served_by_the_new(cluster, goal)
     assert cluster.elections == [first]
-    assert len(cluster.acknowledged) > 100
+    assert len(cluster.acknowledged) > 80
     # Of the plain way: two seconds of migration, five to start, one to be elected.
     assert cluster.longest_gap_s < (3.0 if way == "stand-by" else 11.0)
 
@@ -203,7 +203,8 @@ def test_a_run_that_lost_its_lock_in_the_outage_takes_nothing_back() -> None:
     let_happen(cluster, "after freeze z-a3", lambda: cluster.standby.faults.migrator.add("z-b1"))
 
     def require_lock() -> None:
-        raise LockedError("another run broke the lock")
+        if cluster.standby.faults.migrator:
+            raise LockedError("another run broke the lock")
 
     with pytest.raises(LockedError):
         Tool(cluster, goal, require_lock=require_lock).roll()

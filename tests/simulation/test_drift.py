@@ -8,7 +8,7 @@ from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
 from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
 from onebaton.rollout.progress import PendingChanges, goal_of
-from onebaton.rollout.situation import DesiredState, Replacement
+from onebaton.rollout.situation import DesiredState
 
 REST, GOAL = desired(3, of=OLD), desired(3)
 
@@ -48,11 +48,10 @@ def test_a_machine_that_is_switched_off_and_on_again() -> None:
 
 def test_a_machine_that_vanished_and_was_replaced() -> None:
     cluster = running_zone(REST)
-    node = next(n for n in cluster.platform.nodes() if n.spec.name == "z-a2")
     cluster.vanish("z-a2")
     # Terraform would make it anew, and says so.
     assert told(cluster) == {("nodes", "z-a2"), ("terraform", "nodes as they are")}
-    Tool(cluster, REST).replace(Replacement("z-a2", node.spec.address, "", OLD.digest))
+    Tool(cluster, REST).replace("z-a2")
     cluster.clock.sleep(5.0)
     assert told(cluster) == set()
 

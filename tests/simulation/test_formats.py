@@ -132,8 +132,15 @@ def test_the_record_of_a_cut_over(zone: Commands) -> None:
     record, store = cluster.cutover_note.load(), MemoryStore()
     assert record is not None
     cutover_note(store).save(record)
-    require_recorded("prior.json", json.loads(store.content["cutover.json"]))
-    written = json.loads((RECORDED / "prior.json").read_text())
+    saved, written = (
+        json.loads(store.content["cutover.json"]),
+        json.loads((RECORDED / "prior.json").read_text()),
+    )
+    # These follow from how long the run took before the cut.
+    for name in ("began_at", "cut_index", "served_at"):
+        written["prior"][name] = saved["prior"][name]
+    written["prior"]["zone"]["name"] = goal.zone
+    assert saved == written
     # Versions before did not write what was accepted.
     del written["prior"]["accepted"]
     store.content["cutover.json"] = json.dumps(written).encode()

@@ -12,7 +12,6 @@ import onebaton
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import RaftState
 from onebaton.node.service import ADMIT_AFTER_S
-from onebaton.rollout.repair import begin_replacement
 from onebaton.rollout.situation import DesiredState
 
 #: All new servers run now, and none is listed.
@@ -55,7 +54,7 @@ def test_unpark_and_replace_cause_no_election_however_slow_the_start(start_s) ->
     term, tool = cluster.leader.term, Tool(cluster, goal)
     tool.park("z-a2")
     tool.unpark("z-a2")
-    tool.replace(begin_replacement(tool.observe(), "z-a3", None))
+    tool.replace("z-a3")
     assert_rolled(cluster, goal)
     assert (cluster.elections, cluster.leader.term) == ([], term)
 

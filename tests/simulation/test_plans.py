@@ -97,7 +97,7 @@ def test_a_plan_says_the_version_and_how_to_cut_over(zone: Commands):
     zone.edit("version: 6.10.5", "version: 6.10.0")
     zone.planned("--version", "6.10.5")
     assert zone.run(*carry_out(zone), "--version", "6.10.0") == 2
-    assert "says something else than --version" in zone.err
+    assert "contradicts --version" in zone.err
     assert zone.run(*carry_out(zone)) == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
 
@@ -106,7 +106,7 @@ def test_a_plan_of_nothing_is_carried_out(zone: Commands):
     words = ("--version", "6.10.0", "--out", str(zone.plan))
     assert zone.run("plan", *words) == 0, zone.err
     assert zone.run(*carry_out(zone)) == 0, zone.err
-    assert "nothing was to be done" in zone.out
+    assert "nothing to do" in zone.out
 
 
 # Killed, and gone on with

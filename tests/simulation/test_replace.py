@@ -9,7 +9,7 @@ from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError, ZoneRefusal
-from onebaton.rollout.progress import goal_of
+from onebaton.report import kept
 from onebaton.rollout.repair import begin_replacement
 from onebaton.rollout.situation import Replacement
 from onebaton.rollout.steps.retire import Retire
@@ -32,7 +32,7 @@ def assert_replaced(cluster: SimulatedCluster, one: Replacement) -> None:
 def test_a_suspect_follower_while_clients_write() -> None:
     cluster = running_zone(GOAL)
     one = machine_called(cluster, "z-a2")
-    steps = Tool(cluster, GOAL).replace(one)
+    steps = Tool(cluster, GOAL).replace(one.name)
     assert steps[:3] == ["retire:1:z-a2", "destroy:z-a2", "provision:z-a2"]
     assert not cluster.elections
     assert cluster.longest_gap_s < 1.0
@@ -43,7 +43,7 @@ def test_a_suspect_follower_while_clients_write() -> None:
 def test_the_leader_hands_over_first() -> None:
     cluster = running_zone(GOAL)
     one = machine_called(cluster, "z-a1")
-    assert "hand-over:0:z-a1:z-a2" in Tool(cluster, GOAL).replace(one)
+    assert "hand-over:0:z-a1:z-a2" in Tool(cluster, GOAL).replace(one.name)
     assert cluster.elections == ["z-a2"]
     assert cluster.longest_gap_s < 2.0
     assert_replaced(cluster, one)
@@ -54,7 +54,7 @@ def test_a_machine_that_was_switched_off_goes_before_its_server() -> None:
     one = machine_called(cluster, "z-a3")
     cluster.switch_off("z-a3")
     cluster.clock.sleep(10.0)
-    assert Tool(cluster, GOAL).replace(one)[:2] == ["fence:2:z-a3", "provision:z-a3"]
+    assert Tool(cluster, GOAL).replace(one.name)[:2] == ["fence:2:z-a3", "provision:z-a3"]
     assert not cluster.elections
     assert_replaced(cluster, one)
 
@@ -65,7 +65,7 @@ def test_a_machine_that_nobody_reaches_and_that_votes_on() -> None:
     one = machine_called(cluster, "z-a3")
     cluster.machines["z-a3"].reachable = False
     assert "z-a3" in cluster.raft.oneds
-    assert Tool(cluster, GOAL).replace(one)[0] == "fence:2:z-a3"
+    assert Tool(cluster, GOAL).replace(one.name)[0] == "fence:2:z-a3"
     assert not cluster.elections
     assert_replaced(cluster, one)
 
@@ -86,8 +86,7 @@ def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_ro
     with pytest.raises(OnebatonError, match="one thing stands") as refused:
         Tool(cluster, goal).roll()
     assert "onebaton replace z-a3" in refused.value.details[0]
-    one = begin_replacement(Tool(cluster, GOAL).observe(), "z-a3", goal_of(goal, 0.0))
-    Tool(cluster, GOAL).replace(one)
+    Tool(cluster, goal).replace("z-a3")
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
 
@@ -102,7 +101,7 @@ def test_another_node_that_vanished_is_not_made_again(is_off: bool) -> None:
     one = machine_called(cluster, "z-a2")
     if is_off:
         cluster.switch_off("z-a2")
-    Tool(cluster, GOAL).replace(one)
+    Tool(cluster, GOAL).replace(one.name)
     assert_replaced(cluster, one)
 
 
@@ -114,10 +113,10 @@ def test_it_may_die_at_each_change_and_goes_on(name: str, is_off: bool) -> None:
         start.switch_off(name)
     for number in itertools.count():
         cluster = start.copy()
-        if not let_die(cluster, partial(Tool(cluster, GOAL).replace, one), number):
+        if not let_die(cluster, partial(Tool(cluster, GOAL).replace, name), number):
             break
         cluster.clock.sleep((0.0, 3.0, 25.0)[number % 3])
-        Tool(cluster, GOAL).replace(one)
+        Tool(cluster, GOAL).replace(one.name)
         assert_replaced(cluster, one)
         assert len(cluster.elections) == (name == "z-a1")
     assert number > 20
@@ -133,9 +132,9 @@ def test_a_server_that_left_the_zone_a_moment_before_is_not_deleted_again() -> N
             step.apply(tool.ctx, tool.observe())
 
     tool.before = delete_first
-    tool.replace(one)
-    assert tool.recorder is not None
-    assert [step.outcome for step in tool.recorder.steps][:2] == ["skipped", "done"]
+    tool.replace(one.name)
+    assert tool.report is not None
+    assert [step.outcome for step in tool.report.steps][:2] == ["skipped", "done"]
     assert_replaced(cluster, one)
 
 
@@ -150,9 +149,9 @@ def test_a_password_that_is_refused_ends_a_wait_at_once() -> None:
     cluster.at_point = change_password
     tool = Tool(cluster, GOAL)
     with pytest.raises(ZoneRefusal, match="authenticated"):
-        tool.replace(one)
-    assert tool.recorder is not None
-    assert (tool.recorder.steps[-1].duration_s or 0.0) < 10.0
+        tool.replace(one.name)
+    report = kept.load(cluster.store, kept.newest_run(cluster.store))
+    assert (report.steps[-1].duration_s or 0.0) < 10.0
 
 
 def test_with_another_server_down_nothing_is_begun() -> None:
@@ -161,7 +160,7 @@ def test_with_another_server_down_nothing_is_begun() -> None:
     cluster.kill("z-a3")
     cluster.clock.sleep(2.0)
     with pytest.raises(OnebatonError):
-        Tool(cluster, GOAL).replace(one)
+        Tool(cluster, GOAL).replace(one.name)
     assert set(cluster.raft.oneds) == {"z-a1", "z-a2"}
     assert len(cluster.servers) == 3
 
@@ -173,7 +172,7 @@ def test_an_id_that_is_given_again_is_known_at_its_new_place() -> None:
     Tool(cluster, GOAL).roll()
     assert "3@10.0.0.14" in cluster.machines["z-a3"].known_servers
     one = machine_called(cluster, "z-a2")
-    assert "restart:z-a3" in Tool(cluster, GOAL).replace(one)
+    assert "restart:z-a3" in Tool(cluster, GOAL).replace(one.name)
     server = cluster.servers[3]
     assert server.name == "z-a2"
     assert cluster.raft.oneds["z-a3"].servers[3] == server

@@ -1,5 +1,7 @@
 """Cut-overs that an operator takes back or makes final, in memory, killed at any point."""
 
+from dataclasses import replace
+
 import pytest
 from tests.fakes.simulated.cluster import let_die
 from tests.fakes.simulated.cutover import (
@@ -17,7 +19,6 @@ from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model import CutoverPhase
-from onebaton.rollout.repair import begin_replacement
 
 
 def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:
@@ -61,8 +62,9 @@ def test_a_new_leader_that_nobody_reaches_is_not_joined_by_the_old_ones() -> Non
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     cluster.machines["z-b1"].reachable = False
+    accepting = replace(goal, cut=replace(goal.cut, accepted=frozenset({"vm_pool"})))
     with pytest.raises(OnebatonError, match="cannot be reached and may serve"):
-        Tool(cluster, goal).rollback()
+        Tool(cluster, accepting).rollback()
     assert not {"z-a1", "z-a2", "z-a3"} & cluster.raft.oneds.keys()
 
 
@@ -107,7 +109,7 @@ def test_an_old_machine_that_vanished_is_not_made_again_and_does_not_block_final
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     cluster.vanish("z-a3")
-    Tool(cluster, goal).replace(begin_replacement(Tool(cluster, goal).observe(), "z-b2", None))
+    Tool(cluster, goal).replace("z-b2")
     assert Tool(cluster, goal).finalize() == ["give-up:0,1,2", "destroy:z-a1,z-a2"]
     assert not old_names(cluster)
 

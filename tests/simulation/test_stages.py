@@ -18,20 +18,20 @@ from tests.fakes.store import MemoryStore
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Transient
-from onebaton.rollout.runner import RunRecorder
 from onebaton.rollout.stage_progress import Approval, progress_of
 from onebaton.rollout.stages import CUT, ROLL
+from onebaton.views import ReportView
 
 #: The simulated clock begins at 00:16 UTC on a Thursday.
 SHUT = "Thu 01:00-05:00 UTC"
 
 
-def run(cluster: SimulatedCluster, goal, staging: Staging) -> tuple[list[str], RunRecorder]:
+def run(cluster: SimulatedCluster, goal, staging: Staging) -> tuple[list[str], ReportView]:
     """One run; its steps, and what happened in it."""
     tool = Tool(cluster, goal, staging=staging)
     taken = tool.roll()
-    assert tool.recorder is not None
-    return taken, tool.recorder
+    assert tool.report is not None
+    return taken, tool.report
 
 
 def approve(staging: Staging, cluster: SimulatedCluster, by: str = "ada") -> None:
@@ -53,9 +53,9 @@ def test_a_roll_stops_after_a_stage_and_goes_on(strategy, stage: Stage) -> None:
     goal = desired(3, strategy)
     cluster = running_zone(goal)
     staging = Staging(until=stage)
-    taken, recorder = run(cluster, goal, staging)
-    assert recorder.ending == "stopped"
-    assert "survives" in " ".join(recorder.said)
+    taken, report = run(cluster, goal, staging)
+    assert report.ending == "stopped"
+    assert "survives" in " ".join(report.notes)
     handed_over = any(step.startswith("hand-over") for step in taken)
     assert handed_over == (stage == "handed-over")
     if stage == "joined":
@@ -82,11 +82,11 @@ def test_a_cut_over_stops_after_a_stage_and_goes_on(stage: Stage) -> None:
     goal = goal_of()
     cluster = zone_to_cut(goal)
     staging = Staging(until=stage)
-    taken, recorder = run(cluster, goal, staging)
-    assert recorder.ending == "stopped"
+    taken, report = run(cluster, goal, staging)
+    assert report.ending == "stopped"
     assert ("cut-over:z-b1" in taken) == (stage == "cut")
     if stage == "cut":
-        assert "go on at once" in recorder.said[1]
+        assert "go on at once" in report.notes[1]
     cluster.clock.sleep(900.0)
     staging.until = None
     run(cluster, goal, staging)
@@ -102,13 +102,13 @@ def test_it_waits_for_an_approval_and_for_no_other_than_of_what_is_left() -> Non
     goal = desired(3)
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(approve=("handed-over",)))
-    taken, recorder = run(cluster, goal, staging)
+    taken, report = run(cluster, goal, staging)
     assert taken[-1] == "join:z-b3"
-    assert (recorder.ending, recorder.go_on) == ("waiting", "onebaton continue")
+    assert (report.ending, report.go_on) == ("waiting", "onebaton continue --config cluster.yaml")
     assert [n.event for n in staging.notices][-1] == "waiting"
     # Nobody approved it.
-    taken, recorder = run(cluster, goal, staging)
-    assert (taken, recorder.ending) == ([], "waiting")
+    taken, report = run(cluster, goal, staging)
+    assert (taken, report.ending) == ([], "waiting")
     # It was approved, and then another server leads: nothing is left to hand over, and what is
     # left was not approved.
     approve(staging, cluster)
@@ -116,11 +116,11 @@ def test_it_waits_for_an_approval_and_for_no_other_than_of_what_is_left() -> Non
     cluster.clock.sleep(10.0)
     cluster.bring_back("z-a1")
     cluster.clock.sleep(30.0)
-    taken, recorder = run(cluster, goal, staging)
-    assert (taken, recorder.ending) == ([], "waiting")
+    taken, report = run(cluster, goal, staging)
+    assert (taken, report.ending) == ([], "waiting")
     approve(staging, cluster, by="grace")
-    taken, recorder = run(cluster, goal, staging)
-    assert any(row.text == "retired was approved by grace" for row in recorder.stages)
+    taken, report = run(cluster, goal, staging)
+    assert any(row.text == "retired was approved by grace" for row in report.stages)
     assert_rolled(cluster, goal)
 
 
@@ -130,9 +130,9 @@ def test_an_approval_is_used_up() -> None:
     staging = Staging(StagesConfig(approve=("joined", "retired")))
     assert run(cluster, goal, staging)[1].ending == "waiting"
     approve(staging, cluster)
-    taken, recorder = run(cluster, goal, staging)
+    taken, report = run(cluster, goal, staging)
     assert "hand-over:0:z-a1:z-b1" in taken
-    assert recorder.ending == "waiting"
+    assert report.ending == "waiting"
     assert cluster.leader is not None
     assert cluster.leader.machine == "z-b1"
     approve(staging, cluster)
@@ -159,19 +159,19 @@ def test_nobody_waits_while_the_old_leader_is_stopped_and_still_a_voter() -> Non
     # Not even where what was noted is lost.
     staging.store.content.clear()
     staging.settings = StagesConfig(approve=("handed-over", "retired"), windows=(SHUT,))
-    taken, recorder = run(cluster, goal, staging)
+    taken, report = run(cluster, goal, staging)
     assert taken == ["retire:0:z-a1"]
-    assert recorder.ending == "waiting"
-    assert "2 of 3 needed, 3 healthy seen" in recorder.said[1]
+    assert report.ending == "waiting"
+    assert "2 of 3 needed, 3 healthy seen" in report.notes[1]
 
 
 def test_the_joins_after_a_cut_wait_for_nobody() -> None:
     goal = goal_of()
     cluster = zone_to_cut(goal)
     staging = Staging(StagesConfig(approve=("cut", "joined")))
-    taken, recorder = run(cluster, goal, staging)
+    taken, report = run(cluster, goal, staging)
     assert taken[-1] == "hold:z-b1"
-    assert "stand-by is held" in recorder.said[1]
+    assert "stand-by is held" in report.notes[1]
     approve(staging, cluster)
     assert run(cluster, goal, staging)[1].ending == "finished"
     assert_served_by_the_new(cluster, goal)
@@ -215,10 +215,10 @@ def test_it_asks_before_it_kills_operations_that_do_not_end(kind) -> None:
     assert run(cluster, goal, staging)[1].ending == "waiting"
     approve(staging, cluster)
     begin = cluster.clock.now()
-    _, recorder = run(cluster, goal, staging)
+    _, report = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 600.0
-    assert (recorder.ending, recorder.go_on) == ("waiting", "onebaton continue")
-    assert "would kill what runs: VM 12 (web) MIGRATE" in recorder.said[1]
+    assert (report.ending, report.go_on) == ("waiting", "onebaton continue --config cluster.yaml")
+    assert "would kill what runs: VM 12 (web) MIGRATE" in report.notes[1]
     assert cluster.elections == []
     approve(staging, cluster)
     begin = cluster.clock.now()
@@ -285,9 +285,9 @@ def test_the_zone_is_watched_after_a_stage() -> None:
     cluster = running_zone(goal)
     staging = Staging(StagesConfig(soak_s={"joined": 600.0, "retired": 300.0}))
     begin = cluster.clock.now()
-    _, recorder = run(cluster, goal, staging)
+    _, report = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 900.0
-    assert [row.stage for row in recorder.stages if row.what == "soaked"] == ["joined", "retired"]
+    assert [row.stage for row in report.stages if row.what == "soaked"] == ["joined", "retired"]
     assert_rolled(cluster, goal)
 
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 from tests.fakes.desired import desired
-from tests.fakes.simulated.commands import Commands, make_folder, simulate
+from tests.fakes.simulated.commands import Commands, simulate
+from tests.fakes.simulated.context import make_folder
 from tests.fakes.simulated.tool import NEW, running_zone
 from tests.fakes.store import MemoryStore
 
@@ -81,7 +82,8 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
     Journal(store, cluster.clock, RUN).write("failed", text=everything)
     keep(store, ReportView("rolled", (), notes=(everything,), run=RUN))
     ssh = LogOverSsh(log)
-    simulate(monkeypatch, cluster, {"store": store, "image": NEW, "ssh": ssh})
+    monkeypatch.setattr("onebaton.usecases.target.Target.image", NEW)
+    simulate(monkeypatch, cluster, {"store": store, "ssh": ssh})
     return Commands(folder, cluster, capsys, store)
 
 

@@ -2,7 +2,6 @@
 
 import itertools
 from contextlib import suppress
-from dataclasses import replace
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -10,7 +9,7 @@ from hypothesis import strategies as st
 from tests.fakes.danger import DangerError, DiedError
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
-from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
+from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError
 from onebaton.model import Server
@@ -18,7 +17,6 @@ from onebaton.rollout.steps import retire
 from onebaton.rollout.steps.step import Step
 
 GOAL = desired(3, "swap")
-BACK = replace(desired(3, "swap", of=OLD), given_up=NEW.digest)
 
 
 def assert_swapped(cluster: SimulatedCluster, before: dict[int, Server]) -> None:
@@ -72,7 +70,14 @@ def test_it_may_die_again_and_again(size: int, leader: int, deaths: list[int]) -
     assert cluster.servers == before
 
 
-@pytest.mark.parametrize("done", [1, 4, 7, 8])
+def test_a_swap_without_an_old_machine_is_not_swapped_back() -> None:
+    cluster = running_zone(GOAL)
+    assert let_die(cluster, Tool(cluster, GOAL).roll, "after load z-a1")
+    with pytest.raises(OnebatonError, match="every server runs"):
+        Tool(cluster, GOAL).abort()
+
+
+@pytest.mark.parametrize("done", [1, 4, 6, 7])
 def test_a_half_done_swap_is_swapped_back_and_may_die_at_each_change(done: int) -> None:
     """After so many steps: a machine made anew, one swapped, all but the leader, handed over."""
     start = running_zone(GOAL)
@@ -86,11 +91,11 @@ def test_a_half_done_swap_is_swapped_back_and_may_die_at_each_change(done: int) 
         Tool(start, GOAL, before=stop).roll()
     for number in itertools.count(step=11):
         cluster = start.copy()
-        died = let_die(cluster, Tool(cluster, BACK).swap_back, number)
+        died = let_die(cluster, Tool(cluster, GOAL).abort, number)
         if died:
             cluster.clock.sleep((0.0, 25.0)[number % 2])
-            Tool(cluster, BACK).swap_back()
-        assert_rolled(cluster, BACK)
+            Tool(cluster, GOAL).abort()
+        assert_rolled(cluster, desired(3, "swap", of=OLD))
         assert cluster.servers == before
         if not died:
             break
@@ -103,8 +108,8 @@ def test_a_new_machine_that_never_boots_is_waited_for_and_swapped_back() -> None
         with pytest.raises(OnebatonError, match="z-a2 to be ready"):
             Tool(cluster, GOAL).roll()
     cluster.faults.never_boots.clear()
-    Tool(cluster, BACK).swap_back()
-    assert_rolled(cluster, BACK)
+    Tool(cluster, GOAL).abort()
+    assert_rolled(cluster, desired(3, "swap", of=OLD))
 
 
 def test_a_machine_that_vanishes_meanwhile_is_made_of_the_new_image_when_its_turn_comes() -> None:

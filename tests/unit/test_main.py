@@ -9,12 +9,10 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
-from tests.fakes.reporter import ListReporter
 from tests.fakes.terminal import Terminal
 
 from onebaton import main
-from onebaton.cluster import Options
-from onebaton.commands import options, rollout
+from onebaton.commands import framework
 from onebaton.errors import (
     ConfigError,
     DeadlineError,
@@ -29,20 +27,26 @@ from onebaton.errors import (
     UsageError,
 )
 from onebaton.model import Image, Schema
+from onebaton.options import Options
 from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import error_block
 from onebaton.report.status import StatusView
+from onebaton.usecases import plan, rollout
 from onebaton.views import ReportView
 
 
 @pytest.fixture
 def command(monkeypatch):
-    """Makes a command ``try`` of a function, with these shared options."""
+    """Makes a command ``try`` of a use case, with these shared options."""
 
-    def make(function, *shared, ask=None):
+    def make(use_case, *shared):
         module = ModuleType("onebaton.commands.trying")
-        module.app = options.new_app()
-        options.command(module.app, *shared, name="try", ask=ask)(function)
+        module.app = framework.new_app()
+
+        @framework.command(module.app, *shared, name="try")
+        def _try(call: framework.Call):
+            return framework.Answer(use_case(call.obj))
+
         monkeypatch.setitem(sys.modules, module.__name__, module)
         monkeypatch.setitem(main.COMMANDS, "try", ("trying", "is tried"))
 
@@ -146,7 +150,7 @@ def test_the_help_names_every_command_and_every_command_has_help(capsys):
     assert main.main(["--help"]) == 0
     text = capsys.readouterr().out
     here = {path.stem for path in Path(main.__file__).parent.joinpath("commands").glob("*.py")}
-    assert {module for module, _ in main.COMMANDS.values()} == here - {"__init__", "options"}
+    assert {module for module, _ in main.COMMANDS.values()} == here - {"__init__", "framework"}
     for name, (_, what) in main.COMMANDS.items():
         assert f"  {name}" in text
         assert what in text
@@ -170,7 +174,7 @@ def plan_view(*, steps: int) -> PlanView:
 def test_plan_says_by_its_status_whether_there_is_something_to_do(
     steps, status, monkeypatch, capsys
 ):
-    monkeypatch.setattr(rollout, "show_plan", lambda _options: plan_view(steps=steps))
+    monkeypatch.setattr(plan, "show_plan", lambda _options: plan_view(steps=steps))
     assert main.main(["plan"]) == status
     assert "6.10.0 → 6.10.5, surge" in capsys.readouterr().out
 
@@ -203,7 +207,7 @@ def test_options_reach_the_function(monkeypatch, command):
     seen = []
 
     def note(given):
-        seen.append(given)
+        seen.append(given.options)
 
     command(note, "version")
     monkeypatch.delenv("ONEBATON_CONFIG", raising=False)
@@ -221,41 +225,45 @@ def test_options_reach_the_function(monkeypatch, command):
     assert main.main(["try", "--break-lock"]) == 2, "an option that the command does not take"
 
 
+@pytest.mark.parametrize(("argv", "status"), [([], 2), (["--yes"], 0)])
+def test_without_a_terminal_a_question_needs_yes(argv, status, command, capsys):
+    done = []
+    command(lambda context: context.confirm("destroy n1", "") or done.append("x"), "yes")
+    assert main.main(["try", *argv]) == status
+    assert done == (["x"] if status == 0 else [])
+    err = capsys.readouterr().err
+    assert ("this would destroy n1, and there is no terminal" in err) == (status == 2)
+    assert ("--yes" in err) == (status == 2)
+
+
 @pytest.mark.parametrize(
-    ("question", "argv", "status", "done"),
+    ("argv", "kind", "hint"),
     [
-        ("destroy n1", [], 2, []),
-        ("destroy n1", ["--yes"], 0, ["asked", "done"]),
-        # Nothing to decide on.
-        ("", [], 0, ["asked", "done"]),
-        (options.Answer("there is nothing to destroy"), ["--yes"], 0, ["asked"]),
+        ([], RefusedError, ""),
+        (["-c", "my zone.yaml", "--clone", "a"], RefusedError, "--config 'my zone.yaml' --clone a"),
+        (["-c", "x.yaml"], ConfigError, ""),
     ],
 )
-def test_what_cannot_be_undone_is_asked_and_where_nobody_can_answer_refused(
-    *, question, argv, status, done, command, capsys
-):
-    seen = []
-    command(
-        lambda _options: seen.append("done"),
-        ask=lambda _options: seen.append("asked") or question,
-    )
-    assert main.main(["try", *argv]) == status
-    assert seen == (done or ["asked"])
-    out, err = capsys.readouterr()
-    assert ("nothing to destroy" in out) == isinstance(question, options.Answer)
-    assert ("this would destroy n1, and nobody is here to ask" in err) == (status == 2)
-    assert ("--yes" in err) == (status == 2)
+def test_a_remedy_names_the_options_that_select_the_zone(argv, kind, hint, command, capsys):
+    def body(_context):
+        raise kind("it broke", resolution="Run `onebaton abort`.")
+
+    command(body, "clone")
+    main.main(["try", *argv])
+    assert capsys.readouterr().err.partition("Commands for this zone need:")[2].strip() == hint
 
 
 @pytest.mark.parametrize(("answer", "status"), [("y\n", 0), ("n\n", 130), ("", 130)])
 def test_an_answer_counts(answer, status, monkeypatch, command, capsys):
-    def ask(given):
-        given.reporter.note("12 records are lost")
-        return "bring n1, n2 back"
+    def use_case(context):
+        context.reporter.note("12 records are lost")
+        context.confirm("bring n1, n2 back", "")
+        done.append("x")
+        return ReportView("it is done", ())
 
     done = []
     monkeypatch.setattr(sys, "stdin", Terminal(answer))
-    command(lambda _options: done.append("x") or ReportView("it is done", ()), "json", ask=ask)
+    command(use_case, "json")
     assert main.main(["try", "--json"]) == status
     assert done == (["x"] if status == 0 else [])
     out, err = capsys.readouterr()
@@ -272,10 +280,7 @@ def test_an_answer_counts(answer, status, monkeypatch, command, capsys):
 def test_the_name_has_to_be_typed_where_a_slip_must_not_do(answer, status, monkeypatch, command):
     done = []
     monkeypatch.setattr(sys, "stdin", Terminal(answer))
-    command(
-        lambda _options: done.append("x"),
-        ask=lambda _options: options.Agreement("destroy zone lab", "lab"),
-    )
+    command(lambda context: context.confirm("destroy zone lab", "lab") or done.append("x"))
     assert main.main(["try"]) == status
     assert done == (["x"] if status == 0 else [])
 
@@ -283,7 +288,6 @@ def test_the_name_has_to_be_typed_where_a_slip_must_not_do(answer, status, monke
 def test_the_command_to_go_on_with_takes_what_was_said():
     given = Options(
         Path("x.yaml"),
-        ListReporter(),
         cut="plain",
         accepted=("document_pool", "vm_import"),
         until="joined",
@@ -299,12 +303,12 @@ def test_the_command_to_go_on_with_takes_what_was_said():
         ("bake", ""),
         ("park n2", ""),
     ):
-        assert given.again(command) == f"onebaton {command} --config x.yaml{words}"
+        assert given.command_line(command) == f"onebaton {command} --config x.yaml{words}"
     by_plan = replace(given, plan=Path("p.json"), version="7.0.2", clone="try", state="s")
-    assert by_plan.again("rollout") == (
+    assert by_plan.command_line("rollout") == (
         "onebaton rollout --config x.yaml --clone try --plan p.json --state s --until joined"
     )
-    assert by_plan.again("status") == (
+    assert by_plan.command_line("status") == (
         "onebaton status --config x.yaml --clone try --version 7.0.2 --state s"
     )
 
@@ -337,9 +341,11 @@ def test_check_and_schema(tmp_path, monkeypatch, capsys):
 def test_a_rollout_says_by_its_status_whether_it_waits_for_somebody(ending, status, monkeypatch):
     seen = []
     report = ReportView("t", (), ending=ending)
-    monkeypatch.setattr(rollout, "roll", lambda given, **_: seen.append(given) or report)
+    monkeypatch.setattr(
+        rollout, "roll_out", lambda given, **_: seen.append(given.options) or report
+    )
     losses = ["--accept-loss", "document_pool", "--accept-loss", "vm_import"]
     words = ["--config", "x.yaml", "--cut", "plain", *losses, "--until", "joined"]
     assert main.main(["rollout", *words]) == status
     (given,) = seen
-    assert given.again("rollout") == f"onebaton rollout {' '.join(words)}"
+    assert given.command_line("rollout") == f"onebaton rollout {' '.join(words)}"

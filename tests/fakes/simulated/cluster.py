@@ -39,6 +39,7 @@ from tests.fakes.simulated.raft import (
     refusal,
 )
 from tests.fakes.simulated.standby import FakePriors, FakeStandBy
+from tests.fakes.store import MemoryStore
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import (
@@ -126,10 +127,14 @@ class SimulatedCluster:
         self.standby = FakeStandBy(self)
         self.keeper = Keeper(self)
         self.cutover_note = FakePriors()
+        self.store = MemoryStore()
         self.frontends = SimulatedFrontEnds(self)
         self.platform = FakePlatform({i.name: i.digest for i in images}, on_change=self._changed)
         self.platform.before_change = self._before_change
         self.api = SimulatedApi(self, f"{USER}:{PASSWORD}")
+
+    def images(self) -> tuple[Image, ...]:
+        return tuple(self._images.values())
 
     def take_in(self, image: Image) -> None:
         """The platform holds one more image."""

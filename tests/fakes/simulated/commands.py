@@ -7,47 +7,16 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
-from tests.fakes.cloud import FakeCloud
 from tests.fakes.danger import DiedError
-from tests.fakes.desired import ELSEWHERE, SLOTS
-from tests.fakes.examiner import FakeExaminer, sound
-from tests.fakes.hypervisors import FakeHypervisors
-from tests.fakes.simulated.cluster import PASSWORD, VIP, SimulatedCluster, let_happen, nobody_looks
+from tests.fakes.simulated.cluster import SimulatedCluster, let_happen, nobody_looks
+from tests.fakes.simulated.context import context_class, make_folder
 from tests.fakes.simulated.tool import NEW, OLD
 from tests.fakes.store import MemoryStore
 
-from onebaton import cluster as onebaton_cluster
 from onebaton import main
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import Image
-
-CONFIG = """\
-zone:
-  name: z
-  size: {size}
-  vip:
-    address: {vip}/24
-  credentials:
-    password:
-      file: secrets/oneadmin
-image:
-  version: 6.10.5
-  repository:
-    url: packages
-platform:
-  kind: podman
-network:
-  subnet: 10.0.0.0/24
-  generations:
-    a: [{a}]
-    b: [{b}]
-ssh:
-  key: secrets/key
-rollout:
-  strategy: {strategy}
-  probe:
-    enabled: false
-"""
+from onebaton.usecases.target import Target
 
 
 @dataclass
@@ -126,59 +95,19 @@ def die() -> None:
     raise DiedError
 
 
-def make_folder(folder: Path, *, size: int = 3, strategy: str = "surge", more: str = "") -> Path:
-    """A folder with a configuration and what it names; the configuration's path.
-
-    :param more: further sections.
-    """
-    (folder / "secrets").mkdir(parents=True)
-    (folder / "packages").mkdir()
-    (folder / "secrets" / "oneadmin").write_text(f"{PASSWORD}\n")
-    (folder / "secrets" / "oneadmin").chmod(0o600)
-    for name in ("key", "key.pub"):
-        (folder / "secrets" / name).write_text("secret-of-ssh\n")
-    file = folder / "cluster.yaml"
-    slots = {name: ", ".join(SLOTS[name]) for name in ("a", "b")}
-    file.write_text(CONFIG.format(size=size, strategy=strategy, vip=VIP, **slots) + more)
-    return file
-
-
 def simulate(
-    patch: pytest.MonkeyPatch, cluster: SimulatedCluster, there: dict[str, object]
+    patch: pytest.MonkeyPatch, cluster: SimulatedCluster, ports: dict[str, object]
 ) -> None:
-    """Commands work on this cluster from now on.
-
-    :param there: further attributes of :class:`onebaton.cluster.Cluster`.
-    """
-    names = [f"z-{slot}{i}" for slot in "ab" for i in range(1, 10)]
-    names += [f"one-{i}" for i in range(1, len(ELSEWHERE) + 1)]
-    there = {
-        "clock": cluster.clock,
-        "api": cluster.api,
-        "frontends": cluster.frontends,
-        "platform": cluster.platform,
-        "examiner": FakeExaminer({name: sound() for name in names}),
-        "cutover_note": cluster.cutover_note,
-        "standby": cluster.standby,
-        "hypervisors": FakeHypervisors(),
-        "cloud": FakeCloud(),
-        "find_undecided": lambda _world: (),
-        **there,
-    }
-
-    class Simulated(onebaton_cluster.Cluster):
-        def __init__(self, *given: object) -> None:
-            super().__init__(*given)
-            self.__dict__.update(there)
-
-    patch.setattr(onebaton_cluster, "Cluster", Simulated)
+    """Make commands work on this cluster, with these further ports."""
+    patch.setattr("onebaton.context.Context", context_class(cluster, **ports))
 
 
 @contextlib.contextmanager
 def wired(cluster: SimulatedCluster, store: MemoryStore, **there: object) -> Iterator[None]:
     """Commands work on this cluster and this store while the block runs, and take one image."""
     with pytest.MonkeyPatch.context() as patch:
-        simulate(patch, cluster, {"store": store, "image": NEW, **there})
+        patch.setattr(Target, "image", NEW)
+        simulate(patch, cluster, {"store": store, **there})
         yield
 
 

@@ -34,6 +34,6 @@ class Staging:
 
     settings: StagesConfig = field(default_factory=StagesConfig)
     until: Stage | None = None
-    store: MemoryStore = field(default_factory=MemoryStore)
+    store: MemoryStore | None = field(default_factory=MemoryStore)
     hooks: FakeHooks = field(default_factory=FakeHooks)
     notices: list[Notice] = field(default_factory=list)

@@ -1,38 +1,40 @@
-"""The tool as a run of it is wired, on a simulated cluster."""
+"""Runs the production use cases on a simulated cluster, without the command line."""
 
 import concurrent.futures
+import contextlib
+import tempfile
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
 
-from tests.fakes.desired import ELSEWHERE, STEERED_MS, image
+from tests.fakes.desired import ELSEWHERE, image
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
-from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, TRAFFIC, USER, VIP, SimulatedCluster
-from tests.fakes.simulated.raft import endpoint
+from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, TRAFFIC, SimulatedCluster
+from tests.fakes.simulated.context import context_class, make_folder
 from tests.fakes.simulated.stages import Staging
 from tests.fakes.store import MemoryStore
 
-from onebaton.config.schema import Gates, OnedConfig, Timeouts
-from onebaton.cutover.rollback import plan_finalize, plan_rollback
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import Image, Secret, Vip, World
-from onebaton.planner import plan_roll
-from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.rollout.boundaries import Run, StageBoundaries
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.repair import plan_abort, plan_park, plan_replace, plan_swap_back, plan_unpark
-from onebaton.rollout.runner import Clearance, Runner, RunRecorder
-from onebaton.rollout.situation import DesiredState, Replacement
-from onebaton.rollout.stage_progress import progress_of
+from onebaton import usecases
+from onebaton.config.load import load
+from onebaton.config.schema import ClusterConfig
+from onebaton.context import Context
+from onebaton.cutover.rehearse import keep_rehearsal, key_of
+from onebaton.errors import OnebatonError
+from onebaton.image.catalogue import Catalogue
+from onebaton.model import Image, Secret, World
+from onebaton.options import Options
+from onebaton.report import kept
+from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Step, StepContext
-from onebaton.state.journal import Journal
-from onebaton.zone.observe import Observer, observe_nodes
+from onebaton.usecases import change, observation
+from onebaton.views import ReportView
 
 OLD, NEW = image("6.10.0"), image("6.10.5")
-#: What goes on with a run, with it to its end, and what approves.
-AGAIN = ("onebaton rollout --until joined", "onebaton rollout", "onebaton continue")
 
 
 class AtOnce(concurrent.futures.Executor):
@@ -50,148 +52,125 @@ class AtOnce(concurrent.futures.Executor):
         return answer
 
 
+@cache
+def _base_config() -> ClusterConfig:
+    with tempfile.TemporaryDirectory() as directory:
+        return load(make_folder(Path(directory)))
+
+
+@cache
+def _catalogue(images: tuple[Image, ...]) -> Catalogue:
+    catalogue = Catalogue(MemoryStore())
+    for one in images:
+        catalogue.add(replace(one, platform="fake"))
+    return catalogue
+
+
 @dataclass
 class Tool:
-    """One run of the tool, on whatever stands now.
+    """One run of onebaton, whose configuration asks for the desired state.
 
-    :ivar staging: how a roll is staged, if it is.
-    :ivar recorder: what happened in its last run.
+    Each method named after a command returns the ids of the steps that it took.
+
+    :ivar before: is called before each step that is probed.
+    :ivar report: of its last run.
     :ivar require_lock: raises an error if another run took its lock.
     """
 
     cluster: SimulatedCluster
     desired: DesiredState
-    before: Callable[[Step], None] = lambda _action: None
-    staging: Staging | None = None
-    recorder: RunRecorder | None = None
+    before: Callable[[Step], None] = lambda _step: None
+    staging: Staging = field(default_factory=lambda: Staging(store=None))
+    report: ReportView | None = None
     reporter: ListReporter = field(default_factory=ListReporter)
     stop: threading.Event = field(default_factory=threading.Event)
     require_lock: Callable[[], None] = lambda: None
 
     def bootstrap(self) -> list[str]:
-        """Found the zone; ids of the steps taken."""
-        return self._run(self._observe_any, lambda world: plan_bootstrap(self.desired, world))
+        return self._run(usecases.bootstrap.bootstrap)
 
     def roll(self) -> list[str]:
-        """Roll it; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_roll(self.desired, world))
+        return self._run(usecases.rollout.roll_out)
 
     def rollback(self) -> list[str]:
-        """Take a cut-over back; ids of the steps taken."""
-        return self._run(
-            partial(self.observe, for_rollback=True),
-            lambda world: plan_rollback(world) if world.last_cutover else Plan(),
-        )
+        return self._run(usecases.rollback.roll_back)
 
     def finalize(self) -> list[str]:
-        """Make a cut-over final; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_finalize(world, self.desired.size))
+        return self._run(usecases.rollback.finalize)
 
     def abort(self) -> list[str]:
-        """Go back to the generation that a roll began with; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_abort(self.desired, world))
-
-    def swap_back(self) -> list[str]:
-        """Undo a swap, ``desired`` being what it began with; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_swap_back(self.desired, world))
+        return self._run(usecases.abort.abort_rollout)
 
     def park(self, node: str) -> list[str]:
-        """Take a server out of service; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_park(self.desired, world, node))
+        return self._run(usecases.park.park, node)
 
     def unpark(self, node: str) -> list[str]:
-        """Bring it back; ids of the steps taken."""
-        return self._run(self.observe, lambda world: plan_unpark(self.desired, world, node))
+        return self._run(usecases.park.unpark, node)
 
-    def replace(self, replacement: Replacement) -> list[str]:
-        """Replace a machine by a new one; ids of the steps taken."""
-        goal = replace(self.desired, replacement=replacement)
-        return self._run(self.observe, lambda world: plan_replace(goal, world))
+    def replace(self, node: str) -> list[str]:
+        return self._run(usecases.replace.replace_node, node)
 
-    def observe(self, *, for_rollback: bool = False) -> World:
-        addresses = [address for slot in self.desired.slots.values() for address in slot]
-        return Observer(
-            self.cluster.api,
-            self.cluster.frontends,
-            self.cluster.platform,
-            endpoints=[endpoint(a) for a in (VIP, *addresses)],
-            max_lag_records=self.desired.gates.max_lag_records,
-            clock=self.cluster.clock,
-            last_cutover=self.cluster.cutover_note.load(),
-            for_rollback=for_rollback,
-        ).look()
-
-    def _observe_any(self) -> World:
-        try:
-            return self.observe()
-        except UnavailableError:
-            return observe_nodes(self.cluster.platform, self.cluster.frontends)
+    def observe(self) -> World:
+        return observation.observe(self._context())
 
     @property
     def ctx(self) -> StepContext:
-        """What its steps work with."""
-        cluster = self.cluster
-        return StepContext(
-            api=cluster.api,
-            frontends=cluster.frontends,
-            platform=cluster.platform,
-            clock=cluster.clock,
-            reporter=self.reporter,
-            observe=self.observe,
-            vips=(Vip(VIP, 24, "eth0"),),
-            port=2633,
-            credentials=lambda: (USER, Secret(PASSWORD)),
-            oned=OnedConfig(),
-            steered_timeout_ms=STEERED_MS,
-            timeouts=Timeouts(),
-            gates=Gates(),
-            standby=cluster.standby,
-            cutover_note=cluster.cutover_note,
-            max_outage_s=self.desired.cut.max_outage_s,
-            require_lock=self.require_lock,
+        return change.make_step_context(self._context())
+
+    def _run(self, use_case: Callable[..., ReportView], *arguments: str) -> list[str]:
+        with (
+            mock.patch.object(
+                change, "stop_on_signals", return_value=contextlib.nullcontext(self.stop)
+            ),
+            mock.patch.object(kept, "FORMATS", ("json",)),  # the others take long to render
+        ):
+            self.report = use_case(self._context(), *arguments)
+        # The checks of the cloud are a row of the report, and no planned step.
+        return [step.step_id for step in self.report.steps if not step.step_id.startswith("verify")]
+
+    def _context(self) -> Context:
+        cluster, staging, cut = self.cluster, self.staging, self.desired.cut
+        store = staging.store or cluster.store
+        if cut.rehearsal is not None:
+            rehearsal = replace(cut.rehearsal, began_at=cluster.clock.now() - cut.rehearsal_age_s)
+            keep_rehearsal(store, key_of(f"1-{self.desired.image.version}"), rehearsal)
+        simulated_context = context_class(
+            cluster,
+            config=self._configure(),
+            password=Secret(PASSWORD),
+            store=store,
+            catalogue=_catalogue(cluster.images()),
+            hold_lock=lambda _: contextlib.nullcontext(SimpleNamespace(require=self.require_lock)),
+            open_probe=self._open_probe,
+            open_webhook=lambda: contextlib.nullcontext(staging.notices.append),
+            run_hook=staging.hooks.run,
+        )
+        options = Options(accepted=tuple(cut.accepted), until=staging.until)
+        return simulated_context(options, self.reporter, lambda _question, _word: None)
+
+    def _configure(self) -> ClusterConfig:
+        base, desired = _base_config(), self.desired
+        rollout = {
+            "strategy": desired.strategy,
+            "gates": desired.gates,
+            "steered_election_timeout_ms": desired.steered_timeout_ms,
+            "cut": desired.cut.way,
+            "max_outage_s": desired.cut.max_outage_s,
+        }
+        return base.model_copy(
+            update={
+                "zone": base.zone.model_copy(update={"size": desired.size}),
+                "image": base.image.model_copy(update={"version": desired.image.version}),
+                "rollout": base.rollout.model_copy(update=rollout),
+                "oned": desired.oned,
+                "stages": self.staging.settings,
+            }
         )
 
-    def _run(self, look, decide) -> list[str]:
-        ctx = self.ctx
-        recorder = self.recorder = RunRecorder("run", ctx.clock)
-        runner = Runner(
-            ctx=ctx,
-            reporter=ctx.reporter,
-            observe=look,
-            decide=decide,
-            journal=Journal(MemoryStore(), ctx.clock, "run"),
-            stop=self.stop,
-            resume_command="onebaton rollout",
-            recorder=recorder,
-        )
-        reached = self._staged(ctx, recorder) if self.staging is not None else _go_on
-        runner.run(before=self.before, reached=reached)
-        return [step.step_id for step in recorder.steps]
-
-    def _staged(
-        self, ctx: StepContext, recorder: RunRecorder
-    ) -> Callable[[World, Plan], Clearance]:
-        staging = self.staging
-        assert staging is not None
-        image = self.desired.image
-        between = StageBoundaries(
-            run=Run("z", image.version, image.digest, *AGAIN, until=staging.until),
-            recorder=recorder,
-            settings=staging.settings,
-            note=progress_of(staging.store),
-            observe=self.observe,
-            api=ctx.api,
-            clock=ctx.clock,
-            reporter=ctx.reporter,
-            stop=self.stop,
-            run_program=staging.hooks.run,
-            notify=staging.notices.append,
-        )
-        return between.reached
-
-
-def _go_on(_world: World, _plan: Plan) -> Clearance:
-    return Clearance.GO
+    @contextlib.contextmanager
+    def _open_probe(self, **_: object) -> Iterator[object]:
+        """The simulated cluster has its own clients."""
+        yield SimpleNamespace(seen=lambda _world: None, before=self.before, gaps=tuple)
 
 
 def running_zone(

@@ -4,13 +4,15 @@ import sys
 from dataclasses import replace
 
 import pytest
+import typer
 
 from onebaton import main
-from onebaton.commands import clones, cutover
-from onebaton.commands.clones import CloneWish
+from onebaton.commands.clones import clone_app
 from onebaton.model import ClonePhase
 from onebaton.report import tables
 from onebaton.report.status import CloneRow, ClonesView, CloneView
+from onebaton.usecases import clones, rehearse
+from onebaton.usecases.cloning import RESERVED, CloneRequest
 from onebaton.views import RehearsalView
 
 ROW = CloneRow(
@@ -41,25 +43,25 @@ def asked(monkeypatch) -> list[tuple[object, ...]]:
         monkeypatch.setattr(module, name, use_case)
 
     note(clones, "create_clone", VIEW)
-    note(clones, "destroy_clone", None)
+    note(clones, "remove_clone", None)
     note(clones, "list_clones", ClonesView((ROW, replace(ROW, name="new", expired=False))))
-    note(cutover, "rehearse_in_clone", RehearsalView("t", "roll", *["x"] * 5, 0, 0.0, "s", "n"))
+    note(rehearse, "rehearse_in_clone", RehearsalView("t", "roll", *["x"] * 5, 0, 0.0, "s", "n"))
     return seen
 
 
 @pytest.mark.parametrize(
     ("words", "calls"),
     [
-        (["clone", "try"], [("create_clone", CloneWish("try"))]),
-        (["clone", "create", "try"], [("create_clone", CloneWish("try"))]),
+        (["clone", "try"], [("create_clone", CloneRequest("try"))]),
+        (["clone", "create", "try"], [("create_clone", CloneRequest("try"))]),
         (
             ["clone", "try", "--size", "3", "--ttl", "2h", "--from", "s3://b/k"],
-            [("create_clone", CloneWish("try", 3, "2h", "s3://b/k"))],
+            [("create_clone", CloneRequest("try", 3, "2h", "s3://b/k"))],
         ),
-        (["clone", "destroy", "try", "--yes"], [("destroy_clone", "try")]),
+        (["clone", "destroy", "try", "--yes"], [("remove_clone", "try")]),
         (
             ["clone", "destroy", "--expired"],
-            [("list_clones",), ("list_clones",), ("destroy_clone", "old")],
+            [("list_clones",), ("remove_clone", "old")],
         ),
         (["rehearse", "--in", "clone"], [("rehearse_in_clone", None, ("keep", False))]),
         (["rehearse", "--in", "clone", "try"], [("rehearse_in_clone", "try", ("keep", False))]),
@@ -79,7 +81,7 @@ def test_words_become_one_call(asked, words, calls, capsys):
         (["clone", "try", "--ttl", "soon"], "--ttl: must be a number of minutes"),
         (["clone", "destroy"], "either the name of a clone or --expired"),
         (["clone", "destroy", "try", "--expired"], "either the name of a clone or --expired"),
-        (["clone", "destroy", "try"], "nobody is here to ask"),
+        (["clone", "destroy", "try"], "no terminal to ask on"),
         (["rehearse", "try"], "can only be named with --in clone"),
     ],
 )
@@ -98,3 +100,7 @@ def test_what_is_shown_says_what_it_is(asked, capsys):
     shown = capsys.readouterr().out
     assert "clone old of the zone cloud: expired" in shown
     assert "oneadmin at http://10.0.1.2:2633/RPC2, password in password" in shown
+
+
+def test_no_clone_can_have_the_name_of_a_subcommand():
+    assert {*RESERVED} == typer.main.get_command(clone_app).commands.keys()

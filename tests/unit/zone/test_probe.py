@@ -11,11 +11,11 @@ from tests.fakes.simulated.api import DOCUMENTS, documents_of
 from tests.fakes.simulated.cluster import quiet_zone
 from tests.fakes.simulated.raft import endpoint, refusal
 
-from onebaton.cluster import SystemClock
+from onebaton.context import SystemClock
 from onebaton.cutover.cut import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import Health, Member, RaftState, Server, World, Zone
-from onebaton.operation import ServerProbe
+from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.steps.join import ResetElectionTimeout
 from onebaton.views import GapRow
 from onebaton.zone.probe import (

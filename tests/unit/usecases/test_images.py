@@ -1,6 +1,5 @@
 """Channels, revocations, and what a prune leaves alone."""
 
-import contextlib
 import json
 from dataclasses import replace
 
@@ -11,13 +10,14 @@ from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
 from onebaton import main
-from onebaton.cluster import Cluster, Options
-from onebaton.commands import images
+from onebaton.context import Context
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.image.catalogue import Catalogue, ImageRow, choose_pruned
 from onebaton.model import Image, NodeSpec, Schema
+from onebaton.options import Options
 from onebaton.rollout.progress import RolloutRecord
 from onebaton.rollout.situation import Replacement
+from onebaton.usecases import images
 
 
 def image(number: int, version: str = "6.10.5") -> Image:
@@ -129,7 +129,12 @@ def test_what_is_in_use_in_a_channel_or_underway_stays_revoked_or_not(standing: 
 
 
 @pytest.fixture
-def there(tmp_path, monkeypatch):
+def asked() -> list[str]:
+    return []
+
+
+@pytest.fixture
+def there(tmp_path, monkeypatch, asked):
     """A cluster on the platform in memory: four images, one node."""
     (tmp_path / "secrets").mkdir()
     (tmp_path / "packages").mkdir()
@@ -139,51 +144,43 @@ def there(tmp_path, monkeypatch):
     write_first(path, "6.10.5", tmp_path / "packages")
     platform = FakePlatform({i.name: i.digest for i in (A, B, C, D)})
     platform.apply([NodeSpec("lab-a1", "10.77.10.11", A.name, A.digest, "a")])
-    with contextlib.ExitStack() as closing:
-        cluster = Cluster(Options(path, ListReporter()), closing)
-        cluster.__dict__["platform"] = platform
+    monkeypatch.setattr(Context, "platform", platform)
+    with Context(
+        Options(path), ListReporter(), lambda question, _: asked.append(question)
+    ) as context:
         for one in (A, B, C, D):
-            cluster.catalogue.add(one)
-
-        @contextlib.contextmanager
-        def open_cluster(_options):
-            # As a new command begins: what was read before is read again.
-            cluster.__dict__.pop("revoked", None)
-            yield cluster
-
-        monkeypatch.setattr(images, "open_cluster", open_cluster)
-        yield cluster
+            context.catalogue.add(one)
+        yield context
 
 
-def test_the_life_of_an_image(there):
-    options = there.options
-    images.promote(options, B.name, "production")
-    images.revoke(options, A.name, reason="it has a hole")
-    rows = {row.name: row for row in images.list_images(options)}
+def test_the_life_of_an_image(there, asked):
+    images.promote_image(there, B.name, "production")
+    images.revoke_image(there, A.name, "it has a hole", undo=False)
+    rows = {row.name: row for row in images.list_images(there)}
     assert rows[B.name].channels == ("production",)
     assert rows[A.name].revoked == "it has a hole"
     assert rows[C.name] == ImageRow(**{f: getattr(C, f) for f in C.__slots__})
-    shown = images.show_image(options, A.name)
+    shown = images.show_image(there, A.name)
     assert (shown.present, shown.nodes, shown.image.revoked) == (True, ("lab-a1",), "it has a hole")
 
     there.reporter.notes.clear()
-    assert images.ask_prune(options, keep=1) == f"remove {C.name}"
-    staying = [note.partition(": stays")[0] for note in there.reporter.notes]
+    there.notes.rollout.save(RolloutRecord(C.name, C.digest, C.version, 1.0))
+    assert images.prune_images(there, 1).endswith("there is nothing to remove")
+    there.notes.rollout.forget()
+    there.notes.replacement.save(Replacement("lab-a2", "10.77.10.12", "i2", C.digest))
+    assert images.prune_images(there, 1).endswith("there is nothing to remove")
+    there.notes.replacement.forget()
+    assert images.prune_images(there, 1) == f"removed {C.name}"
+    assert asked == [f"remove {C.name}"]
+    staying = [note.partition(": stays")[0] for note in there.reporter.notes[:-1]]
     assert staying == [A.name, B.name, D.name]
-    there.rollout_note.save(RolloutRecord(C.name, C.digest, C.version, 1.0))
-    assert images.prune(options, keep=1) == "removed nothing"
-    there.rollout_note.forget()
-    there.replacement.save(Replacement("lab-a2", "10.77.10.12", "i2", C.digest))
-    assert images.prune(options, keep=1) == "removed nothing"
-    there.replacement.forget()
-    assert images.prune(options, keep=1) == f"removed {C.name}"
     assert C.name not in there.platform.images
-    assert [row.name for row in images.list_images(options)] == [A.name, B.name, D.name]
+    assert [row.name for row in images.list_images(there)] == [A.name, B.name, D.name]
 
-    assert images.revoke(options, A.name, undo=True).image.revoked is None
+    assert images.revoke_image(there, A.name, None, undo=True).image.revoked is None
     # No longer used: it goes, although nobody revoked it.
     there.platform.apply([])
-    assert images.prune(options, keep=1) == f"removed {A.name}"
+    assert images.prune_images(there, keep=1) == f"removed {A.name}"
 
 
 def test_an_image_that_a_stranger_uses_stays_in_the_catalogue(there, monkeypatch):
@@ -192,8 +189,8 @@ def test_an_image_that_a_stranger_uses_stays_in_the_catalogue(there, monkeypatch
 
     monkeypatch.setattr(there.platform, "remove_image", refuse)
     with pytest.raises(RefusedError, match="still in use"):
-        images.prune(there.options, keep=0)
-    assert len(images.list_images(there.options)) == 4
+        images.prune_images(there, keep=0)
+    assert len(images.list_images(there)) == 4
 
 
 # The command line

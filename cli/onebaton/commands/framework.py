@@ -1,0 +1,260 @@
+"""What all commands share: their common options, the prompt, and how a result is shown."""
+
+import contextlib
+import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeVar
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+
+from onebaton.errors import InterruptedRunError, OnebatonError, Status, UsageError
+from onebaton.options import DEFAULT_CONFIG, Options
+from onebaton.report import console
+
+if TYPE_CHECKING:
+    from onebaton.report.tables import Shown
+
+F = TypeVar("F", bound=Callable[..., "Answer"])
+#: Its ``obj`` is the :class:`~onebaton.context.Context` of the command.
+Call = typer.Context
+HELP = ["-h", "--help"]
+#: What typer raises for a wrong command line; its module differs between releases.
+ParserError: type[Exception] = typer.BadParameter.__bases__[0]
+PlatformName = Literal["podman", "aws", "kvm", "module"]
+Config = Annotated[
+    Path,
+    typer.Option("--config", "-c", envvar="ONEBATON_CONFIG", help="The cluster's configuration."),
+]
+State = Annotated[
+    str | None, typer.Option(help="Directory or s3://BUCKET/PREFIX; overrides `state`.")
+]
+Version = Annotated[
+    str | None,
+    typer.Option(envvar="ONEBATON_VERSION", help="OpenNebula version; overrides `image.version`."),
+]
+
+
+def _shared(
+    *,
+    config: Config = DEFAULT_CONFIG,
+    clone: Annotated[
+        str | None,
+        typer.Option("--clone", metavar="CLONE", help="Work on this clone of the zone instead."),
+    ] = None,
+    version: Version = None,
+    cut: Annotated[
+        Literal["auto", "stand-by", "plain"] | None,
+        typer.Option(help="How a schema change is carried out; overrides `rollout.cut`."),
+    ] = None,
+    accept_loss: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="TABLE|FILE|ITEM",
+            help="Accept this loss: rows of a table, the changes in a file, or an item such "
+            "as hypervisor:kvm3. A refusal names what to accept; give it once for each.",
+        ),
+    ] = None,
+    plan: Annotated[
+        Path | None,
+        typer.Option(help="Carry out exactly this plan, which `onebaton plan --out` wrote."),
+    ] = None,
+    until: Annotated[
+        Literal["provisioned", "prepared", "held", "cut", "joined", "handed-over", "retired"]
+        | None,
+        typer.Option(
+            metavar="STAGE",
+            help="Stop after this stage, with status 0: provisioned, joined, handed-over or "
+            "retired (which destroys the old machines); in a cut-over provisioned, prepared, "
+            "held, cut or joined.",
+        ),
+    ] = None,
+    state: State = None,
+    break_lock: Annotated[
+        bool,
+        typer.Option(
+            "--break-lock", help="Take the lock from another run. Be sure that it is dead."
+        ),
+    ] = False,
+    plain: Annotated[
+        bool | None,
+        typer.Option(help="Log lines, or a live line; by default a live line on a terminal only."),
+    ] = None,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", help="Show everything: each wait, probe and passed check.")
+    ] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")] = False,
+    json: Annotated[bool, typer.Option("--json", help="The result as JSON.")] = False,
+) -> "_Invocation":
+    accepted = tuple(accept_loss or ())
+    options = Options(config, version, state, break_lock, cut, accepted, clone, plan, until=until)
+    return _Invocation(options, plain, verbose, yes, json)
+
+
+@dataclass(frozen=True, slots=True)
+class _Invocation:
+    options: Options
+    plain: bool | None
+    verbose: bool
+    yes: bool
+    json: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The result of a command.
+
+    :param shown: a view, a line, a file's content, lines as they come, or a function whose view is
+        refreshed until ^C.
+    :param ends: the exit status, or an error that is shown after the result.
+    :param empty: shown in place of an empty table.
+    """
+
+    shown: "Shown | str | bytes | Iterator[str] | Callable[[], Shown] | None"
+    ends: Status | OnebatonError | None = None
+    empty: str = ""
+
+
+def _shared_command() -> TyperCommand:
+    """Built for each use: typer's callback remembers the values of its last call."""
+    app = typer.Typer(add_completion=False)
+    app.command()(_shared)
+    return typer.main.get_command(app)  # type: ignore[return-value] # its base class is private
+
+
+def command(app: typer.Typer, *shared: str, name: str | None = None) -> Callable[[F], F]:
+    """Add a command that works on a zone.
+
+    :param shared: the parameters of :func:`_shared` that it takes besides the usual ones.
+    """
+    names = {"config", "state", "plain", "verbose", *shared}
+
+    class Command(TyperCommand):
+        def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - typer's
+            super().__init__(*args, **settings)
+            self.params += [option for option in _shared_command().params if option.name in names]
+
+        def invoke(self, ctx: Any) -> None:  # noqa: ANN401 - its class differs between releases
+            given = {option: ctx.params.pop(option) for option in names}
+            _run(ctx.invoke(_shared_command().callback, **given), ctx, super().invoke)
+
+    return app.command(name, cls=Command)
+
+
+def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> None:
+    from onebaton.context import Context
+
+    def confirm(question: str, word: str) -> None:
+        if not given.yes:
+            reporter.progress("")
+            ask(question, word)
+
+    call.meta["yes"] = given.yes
+    with contextlib.ExitStack() as closing:
+        try:
+            with console.open_reporter(plain=given.plain, verbose=given.verbose) as reporter:
+                call.obj = closing.enter_context(Context(given.options, reporter, confirm))
+                answer = invoke(call)
+            _show(answer, given)
+        except OnebatonError as error:
+            if given.options.selection and error.resolution and error.status in _ABOUT_ZONE:
+                error.resolution += f"\nCommands for this zone need: {given.options.selection}"
+            raise
+    if isinstance(answer.ends, OnebatonError):
+        raise answer.ends
+    raise typer.Exit(answer.ends or Status.OK)
+
+
+#: Errors whose remedy may be another command on the same zone.
+_ABOUT_ZONE = (
+    Status.STEP_FAILED,
+    Status.REFUSED,
+    Status.UNREADABLE,
+    Status.UNAVAILABLE,
+    Status.LOCKED,
+)
+
+
+def _show(answer: Answer, given: _Invocation) -> None:
+    shown = answer.shown if answer.shown or given.json else answer.empty or answer.shown
+    if isinstance(shown, str | Iterator):
+        print_lines([shown] if isinstance(shown, str) else shown)
+    elif isinstance(shown, bytes):
+        sys.stdout.buffer.write(shown)
+    elif callable(shown):
+        if given.json:
+            raise UsageError("--json cannot be combined with --watch", resolution="Leave one out.")
+        console.show_again(shown, every_s=2.0)
+    elif shown is not None:
+        console.show(shown, as_json=given.json, verbose=given.verbose)
+
+
+def print_lines(lines: Iterable[str]) -> None:
+    for line in lines:
+        console.show_line(line)
+
+
+def pending_if(condition: object) -> Status:
+    return Status.CHANGES_PENDING if condition else Status.OK
+
+
+def ask(question: str, word: str) -> None:
+    """Prompt; see :data:`onebaton.context.Confirm`."""
+    if not sys.stdin.isatty():
+        raise UsageError(
+            f"this would {question}, and there is no terminal to ask on",
+            resolution="Run it again with --yes.",
+        )
+    prompt = f"{question[0].upper()}{question[1:]}?"
+    try:
+        if word:
+            is_sure = typer.prompt(f"{prompt}\nType {word} to agree", err=True) == word
+        else:
+            is_sure = typer.confirm(prompt, err=True)
+    except typer.Abort:
+        typer.echo(err=True)
+        is_sure = False
+    if not is_sure:
+        raise InterruptedRunError("nothing was changed")
+
+
+def new_app(default: str = "") -> typer.Typer:
+    """An app without rich, which is slow to import, and without tracebacks that show variables.
+
+    :param default: the command to run if none is named.
+    """
+
+    class Group(TyperGroup):
+        default_command = default
+
+        def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
+            if default and (not args or args[0] not in (*self.commands, *HELP)):
+                args = [default, *args]
+            return super().parse_args(ctx, args)
+
+    return typer.Typer(
+        cls=Group,
+        # With a callback, the command is named even if there is only one.
+        callback=lambda: None,
+        add_completion=False,
+        context_settings={"help_option_names": HELP},
+        rich_markup_mode=None,
+        pretty_exceptions_enable=False,
+        pretty_exceptions_show_locals=False,
+    )
+
+
+def parse_and_run(app: typer.Typer, argv: Sequence[str]) -> int:
+    """Run a command line; returns its exit status, or raises UsageError."""
+    try:
+        return app(args=[*argv], prog_name="onebaton", standalone_mode=False) or Status.OK
+    except ParserError as error:
+        text = error.format_message()  # type: ignore[attr-defined] # known at run time only
+        text = text.removesuffix(".").replace("Value error, ", "")
+        context = error.ctx  # type: ignore[attr-defined] # known at run time only
+        words = context.command_path if context is not None else "onebaton"
+        raise UsageError(
+            f"{text[:1].lower()}{text[1:]}", resolution=f"See: {words} --help"
+        ) from None

@@ -1,0 +1,294 @@
+"""The configuration and the ports that a use case works with; each is built on first use."""
+
+import contextlib
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from onebaton.backup.restic import Restic, locate
+from onebaton.clone.clone import CONFIG_FILE
+from onebaton.config.load import load
+from onebaton.config.schema import BackupConfig, ClusterConfig
+from onebaton.config.types import SecretSource, secrets_in
+from onebaton.cutover.new_nodes import NewNodes
+from onebaton.cutover.standby import SshStandBy
+from onebaton.cutover.trial_copy import Migrations
+from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.image.catalogue import Catalogue
+from onebaton.model import CutoverPhase, Secret, SshTarget
+from onebaton.node.facts import Examiner
+from onebaton.node.frontend import SshFrontEnds
+from onebaton.node.hypervisors import SshHypervisors
+from onebaton.node.seed import Seeding
+from onebaton.node.seed_pipes import SeedByPipes
+from onebaton.node.seed_s3 import S3Passage, SeedInParts
+from onebaton.node.ssh import Ssh
+from onebaton.notes import Notes, open_notes
+from onebaton.options import Options
+from onebaton.platform.factory import make_platform
+from onebaton.ports import Hypervisors, Platform, Reporter, StandBy, Store, ZoneApi
+from onebaton.rollout.boundaries import run_program
+from onebaton.rollout.notices import Notify, Webhook
+from onebaton.rollout.probing import ServerProbe
+from onebaton.state.lock import Lock, held
+from onebaton.state.secrets import keep_from_programs, resolve
+from onebaton.state.store import DirectoryStore
+from onebaton.zone.api import OneZone, session_of
+from onebaton.zone.probe import Probe
+
+if TYPE_CHECKING:
+    from onebaton.adoption.inventory import Inventory
+    from onebaton.cloud.guard import Cloud
+
+#: Asks the operator whether to do something, in words that follow "this would"; the second text is
+#: a word to type instead of "y". Raises an error unless the answer is yes.
+Confirm = Callable[[str, str], None]
+
+
+class SystemClock:
+    now = staticmethod(time.time)
+    monotonic = staticmethod(time.monotonic)
+    sleep = staticmethod(time.sleep)
+
+
+class Context(contextlib.ExitStack):
+    """One zone or clone. Its connections are closed at the end of a ``with`` block."""
+
+    clock = SystemClock()
+
+    def __init__(self, options: Options, reporter: Reporter, confirm: Confirm) -> None:
+        super().__init__()
+        self.options, self.reporter, self.confirm = options, reporter, confirm
+
+    def derive(self, **options: Any) -> Self:  # noqa: ANN401 - fields of Options
+        """A new context with other options, for instance of a clone."""
+        return type(self)(replace(self.options, **options), self.reporter, self.confirm)
+
+    # Configuration
+
+    @cached_property
+    def config(self) -> ClusterConfig:
+        given = self.options
+        config = load(
+            given.config, version=given.version, state=given.state, warn=self.reporter.warn
+        )
+        if given.clone is not None:
+            own = config.local_directory / "clones" / given.clone / CONFIG_FILE
+            if not own.is_file():
+                raise UsageError(
+                    f"there is no clone {given.clone!r} here",
+                    resolution="List the clones: onebaton clone list",
+                )
+            config = load(own, version=given.version)
+        keep_from_programs(*dict(secrets_in(config)).values())
+        return config
+
+    def read_secret(self, source: SecretSource, key: str) -> Secret:
+        return resolve(source, key=key, reporter=self.reporter, aws=self.config.secrets)
+
+    @cached_property
+    def password(self) -> Secret:
+        return self.read_secret(self.config.zone.credentials.password, "zone.credentials.password")
+
+    def session(self) -> Secret:
+        return session_of(self.config.zone.credentials.user, self.password)
+
+    def endpoint(self, address: str) -> str:
+        return f"http://{address}:{self.config.zone.port}/RPC2"
+
+    @property
+    def vip_endpoint(self) -> str:
+        return self.endpoint(self.config.zone.vips[0].address)
+
+    # State
+
+    @cached_property
+    def store(self) -> Store:
+        return self._open_store(self.config.state)
+
+    @cached_property
+    def catalogue(self) -> Catalogue:
+        """A clone uses the images of its zone."""
+        clone = self.config.clone
+        return Catalogue(self.store if clone is None else self._open_store(clone.images))
+
+    def _open_store(self, location: str) -> Store:
+        if "://" not in location:
+            return DirectoryStore(Path(location))
+        from onebaton.state.s3 import S3Store
+
+        return S3Store(location, self.config.s3)
+
+    @cached_property
+    def notes(self) -> Notes:
+        return open_notes(self.store, DirectoryStore(self.config.local_directory))
+
+    def hold_lock(self, command: str) -> contextlib.AbstractContextManager[Lock]:
+        """Lock the zone; other runs are shown ``command``, the words without options."""
+        line = self.options.command_line(command)
+        return held(self.store, self.clock, self.reporter, line, break_lock=self.options.break_lock)
+
+    @property
+    def backup_settings(self) -> BackupConfig:
+        if self.config.backup is None:
+            raise RefusedError(
+                "no repository for backups is configured",
+                resolution=f"Add the section `backup` to {self.options.config} (docs/backups.md).",
+            )
+        return self.config.backup
+
+    @cached_property
+    def backups(self) -> Restic:
+        settings = self.backup_settings
+        return Restic(
+            locate(settings.repository, self.options.config.absolute().parent, self.reporter),
+            self.read_secret(settings.password, "backup.password"),
+            zone=self.config.zone.name,
+            cache=self.config.local_directory / "restic",
+            reporter=self.reporter,
+        )
+
+    # The zone
+
+    @cached_property
+    def api(self) -> ZoneApi:
+        return self.open_api(5.0)
+
+    def open_api(self, timeout_s: float, *, connect_timeout_s: float = 2.0) -> OneZone:
+        return OneZone(
+            self.session(),
+            zone_id=self.config.zone.id,
+            timeout_s=timeout_s,
+            connect_timeout_s=min(connect_timeout_s, timeout_s),
+        )
+
+    @contextlib.contextmanager
+    def open_probe(self, *, start: bool = True) -> Iterator[ServerProbe | None]:
+        """Probe the zone while the block runs; at its end the probe's document is removed."""
+        settings = self.config.rollout.probe
+        if start and not settings.enabled:
+            yield None
+            return
+        probe = Probe(
+            # While no machine holds the virtual IP, connections hang instead of being refused.
+            self.open_api(settings.timeout_s, connect_timeout_s=0.5),
+            self.clock,
+            vip_endpoint=self.vip_endpoint,
+            rate_hz=settings.rate_hz,
+            member_write_rate_hz=settings.member_write_rate_hz,
+            timeout_s=settings.timeout_s,
+        )
+        if start:
+            probe.start()
+        try:
+            yield ServerProbe(probe)
+        finally:
+            if (problem := probe.stop().problem) is not None:
+                self.reporter.warn(problem)
+
+    @cached_property
+    def cloud(self) -> "Cloud":
+        from onebaton.cloud import compare, probe
+
+        return compare.SshCloud(
+            probe.Probe(self.ssh, self.config), self.open_api(60.0), self.options.accepted
+        )
+
+    @cached_property
+    def hypervisors(self) -> Hypervisors:
+        return SshHypervisors(self.ssh, self.config.database.name, self.config.zone.port)
+
+    # Machines
+
+    @cached_property
+    def platform(self) -> Platform:
+        return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh)
+
+    @cached_property
+    def ssh(self) -> Ssh:
+        known_hosts = self.config.local_directory / "known_hosts"
+        ssh = Ssh(self.config.ssh, known_hosts=known_hosts, host_key=self.platform.host_key)
+        return self.enter_context(ssh)
+
+    @cached_property
+    def frontends(self) -> SshFrontEnds:
+        source = self.config.database.password
+        return SshFrontEnds(
+            self.ssh,
+            self.config,
+            password=self.read_secret(source, "database.password") if source is not None else None,
+            seeding=self._choose_seeding(),
+            reporter=self.reporter,
+            clock=self.clock,
+        )
+
+    def _choose_seeding(self) -> Seeding:
+        if self.config.seed.via != "s3":
+            return SeedByPipes(self.ssh, self.reporter)
+        from onebaton.state.aws_session import S3Service
+
+        passage = S3Passage(S3Service(self.config.seed_place, self.config.s3))
+        return SeedInParts(self.ssh, self.reporter, passage)
+
+    @cached_property
+    def examiner(self) -> Examiner:
+        return Examiner(self.ssh, self.config, self.clock)
+
+    def take_inventory(self, hosts: Sequence[SshTarget]) -> "Inventory":
+        from onebaton.adoption.inventory import take
+
+        return take(self.ssh, hosts)
+
+    @cached_property
+    def _new_nodes(self) -> NewNodes:
+        return NewNodes(
+            self.ssh,
+            database=self.config.database,
+            vips=" ".join(vip.address for vip in self.config.zone.vips),
+            port=self.config.zone.port,
+            ssh_port=self.config.ssh.port,
+        )
+
+    @cached_property
+    def migrations(self) -> Migrations:
+        return Migrations(self._new_nodes)
+
+    @cached_property
+    def standby(self) -> StandBy:
+        accepted, record = {*self.options.accepted}, self.notes.cutover.load()
+        if record is not None and record.phase is CutoverPhase.CUTTING:
+            # An interrupted cut-over resumes with the losses that were accepted for it.
+            accepted.update(record.accepted)
+        warn = self.reporter.warn
+        return SshStandBy(self._new_nodes, session=self.session, warn=warn, accepted=accepted)
+
+    # The operator's own systems
+
+    def run_hook(
+        self, command: Sequence[str], variables: Mapping[str, str], timeout_s: float, what: str
+    ) -> int:
+        return run_program(self.reporter, command, variables, timeout_s, what)
+
+    @contextlib.contextmanager
+    def open_webhook(self) -> Iterator[Notify]:
+        """A rollout does not fail because its notices cannot be sent."""
+        settings, url = self.config.notify, None
+        if settings.url is not None:
+            try:
+                url = self.read_secret(settings.url, "notify.url")
+            except OnebatonError as error:
+                self.reporter.warn(f"no notices of this run are sent: {error.message}")
+        if url is None:
+            yield lambda _notice: None
+            return
+        with Webhook(
+            url,
+            self.reporter,
+            events=settings.events,
+            timeout_s=settings.timeout_s,
+            attempts=settings.attempts,
+        ) as webhook:
+            yield webhook.tell

@@ -1,0 +1,55 @@
+"""Keeps the probe on the servers that are expected to answer during a run."""
+
+from collections.abc import Sequence
+
+from onebaton.model import Health, World
+from onebaton.rollout.steps.hand_over import HandOver
+from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
+from onebaton.rollout.steps.step import Step
+from onebaton.views import GapRow
+from onebaton.zone.probe import Probe
+
+#: A silence this long is reported even for a server that got no request, in seconds.
+UNANSWERED_S = 1.0
+
+
+class ServerProbe:
+    """Probes the virtual IP, and the servers that are expected to answer."""
+
+    def __init__(self, probe: Probe) -> None:
+        self._probe = probe
+        self._swapped: set[str] = set()
+
+    def seen(self, world: World) -> None:
+        """Probe all members, even those that are down, except one that is being swapped."""
+        healthy = {m.server.name for m in world.members if m.health is Health.HEALTHY}
+        self._swapped -= healthy
+        servers = (m.server for m in world.members if m.server.name not in self._swapped)
+        self._probe.follow({server.name: server.endpoint for server in servers})
+
+    def before(self, step: Step) -> None:
+        """Choose the probe's rate, and stop probing a server that this step stops on purpose."""
+
+        self._probe.expects_downtime = (
+            isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
+        )
+        match step:
+            case (
+                Retire(server=server)
+                | Fence(server=server)
+                | Park(server=server)
+                | HandOver(from_server=server)
+            ):
+                self._probe.remove(server.name)
+            case Swap(server=server):
+                self._swapped.add(server.name)
+                self._probe.remove(server.name)
+            case _ if step.restarts_zone:
+                # All servers are stopped; only the virtual IP is probed on.
+                self._probe.follow({})
+
+    def gaps(self) -> Sequence[GapRow]:
+        """End the probe, and return the longest gaps that it saw."""
+        # A server that the first step stopped may have got no request: that is no gap.
+        rows = self._probe.stop().gaps
+        return [row for row in rows if row.requests or row.longest_s >= UNANSWERED_S]

@@ -1,0 +1,39 @@
+"""What an operator can do, one recipe each.
+
+A module is imported when it is first used, so that help and usage errors do not wait for it.
+"""
+
+import importlib
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from onebaton.usecases import (
+        abort,
+        adopt,
+        backup,
+        bake,
+        bootstrap,
+        clones,
+        configuration,
+        destroy,
+        doctor,
+        drift,
+        drill,
+        images,
+        logs,
+        park,
+        plan,
+        rehearse,
+        replace,
+        reports,
+        restore,
+        rollback,
+        rollout,
+        status,
+        support,
+        verify,
+    )
+else:
+
+    def __getattr__(name: str) -> object:
+        return importlib.import_module(f"{__name__}.{name}")

@@ -1,0 +1,75 @@
+"""``abort``: returns from an unfinished rollout to the old generation."""
+
+from dataclasses import replace
+from functools import partial
+
+from onebaton.context import Context
+from onebaton.errors import RefusedError
+from onebaton.model import World
+from onebaton.report.status import describe_abort
+from onebaton.rollout import repair
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.progress import goal_of, half_done, kept_generation
+from onebaton.rollout.situation import DesiredState
+from onebaton.usecases.change import begin_change, warn_of_operations
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import Target, find_present_image
+from onebaton.views import ReportView
+
+
+def abort_rollout(context: Context) -> ReportView:
+    _confirm(context)
+    with begin_change(context, "abort") as change:
+        world, zone = observe(context), context.config.zone.name
+        begun = find_begun(context, world)
+        if begun is None:
+            pending = context.notes.read_pending().half_done(world)
+            others = [*filter(None, (pending, *kept_generation(world.last_cutover)))]
+            return change.report(f"zone {zone}: no rollout is unfinished", nothing=others)
+        change.carry_out(world, partial(plan_abort, context, begun))
+        context.notes.forget_rollout()
+        title = f"zone {zone}: the rollout to {begun.image.version} is aborted"
+        notes = change.introduce_nodes() if begun.strategy == "swap" else ()
+        return change.report(title, notes=notes, nothing=("no node of it is left",))
+
+
+def _confirm(context: Context) -> None:
+    context.platform.check()
+    world = observe(context)
+    if (begun := find_begun(context, world)) is not None:
+        plan = plan_abort(context, begun, world)
+        warn_of_operations(context, world, plan)
+        if question := describe_abort(plan):
+            context.confirm(question, "")
+
+
+def find_begun(context: Context, world: World) -> DesiredState | None:
+    """What the unfinished rollout was to reach; ``None`` if there is none.
+
+    Its image need not be in the catalogue any more: nodes are known by its digest.
+    """
+    record, desired = context.notes.rollout.load(), Target(context).desired_or_unbaked
+    if record is None:
+        # If the state was lost, so was the note, and with it whether the strategy was a swap.
+        desired = replace(desired, strategy="surge")
+        is_begun = half_done(goal_of(desired, 0.0), world) and not context.notes.replacement.load()
+        return desired if is_begun else None
+    image = context.catalogue.by_digest(record.digest) or replace(
+        desired.image, name=record.image, digest=record.digest, version=record.version
+    )
+    return replace(desired, image=image, strategy=record.strategy)
+
+
+def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
+    """The remaining steps; RefusedError if there is no safe way back, or no old image."""
+    if begun.strategy != "swap":
+        return repair.plan_abort(begun, world)
+    digest = repair.former_digest(begun, world)
+    image = find_present_image(context, digest)
+    if image is None:
+        raise RefusedError(
+            "the image that the swap began with no longer exists",
+            details=[digest],
+            resolution="Resume the rollout instead: `onebaton rollout`.",
+        )
+    return repair.plan_swap_back(replace(begun, image=image, given_up=begun.image.digest), world)

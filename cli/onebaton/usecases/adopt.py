@@ -1,0 +1,53 @@
+"""``adopt`` and ``inventory``: describe an existing zone in ``cluster.yaml``."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from onebaton.adoption.adopt import adopt_zone
+from onebaton.adoption.survey import Access, endpoint_of
+from onebaton.adoption.update import Update, update_section
+from onebaton.context import Context
+from onebaton.errors import UsageError
+from onebaton.options import DEFAULT_CONFIG
+from onebaton.report.console import open_reporter
+from onebaton.usecases.observation import observe
+
+__all__ = ["Access"]
+
+
+def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> Iterator[str]:
+    """Write the files; yields the summary."""
+    if out.exists() and not force:
+        raise UsageError(f"{out} exists already", resolution="Name another file, or add --force.")
+    key = access.ssh_key.expanduser()
+    for option, path in (("--password-file", access.password_file), ("--ssh-key", key)):
+        if not path.is_file():
+            raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
+    access = replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
+    with open_reporter() as reporter:
+        adopted = adopt_zone(access, out, platform, reporter, force=force)
+    draft = adopted.draft
+    if adopted.module is not None:
+        yield f"wrote {adopted.module}: put your machine into it"
+    yield f"wrote {out}: {draft.title}"
+    if adopted.baked:
+        yield f"copied {len(adopted.baked)} files to bake into {adopted.directory}: review them"
+    if guesses := draft.text.count("GUESS:"):
+        yield f"{guesses} of its settings are guesses: read the comments above them (GUESS:)"
+    if decisions := sum(bool(proposal.question) for proposal in draft.proposals):
+        total = len(draft.proposals)
+        yield f"{decisions} of {total} entries of its inventory need your decision (DECIDE:)"
+    yield from (f"not taken over: {loss}" for loss in draft.losses)
+    yield "then, in this order:"
+    named = "" if out == DEFAULT_CONFIG else f" --config {out}"
+    yield from (f"  onebaton {word}{named}" for word in ("config check", "doctor", "bake", "plan"))
+
+
+def propose_inventory(context: Context, *, fetch: bool) -> Update:
+    hosts = [m.host for m in sorted(observe(context).members, key=lambda m: not m.is_leader)]
+    directory = context.options.config.absolute().parent
+    update = update_section(context.ssh, hosts, context.config, directory, fetch=fetch)
+    for path in update.fetched:
+        context.reporter.note(f"copied {path}")
+    return update

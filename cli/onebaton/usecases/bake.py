@@ -1,0 +1,55 @@
+"""``bake`` and ``rebake``: build an image of a front-end."""
+
+from pathlib import Path
+
+from onebaton.config.starter import write_new
+from onebaton.context import Context
+from onebaton.image.bake import PackerBuilder, bake_image
+from onebaton.image.catalogue import PackageRow, changed_packages, list_packages
+from onebaton.model import Image
+from onebaton.platform.factory import make_build
+from onebaton.usecases.change import require_no_clone
+from onebaton.usecases.target import Target
+
+
+def bake(context: Context, *, force: bool) -> Image:
+    config, reporter, login = (
+        context.config,
+        context.reporter,
+        context.config.image.repository.login,
+    )
+    with context.hold_lock("bake"):
+        require_no_clone(context, "images")
+        packer = PackerBuilder(
+            config.image,
+            make_build(config, reporter, context.clock),
+            config.local_directory / "bake",
+            reporter,
+            context.clock,
+            fates=config.fates,
+            login=context.read_secret(login, "image.repository.login") if login else None,
+        )
+        return bake_image(packer, context.platform, context.catalogue, reporter, force=force)
+
+
+def rebake(context: Context, out: Path | None) -> tuple[Image, tuple[PackageRow, ...]]:
+    """Bake again; returns the image that the nodes run, and the packages that differ from it."""
+    catalogue, target = context.catalogue, Target(context)
+    own = [image for image in reversed(catalogue.list()) if image.platform == context.platform.kind]
+    of_release = [image for image in own if image.version == context.config.image.version]
+    digests = {node.spec.image_digest for node in context.platform.nodes()}
+    # After a cut-over, the nodes of the previous release exist until it is final.
+    running = next((i for i in (*of_release, *own) if i.digest in digests), None) or target.image
+    newest = next((image for image in of_release if image.digest not in target.revoked), running)
+    baked = bake(context, force=True)
+    with context.hold_lock("rebake"):
+        before, now = catalogue.packages(running), catalogue.packages(baked)
+        if now == catalogue.packages(newest):
+            context.platform.remove_image(baked)
+            catalogue.remove(baked.name)
+    if not before:
+        context.reporter.note(f"{running.short} has no list of its packages: all are shown")
+    rows = changed_packages(before, now)
+    if rows and out is not None:
+        write_new(out, list_packages(now), force=True)
+    return running, rows

@@ -1,0 +1,30 @@
+"""``bootstrap``: creates a new zone."""
+
+from onebaton.backup.restore import restore_note
+from onebaton.context import Context
+from onebaton.errors import RefusedError
+from onebaton.rollout.bootstrap import plan_bootstrap
+from onebaton.usecases.change import Change, begin_change
+from onebaton.usecases.observation import observe_zone_or_nodes
+from onebaton.views import ReportView
+
+
+def bootstrap(context: Context) -> ReportView:
+    with begin_change(context, "bootstrap") as change:
+        restore = restore_note(context.store).load()
+        if restore is not None and restore.is_loading(context.platform.nodes()):
+            raise RefusedError(
+                f"these machines are for an unfinished restore of the backup {restore.backup}",
+                resolution="Resume it: onebaton restore; or abort it: onebaton destroy",
+            )
+        complete_zone(change)
+        version = change.target.image.version
+        return change.report(f"zone {context.config.zone.name} bootstrapped on {version}")
+
+
+def complete_zone(change: Change) -> None:
+    """Take the steps to a complete zone; on an existing database, if there is one."""
+    change.take_steps(
+        lambda world: plan_bootstrap(change.target.desired, world), observer=observe_zone_or_nodes
+    )
+    restore_note(change.context.store).forget()

@@ -1,0 +1,280 @@
+"""What all changes have in common: check the platform, lock, take steps, verify, report."""
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cached_property, partial
+from typing import Literal, Protocol
+
+from onebaton.cloud.baseline import baselines
+from onebaton.cloud.checks import CloudError
+from onebaton.cloud.guard import CloudGuard
+from onebaton.context import Context
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.model import World
+from onebaton.report import kept
+from onebaton.rollout.boundaries import StageBoundaries, operations
+from onebaton.rollout.drivers import report_outdated, update_drivers
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.probing import ServerProbe
+from onebaton.rollout.runner import Clearance, Outcome, Runner, RunRecorder, stop_on_signals
+from onebaton.rollout.steps.hand_over import HandOver
+from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.state.journal import Journal
+from onebaton.state.lock import Lock
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import Target
+from onebaton.views import GapRow, ReportView
+
+
+class Listener(Protocol):
+    """Follows a run."""
+
+    def seen(self, world: World) -> None:
+        """Called with each new observation, before the plan is made from it."""
+
+    def before(self, step: Step, /) -> None:
+        """Called before each step."""
+
+
+class Change:
+    """A run that holds the zone's lock.
+
+    :param command: its words without options, which resume it after an interruption.
+    """
+
+    def __init__(self, context: Context, lock: Lock, command: str) -> None:
+        self.context, self.lock, self._command = context, lock, command
+        self.target = Target(context)
+        self.run = name_run(context, command.split(maxsplit=1)[0])
+        self._probe: ServerProbe | None = None
+
+    @cached_property
+    def recorder(self) -> RunRecorder:
+        return RunRecorder(self.run, self.context.clock)
+
+    @cached_property
+    def cloud(self) -> CloudGuard | None:
+        return guard_cloud(self.context, self._command)
+
+    def carry_out(self, world: World, decide: Callable[[World], Plan]) -> bool:
+        """Take the steps while the servers are probed; returns whether there were any.
+
+        The first plan comes before the probe writes to the zone, as it may be refused, or empty.
+        """
+        if not decide(world).steps:
+            return False
+        self.take_steps(decide, probed="servers")
+        return True
+
+    def take_steps(
+        self,
+        decide: Callable[[World], Plan],
+        *,
+        observer: Callable[[Context], World] = observe,
+        probed: Literal["nothing", "vip", "servers"] = "nothing",
+        ctx: StepContext | None = None,
+        listeners: Sequence[Listener] = (),
+        staged: Callable[[threading.Event], StageBoundaries] | None = None,
+    ) -> None:
+        """Take steps until the plan is empty, or the run is to stop after a stage.
+
+        A report is kept even if the run fails or is interrupted.
+
+        :param probed: ``servers`` includes the virtual IP.
+        :param staged: builds what happens between stages, from the request to stop.
+        """
+        context, recorder, times = self.context, self.recorder, {}
+        ctx = ctx or make_step_context(context)
+        resume = context.options.command_line(self._command)
+        with contextlib.suppress(OnebatonError):
+            times = kept.step_times(context.store)
+
+        def before(step: Step) -> None:
+            self.lock.require()
+            for listener in listeners:
+                listener.before(step)
+
+        def seen(world: World) -> None:
+            recorder.seen(world)
+            for listener in listeners:
+                listener.seen(world)
+
+        def decide_and_estimate(world: World) -> Plan:
+            plan = decide(world)
+            kinds = [step.id.partition(":")[0] for step in plan.steps]
+            is_known = bool(kinds) and times.keys() >= {*kinds}
+            context.reporter.expect(sum(times[kind] for kind in kinds) if is_known else None)
+            return plan
+
+        def observe_in_step() -> World:
+            world = ctx.observe()
+            recorder.seen(world)
+            return world
+
+        probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
+        with probing as self._probe:
+            if self._probe is not None and probed == "servers":
+                listeners = (self._probe, *listeners)
+            with self._reporting_failure(resume), stop_on_signals(context.reporter) as stop:
+                reached = staged(stop).reached if staged else lambda _world, _plan: Clearance.GO
+                Runner(
+                    ctx=replace(ctx, observe=observe_in_step, require_lock=self.lock.require),
+                    reporter=context.reporter,
+                    observe=partial(observer, context),
+                    decide=decide_and_estimate,
+                    journal=Journal(context.store, context.clock, self.run),
+                    stop=stop,
+                    resume_command=resume,
+                    recorder=recorder,
+                ).run(seen=seen, before=before, reached=reached)
+
+    def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
+        """Update the hypervisors' drivers if that is configured; otherwise explain how to.
+
+        :param every: see :func:`~onebaton.rollout.drivers.report_outdated`.
+        """
+        context = self.context
+        if context.config.clone is not None:
+            # The hosts in its database are those of the zone that it copies.
+            return "done", ()
+        ctx, settings = make_step_context(context), context.config.rollout.hypervisors
+        if not settings.sync:
+            return "done", report_outdated(ctx, context.hypervisors, every=every)
+        return update_drivers(ctx, context.hypervisors, settings, self.recorder, every=every)
+
+    def verify_cloud(
+        self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()
+    ) -> tuple[str, ...]:
+        """Verify the cloud, if that is due or ``strict``; returns the warnings of all checks.
+
+        :param retry: the command that repeats the checks, if it is not this one.
+        :param notes: for the report of a failure.
+        :raises CloudError: if the cloud does not work.
+        """
+        if self.cloud is None:
+            return ()
+        world = observe(self.context)
+        self.cloud.again = self.context.options.command_line(retry or self._command)
+        if strict or self.cloud.is_due(world):
+            with self._reporting_failure(self.cloud.again, notes):
+                self.cloud.verify(world, self.recorder, strict=strict)
+        return tuple(self.cloud.warnings)
+
+    def introduce_nodes(self) -> tuple[str, ...]:
+        """After a repair, give new machines' host keys to the hypervisors; returns warnings.
+
+        The repair is complete, so nothing here fails it.
+        """
+        if self.cloud is None:
+            return ()
+        try:
+            self.cloud.warn_of_differences(observe(self.context))
+        except OnebatonError as error:
+            return (f"the cloud was not checked ({error.message}): run `onebaton verify`",)
+        return tuple(self.cloud.warnings)
+
+    def report(
+        self, title: str, *, notes: Sequence[str] = (), nothing: Sequence[str] = ()
+    ) -> ReportView:
+        """The run's report; it is kept with the state if anything was done.
+
+        :param nothing: the notes of a run that had nothing to do.
+        """
+        if not self.recorder.is_worth_keeping:
+            return ReportView(title, (), self._gaps(), ("nothing to do", *nothing), self.run)
+        return self._keep(self.recorder.view(title, self._gaps(), notes))
+
+    @contextlib.contextmanager
+    def _reporting_failure(self, resume: str, notes: Sequence[str] = ()) -> Iterator[None]:
+        reporter, recorder = self.context.reporter, self.recorder
+        try:
+            yield
+        except (OnebatonError, KeyboardInterrupt) as error:
+            recorder.record_failure(error, resume)
+            ended = f"{self._command.split(maxsplit=1)[0]} {recorder.ending}"
+            what = error.message if isinstance(error, CloudError) else ended
+            view = recorder.view(
+                f"zone {self.context.config.zone.name}: {what}", self._gaps(), notes
+            )
+            try:
+                for note in self._keep(view).notes:
+                    reporter.note(note)
+            except OnebatonError as problem:
+                # Only a warning: the error that ended the run must reach the operator.
+                reporter.warn(f"no report was kept: {problem.message}")
+            raise
+
+    def _gaps(self) -> tuple[GapRow, ...]:
+        return tuple(self._probe.gaps()) if self._probe is not None else ()
+
+    def _keep(self, view: ReportView) -> ReportView:
+        """Save the report in all formats, with its location as the last note."""
+        location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
+        note = f"kept as {location}, and as .md and .json beside it"
+        view = replace(view, notes=(*view.notes, note))
+        kept.keep(self.context.store, view)
+        return view
+
+
+@contextlib.contextmanager
+def begin_change(context: Context, command: str) -> Iterator[Change]:
+    """Check that the platform works, and lock the zone."""
+    context.platform.check()
+    with context.hold_lock(command) as lock:
+        yield Change(context, lock, command)
+
+
+def make_step_context(context: Context) -> StepContext:
+    config = context.config
+    return StepContext(
+        api=context.api,
+        frontends=context.frontends,
+        platform=context.platform,
+        clock=context.clock,
+        reporter=context.reporter,
+        observe=partial(observe, context),
+        vips=config.zone.vips,
+        port=config.zone.port,
+        credentials=lambda: (config.zone.credentials.user, context.password),
+        oned=config.oned,
+        steered_timeout_ms=config.rollout.steered_election_timeout_ms,
+        timeouts=config.rollout.timeouts,
+        gates=config.rollout.gates,
+        standby=context.standby,
+        cutover_note=context.notes.cutover,
+        database=config.database.name,
+        accepted=frozenset(context.options.accepted),
+        max_outage_s=config.rollout.max_outage_s,
+    )
+
+
+def guard_cloud(context: Context, command: str) -> CloudGuard | None:
+    """The checks of the cloud; ``None`` for a clone, which must not reach the hypervisors."""
+    if context.config.clone is not None:
+        return None
+    retry = context.options.command_line(command)
+    return CloudGuard(context.cloud, make_step_context(context), baselines(context.store), retry)
+
+
+def name_run(context: Context, command: str) -> str:
+    """The name of a run's journal and report; it sorts by time."""
+    return f"{datetime.fromtimestamp(context.clock.now(), UTC):%Y%m%dT%H%M%S}-{command}"
+
+
+def warn_of_operations(context: Context, world: World, plan: Plan) -> None:
+    """Warn if the plan has a hand-over, which aborts OpenNebula's running operations."""
+    hands_over = any(isinstance(step, HandOver) for step in plan.steps)
+    if hands_over and (running := operations(context.api, world)):
+        context.reporter.warn(f"the leader change aborts running operations: {running}")
+
+
+def require_no_clone(context: Context, what: str) -> None:
+    """Refuse a clone: ``what`` (a plural) belong to the zone that it copies."""
+    if (clone := context.config.clone) is not None:
+        raise RefusedError(
+            f"{context.config.zone.name} is a clone, and {what} are {clone.of}'s",
+            resolution=f"Use the cluster.yaml of {clone.of} (--config).",
+        )

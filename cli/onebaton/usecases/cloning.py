@@ -1,0 +1,283 @@
+"""Builds a clone in phases, each of which can be resumed: copy, scrub, prove, start."""
+
+import contextlib
+import secrets
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Network
+from pathlib import Path
+
+from onebaton.backup.restore import StoredDatabase
+from onebaton.clone import clone as clones
+from onebaton.clone import scrub
+from onebaton.clone.clone import Clone, CloneBuilder
+from onebaton.clone.isolation import CloneNodes
+from onebaton.config.schema import ClonesConfig
+from onebaton.config.types import Name, duration_s, find_problem
+from onebaton.config.yaml_file import written
+from onebaton.context import Context
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
+from onebaton.model import ClonePhase, SshTarget, World
+from onebaton.node.seed_pipes import Dump, DumpFile
+from onebaton.report.status import CloneView, clone_row
+from onebaton.rollout.situation import choose_source
+from onebaton.rollout.steps.step import Stopwatch
+from onebaton.usecases.backup import choose_backup
+from onebaton.usecases.bootstrap import complete_zone
+from onebaton.usecases.change import begin_change, make_step_context, require_no_clone
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import Target
+
+PASSWORD_BYTES = 24
+#: ``onebaton clone NAME`` could not create a clone with the name of a subcommand.
+RESERVED = ("create", "refresh", "list", "check", "destroy")
+
+
+@dataclass(frozen=True, slots=True)
+class CloneRequest:
+    """``None`` means as configured, or as it was.
+
+    :param examine: is given the clone, its builder and production, before the copy is scrubbed.
+    """
+
+    name: str
+    size: int | None = None
+    ttl: str | None = None
+    dump: str | None = None
+    examine: Callable[[Context, CloneBuilder, World | None], None] | None = None
+
+    def __post_init__(self) -> None:
+        if (problem := find_problem(self.name, Name)) is not None:
+            raise UsageError(f"NAME: {problem}", resolution="Give another name.")
+        if self.name in RESERVED:
+            raise UsageError(
+                f"no clone can be called {self.name}: that is a command",
+                resolution="Give another name.",
+            )
+        if self.size not in (None, 1, 3, 5, 7, 9):
+            raise UsageError(
+                "--size: a zone has 1, 3, 5, 7 or 9 servers", resolution="Use e.g. --size 3."
+            )
+        try:
+            duration_s(self.ttl or "1d")
+        except ValueError as error:
+            raise UsageError(f"--ttl: {error}", resolution="Use e.g. --ttl 12h.") from None
+
+
+def build_clone(context: Context, request: CloneRequest, clone: Clone | None) -> CloneView:
+    """Build a clone of the context's zone, or resume at the phase of its note."""
+    require_no_clone(context, "clones")
+    if (settings := context.config.clones) is None:
+        raise RefusedError(
+            "no subnets are configured for clones",
+            resolution=f"Give clones.subnets in {context.options.config} a subnet that is "
+            "isolated from production's.",
+        )
+    context.platform.check()
+    if clone is not None:
+        size, ttl = request.size or clone.size, request.ttl or clone.ttl
+        request = replace(request, size=size, ttl=ttl, dump=request.dump or clone.dump)
+    world = try_observe(context, required=request.dump is None)
+    note, command = clones.noted(context.store, request.name), f"clone create {request.name}"
+    if clone is None or clone.phase is ClonePhase.MAKING:
+        clone = _plan_clone(context, settings, request, clone, world)
+        write_config(context, clone)
+        password = locate(context, clone.name) / clones.PASSWORD_FILE
+        password.touch(mode=0o600)
+        password.write_text(f"{secrets.token_urlsafe(PASSWORD_BYTES)}\n")
+        note.save(clone)
+    with context.derive(clone=request.name, version=None) as copy:
+        with begin_change(copy, command):
+            builder = make_builder(context, copy, world)
+            clone, changed = _fill_and_prove(context, copy, builder, clone, world, request=request)
+        with begin_change(copy, command) as change:
+            complete_zone(change)
+        clone = replace(clone, phase=ClonePhase.READY)
+        note.save(clone)
+        builder.watch.since(builder.began, "in total")
+        return replace(describe(copy, clone, builder), changed=changed)
+
+
+def _plan_clone(
+    context: Context,
+    settings: ClonesConfig,
+    request: CloneRequest,
+    known: Clone | None,
+    world: World | None,
+) -> Clone:
+    """The note of a new clone; RefusedError if its name, the subnets or a federation forbid it."""
+    config, name = context.config, request.name
+    leader = _require_answer(world, config.zone.name).leader if request.dump is None else None
+    mode = world.settings.federation_mode if world is not None and world.settings else ""
+    if mode.upper() not in ("", "STANDALONE"):
+        raise RefusedError(
+            f"the zone is part of a federation ({mode})",
+            resolution="Such a zone cannot be cloned. Nothing was created.",
+        )
+    taken = {c.subnet: c.name for c in clones.clones_in(context.store) if c.name != name}
+    subnet = known.subnet if known else str(clones.free_subnet(settings.subnets, taken))
+    size, ttl, now = request.size or settings.size, request.ttl or settings.ttl, context.clock.now()
+    clones.choose_addresses(IPv4Network(subnet), size, taken=clones.TAKEN[config.platform.kind])
+    return Clone(
+        name=name,
+        zone=clones.zone_name(config.zone.name, name),
+        of=config.zone.name,
+        subnet=subnet,
+        size=size,
+        version=context.options.version or (leader and leader.version) or config.image.version,
+        made_at=now,
+        expires_at=now + duration_s(ttl),
+        ttl=ttl,
+        dump=_make_absolute(request.dump),
+    )
+
+
+def _is_backup(dump: str) -> bool:
+    """Whether ``--from`` names a backup: ``backup`` for the newest, or ``backup:NAME``."""
+    return dump.partition(":")[0] == "backup"
+
+
+def _make_absolute(dump: str | None) -> str | None:
+    if dump is None or "://" in dump or _is_backup(dump):
+        return dump
+    if not Path(dump).is_file():
+        raise UsageError(f"--from: there is no file {dump}", resolution="Name another one.")
+    return str(Path(dump).absolute())
+
+
+def _fill_and_prove(
+    context: Context,
+    copy: Context,
+    builder: CloneBuilder,
+    clone: Clone,
+    world: World | None,
+    *,
+    request: CloneRequest,
+) -> tuple[Clone, tuple[tuple[str, int], ...]]:
+    """Copy the database, scrub it, and prove that the clone is isolated, before its first start.
+
+    :returns: the clone's present note, and the number of changed rows by table.
+    """
+    note = clones.noted(context.store, clone.name)
+    path = copy.config.local_directory / clones.PRODUCTION_FILE
+    changed: tuple[tuple[str, int], ...] = ()
+    if clone.phase is ClonePhase.MAKING or not builder.exists():
+        builder.provision()
+        with _open_source(context, clone, world) as source:
+            made_at = context.clock.now()
+            production = builder.copy(source)
+            if request.examine is not None:
+                request.examine(copy, builder, world)
+        clones.remember(production, path)
+        changed = tuple(builder.change().items())
+        clone = replace(
+            clone,
+            phase=ClonePhase.CHANGED,
+            source=clones.describe_source(source),
+            made_at=made_at,
+            expires_at=made_at + duration_s(clone.ttl),
+        )
+        note.save(clone)
+        context.reporter.note("the copy is scrubbed; its isolation is checked before its start")
+    if clone.phase is ClonePhase.CHANGED:
+        builder.prove(clones.remembered(path))
+        clone = replace(clone, phase=ClonePhase.PROVED)
+        note.save(clone)
+    return clone, changed
+
+
+@contextlib.contextmanager
+def _open_source(context: Context, clone: Clone, world: World | None) -> Iterator[SshTarget | Dump]:
+    """Where the copy comes from. A dump that was fetched is removed after the block."""
+    if clone.dump is None:
+        yield choose_source(_require_answer(world, clone.of)).host
+    elif _is_backup(clone.dump):
+        backup = choose_backup(context, clone.dump.partition(":")[2] or None)
+        yield StoredDatabase(context.backups, backup, context.reporter.warn)
+    elif "://" not in clone.dump:
+        yield DumpFile(Path(clone.dump))
+    else:
+        from onebaton.state.s3 import fetch
+
+        config = context.config
+        fetched = locate(context, clone.name) / f"fetched-{clone.dump.rpartition('/')[2]}"
+        try:
+            context.reporter.progress(f"fetching {clone.dump}")
+            fetch(clone.dump, config.s3, fetched, timeout_s=config.rollout.timeouts.seed_s)
+            yield DumpFile(fetched)
+        finally:
+            fetched.unlink(missing_ok=True)
+
+
+def _require_answer(world: World | None, zone: str) -> World:
+    if world is None:
+        raise UnavailableError(
+            f"no server of the zone {zone} answers",
+            resolution="A clone is made from a running zone, or from a dump (--from).",
+        )
+    return world
+
+
+def try_observe(context: Context, *, required: bool) -> World | None:
+    """Production, if it answers. Unless it is required, even its password may be missing."""
+    with contextlib.suppress(UnavailableError if required else OnebatonError):
+        return observe(context)
+    return None
+
+
+def make_builder(context: Context, copy: Context, world: World | None) -> CloneBuilder:
+    config, settings = context.config, context.config.clones
+    ctx, desired = make_step_context(copy), Target(copy).desired
+    addresses = {vip.address for vip in config.zone.vips}
+    addresses |= {str(address) for _, group in config.network.generations for address in group}
+    addresses |= {server.address for server in (world.zone.servers if world else ())}
+    return CloneBuilder(
+        ctx=ctx,
+        nodes=CloneNodes(
+            copy.ssh,
+            production=context.ssh,
+            database=copy.config.database.name,
+            pace_mib_s=settings.copy_mib_s if settings is not None else None,
+            reporter=copy.reporter,
+        ),
+        desired=desired,
+        identity=clones.identity_of(
+            desired,
+            zone_id=copy.config.zone.id,
+            endpoint=copy.vip_endpoint,
+            user=copy.config.zone.credentials.user,
+            password=copy.password,
+        ),
+        rules=scrub.read(settings.scrub) if settings and settings.scrub else (),
+        front_ends=tuple(sorted(addresses)),
+        ssh_port=config.ssh.port,
+        watch=Stopwatch(ctx),
+        began=copy.clock.monotonic(),
+        again=context.options.command_line(f"clone create {copy.options.clone}"),
+    )
+
+
+def locate(context: Context, name: str) -> Path:
+    """The clone's directory on this machine."""
+    return context.config.local_directory / "clones" / name
+
+
+def write_config(context: Context, clone: Clone) -> None:
+    directory = locate(context, clone.name)
+    directory.mkdir(parents=True, exist_ok=True)
+    directory.chmod(0o700)
+    head = f"Written by `onebaton clone`: {clone.name}, a copy of {clone.of}."
+    text = written(clones.derive_config(context.config, clone, directory.absolute()), head=head)
+    (directory / clones.CONFIG_FILE).write_text(text)
+
+
+def describe(copy: Context, clone: Clone, builder: CloneBuilder) -> CloneView:
+    credentials = copy.config.zone.credentials
+    return CloneView(
+        clone=clone_row(clone, copy.clock.now()),
+        endpoint=copy.vip_endpoint,
+        user=credentials.user,
+        password_file=str(credentials.password.file),
+        fence=copy.config.clone.fence if copy.config.clone is not None else "",
+        parts=tuple(builder.watch.parts),
+    )

@@ -1,0 +1,46 @@
+"""``init`` and ``config``: write and check ``cluster.yaml``. Each yields the lines to print."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from onebaton.config.load import load, schema
+from onebaton.config.schema import ModuleConfig
+from onebaton.config.starter import Choices, System, write_config, write_module, write_pipeline
+from onebaton.config.types import secrets_in
+from onebaton.context import SystemClock
+from onebaton.options import Options
+from onebaton.platform.factory import make_module_platform
+from onebaton.report.console import open_reporter
+from onebaton.state.secrets import keep_from_programs
+
+__all__ = ["Choices", "schema"]
+
+
+def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) -> Iterator[str]:
+    if pipeline is None or not path.exists():
+        if choices.platform == "module":
+            yield f"wrote {write_module(path.with_name('module'))}; put your machine into it"
+        write_config(path, choices, force=force)
+        yield f"wrote {path}; put your addresses, and the files that it names beside it"
+        yield f"then: onebaton config check --config {path}"
+    if pipeline is not None:
+        workflows = write_pipeline(pipeline, path, force=force)
+        yield from (f"wrote {file}" for file in workflows.written)
+        if not workflows.written:
+            yield "the workflows are up to date"
+        yield from ("", "What they need from you:")
+        yield from (f"{number:2}. {need}" for number, need in enumerate(workflows.needs, start=1))
+
+
+def check(options: Options, *, files: bool) -> Iterator[str]:
+    path, version, state = options.config, options.version, options.state
+    with open_reporter(plain=True) as reporter:
+        config = load(path, version=version, state=state, files=files, warn=reporter.warn)
+        yield f"ok: {path}"
+        zone = config.zone
+        yield f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}"
+        yield f"ok: OpenNebula {config.image.version} on {config.platform.kind}"
+        if isinstance(config.platform, ModuleConfig) and files:
+            keep_from_programs(*dict(secrets_in(config)).values())
+            make_module_platform(config, config.platform, reporter, SystemClock()).check_contract()
+            yield f"ok: the module {config.platform.module} keeps the contract"

@@ -1,0 +1,45 @@
+"""``destroy``: destroys all nodes, and forgets what was recorded about them."""
+
+from onebaton.backup.backup import latest
+from onebaton.backup.restore import restore_note
+from onebaton.context import Context
+from onebaton.model import CutoverPhase
+from onebaton.usecases.change import begin_change
+
+
+def destroy_zone(context: Context) -> str:
+    context.platform.check()
+    zone, notes = context.config.zone.name, context.notes
+    names = ", ".join(node.spec.name for node in context.platform.nodes())
+    if not _has_leftovers(context) and not names:
+        return "there is nothing to destroy"
+    what = f"{names} and all that is on them" if names else "what is left of it"
+    context.confirm(f"destroy zone {zone}: {what}", zone)
+    with begin_change(context, "destroy"):
+        nodes = context.platform.nodes()
+        context.platform.apply([])
+        restore_note(context.store).forget()
+        latest(context.store).forget()
+        notes.forget_rollout()
+        notes.replacement.forget()
+        _forget_cut_over(context, {node.spec.address for node in nodes})
+    return f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
+
+
+def _has_leftovers(context: Context) -> bool:
+    """An earlier run may have been killed after it destroyed the last node."""
+    notes, cutover = context.notes, context.notes.cutover.load()
+    is_cutting = cutover is not None and cutover.phase is CutoverPhase.CUTTING
+    pending = context.platform.pending([])
+    return any((pending, notes.rollout.load(), notes.replacement.load(), is_cutting))
+
+
+def _forget_cut_over(context: Context, destroyed: set[str]) -> None:
+    """Forget the last cut-over, unless old servers are left that are not nodes of the cluster."""
+    record = context.notes.cutover.load()
+    if record is None:
+        return
+    # An interrupted run may have destroyed some before.
+    ours = destroyed | {str(a) for _, group in context.config.network.generations for a in group}
+    if record.phase is CutoverPhase.FINAL or all(s.address in ours for s in record.zone.servers):
+        context.notes.cutover.forget()

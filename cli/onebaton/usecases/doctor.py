@@ -1,0 +1,73 @@
+"""``doctor``: examines the zone and its machines, also before each plan."""
+
+from dataclasses import replace
+from functools import partial
+
+from onebaton.adoption.inventory import review, review_image
+from onebaton.context import Context
+from onebaton.errors import OnebatonError
+from onebaton.health.check import DoctorInputs
+from onebaton.health.checkup import collect_checkup
+from onebaton.health.doctor import DoctorView, diagnose
+from onebaton.model import ConfigChange, Undecided, Unknown, World
+from onebaton.node.configuration import unread
+from onebaton.node.oned_conf import hook_of
+from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import Target
+
+
+def examine(context: Context, *, window_s: float) -> DoctorView:
+    context.platform.check()
+    desired, world = Target(context).desired_or_unbaked, observe(context, with_rate=True)
+    context.reporter.progress(f"watching the zone for {window_s:g} s")
+    inputs = collect_inputs(context, desired, world, window_s=window_s)
+    rows = diagnose(replace(inputs, under_way=context.notes.read_pending()))
+    is_blocked = any(row.blocks for row in rows)
+    return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)
+
+
+def collect_inputs(
+    context: Context, desired: DesiredState, world: World, *, window_s: float
+) -> DoctorInputs:
+    """Read what the doctor judges besides ``world``, over ``window_s`` seconds."""
+    config, situation = context.config, Situation(desired, world)
+    checkup = collect_checkup(
+        context.api,
+        context.examiner.examine,
+        world,
+        clock=context.clock,
+        window_s=window_s,
+        compare=partial(_find_changed_files, context, situation),
+        take_inventory=partial(find_undecided, context, desired, world),
+    )
+    hook, is_baked = hook_of(config, "leader"), bool(desired.image.digest)
+    return DoctorInputs(situation, checkup, config.zone.monitored_at, hook, is_baked)
+
+
+def find_undecided(context: Context, desired: DesiredState, world: World) -> tuple[Undecided, ...]:
+    """What the servers have and new nodes would lack, although it has no fate."""
+    config = context.config
+    if config.clone is not None:
+        return ()
+    members = sorted(world.members, key=lambda member: not member.is_leader)
+    hosts = [member.host for member in members if member.facts is not None]
+    files = context.catalogue.configuration(desired.image) if desired.image.digest else None
+    of_image = review_image(config, files, tuple(host.name for host in hosts))
+    return (*review(context.take_inventory(hosts), config), *of_image)
+
+
+def _find_changed_files(
+    context: Context, situation: Situation
+) -> tuple[ConfigChange, ...] | Unknown:
+    """What an operator changed on the machine that new nodes are seeded from."""
+    source, image = situation.source, situation.desired.image
+    if source is None or not image.digest:
+        return Unknown("there is no image yet" if source else "there is no server to examine")
+    files = context.catalogue.configuration(image)
+    if files is None:
+        return Unknown(f"{image.short} was baked by an earlier onebaton: bake again with --force")
+    try:
+        return context.frontends.changed_configuration(source.host, files)
+    except OnebatonError as error:
+        return (unread(error),)

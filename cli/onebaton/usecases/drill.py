@@ -1,0 +1,89 @@
+"""``drill``: restores the newest backup into a clone, and compares it with the zone."""
+
+import contextlib
+from functools import partial
+
+from onebaton.clone.clone import CloneBuilder, noted
+from onebaton.context import Context
+from onebaton.cutover.rehearse import unanswered
+from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.model import World
+from onebaton.node import raft_log
+from onebaton.node.mariadb import NodeDatabase
+from onebaton.rollout.situation import choose_source
+from onebaton.rollout.steps.proof import require_parity_brought
+from onebaton.templates import moment
+from onebaton.usecases.backup import choose_backup, note_backup
+from onebaton.usecases.change import make_step_context
+from onebaton.usecases.clones import CloneRequest, create_clone, remove_clone
+
+CLONE = "drill"
+
+
+def run_drill(context: Context) -> str:
+    backup, began = choose_backup(context, None), context.clock.monotonic()
+    context.reporter.note(f"restoring the backup {backup.name} into a fenced clone")
+    with context.derive(version=backup.version) as zone:
+        try:
+            _clear(zone)
+            source, compare = f"backup:{backup.name}", partial(_compare, zone)
+            create_clone(zone, CloneRequest(CLONE, 1, "1d", source, compare))
+            with zone.derive(clone=CLONE) as copy:
+                pools = _read_pools(copy)
+            _clear(zone)
+        except OnebatonError:
+            note_backup(zone, backup, drill="failed")
+            with contextlib.suppress(OnebatonError):  # the next drill destroys what is left
+                _clear(zone)
+            raise
+    result = f"passed in {context.clock.monotonic() - began:.0f} s"
+    note_backup(context, backup, drill=result)
+    return (
+        f"the backup {backup.name} is the zone as of {moment(backup.holds_until)} UTC: all tables "
+        f"are equal, and {pools} pools were read; drill {result}"
+    )
+
+
+def _clear(context: Context) -> None:
+    if noted(context.store, CLONE).load() is not None:
+        remove_clone(context, CLONE)
+
+
+def _compare(context: Context, copy: Context, builder: CloneBuilder, world: World | None) -> None:
+    """Check that the restored database, with the zone's later log records, equals the zone's."""
+    if world is None:
+        raise UnavailableError(
+            "no server of the zone answers, so the backup cannot be compared with it",
+            resolution="To restore the zone: onebaton restore",
+        )
+    source, name = choose_source(world).host, context.config.database.name
+    live, restored = (
+        NodeDatabase(context.ssh, source, name),
+        NodeDatabase(copy.ssh, builder.first, name),
+    )
+    copy.reporter.progress("comparing the backup with the zone")
+    require_parity_brought(
+        make_step_context(context),
+        source,
+        "the copy of the backup",
+        bring=lambda index: raft_log.ship(live, restored, warn=copy.reporter.warn, up_to=index),
+        read=lambda: raft_log.of_one(restored),
+        resolution="Make a new backup, and drill again. If it differs again, compare the zone's "
+        "servers with each other: onebaton doctor",
+    )
+
+
+def _read_pools(copy: Context) -> int:
+    """Read every pool through the clone's own server; returns how many there are."""
+    host = copy.platform.nodes()[0].host
+    contents = raft_log.contents_of(NodeDatabase(copy.ssh, host, copy.config.database.name))
+    # read_pools looks up the types of documents in a rehearsal's copy, and there is none here.
+    rows = {table: count for table, count in contents.rows.items() if table != "document_pool"}
+    pools = copy.migrations.read_pools(host, copy.session(), rows)
+    if missing := unanswered(rows, pools):
+        raise StepFailedError(
+            "the restored zone does not show all that its database has",
+            details=missing,
+            resolution="Inspect it in a clone: onebaton clone NAME --from backup",
+        )
+    return len(pools)

@@ -1,0 +1,39 @@
+"""``logs``: ``oned``'s logs of all servers, merged by time."""
+
+import contextlib
+import time
+from collections.abc import Iterable, Iterator, Sequence
+
+from onebaton.config.types import duration_s
+from onebaton.context import Context
+from onebaton.errors import UsageError
+from onebaton.model import SshTarget
+from onebaton.node.oned_log import LogLine, read_logs
+from onebaton.usecases.observation import find_machines
+
+
+def stream_logs(
+    context: Context, node: str | None, since: str | None, *, errors: bool, follow: bool
+) -> Iterator[str]:
+    try:
+        begin = time.time() - duration_s(since) if since is not None else None
+    except ValueError as error:
+        raise UsageError(f"--since: {error}", resolution="Give another time.") from None
+    # ^C is the way to end --follow, and no failure then.
+    with contextlib.suppress(*([KeyboardInterrupt] if follow else [])):
+        machines, warn = find_machines(context), context.reporter.warn
+        chosen = [machine for machine in machines if node in (None, machine.name)]
+        if not chosen:
+            raise UsageError(
+                f"there is no node {node!r}",
+                resolution=f"There are {', '.join(machine.name for machine in machines)}.",
+            )
+        lines = read_logs(context.ssh, chosen, since=begin, errors=errors, follow=follow, warn=warn)
+        yield from format_lines(lines, chosen)
+
+
+def format_lines(lines: Iterable[LogLine], machines: Sequence[SshTarget]) -> Iterator[str]:
+    width = max(len(machine.name) for machine in machines)
+    for line in lines:
+        moment = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(line.at))
+        yield f"{moment}  {line.machine:<{width}}  {line.text}"

@@ -1,0 +1,89 @@
+"""Observes the zone of a context."""
+
+import contextlib
+from dataclasses import replace
+
+from onebaton.context import Context
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.model import NodeState, SshTarget, World, machine_of
+from onebaton.zone.observe import Observer, observe_nodes
+
+#: Seconds over which the log's growth is measured for a plan's forecast.
+RATE_INTERVAL_S = 0.5
+
+
+def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = False) -> World:
+    """A fresh observation; UnavailableError if no server answers at any known address.
+
+    :param with_rate: also measure how fast the log grows, which takes time.
+    :param for_rollback: see :class:`~onebaton.zone.observe.Observer`.
+    """
+    interval_s, name = RATE_INTERVAL_S if with_rate else 0.0, context.config.zone.name
+    observer = replace(_observer(context), rate_interval_s=interval_s, for_rollback=for_rollback)
+    world = observer.look()
+    _require_own_machines(world, name)
+    machines = tuple(
+        dict.fromkeys([*(m.host for m in world.members), *(n.host for n in world.nodes)])
+    )
+    with contextlib.suppress(OnebatonError):
+        if context.notes.machines.load() != machines:
+            context.notes.machines.save(machines)
+    # OpenNebula calls every first zone "OpenNebula": operators know it by the configured name.
+    return replace(world, zone=replace(world.zone, name=name))
+
+
+def observe_zone_or_nodes(context: Context) -> World:
+    """A fresh observation; if no server answers anywhere, of the nodes alone."""
+    with contextlib.suppress(UnavailableError):
+        return observe(context, with_rate=True)
+    return observe_nodes(context.platform, context.frontends)
+
+
+def find_machines(context: Context) -> tuple[SshTarget, ...]:
+    """The servers' machines and all other running nodes; if that fails, those seen last."""
+    try:
+        nodes = context.platform.nodes()
+        servers = _observer(context).first_answer()[0].servers
+    except OnebatonError as error:
+        seen = context.notes.machines.load()
+        if not seen:
+            raise
+        context.reporter.warn(f"these are the machines seen last, as {error.message}")
+        return seen
+    running = (node.host for node in nodes if node.state is NodeState.RUNNING)
+    return tuple(dict.fromkeys([*(machine_of(server, nodes) for server in servers), *running]))
+
+
+def list_endpoints(context: Context) -> tuple[str, ...]:
+    """Where to ask for the zone, in order; an unfinished rollout has recorded the last ones."""
+    generations, record = context.config.network.generations, context.notes.rollout.load()
+    configured = (context.endpoint(str(address)) for _, group in generations for address in group)
+    return (context.vip_endpoint, *configured, *(record.endpoints if record else ()))
+
+
+def _observer(context: Context) -> Observer:
+    return Observer(
+        context.api,
+        context.frontends,
+        context.platform,
+        endpoints=list_endpoints(context),
+        max_lag_records=context.config.rollout.gates.max_lag_records,
+        clock=context.clock,
+        last_cutover=context.notes.cutover.load(),
+    )
+
+
+def _require_own_machines(world: World, zone: str) -> None:
+    """Refuse a zone in which another onebaton cluster created machines: both would change it."""
+    others = [
+        f"{member.host.name} was created by {member.facts.cluster}"
+        for member in world.members
+        if member.facts is not None and member.facts.cluster not in (None, zone)
+    ]
+    if others:
+        raise RefusedError(
+            f"another onebaton cluster than {zone} created machines of this zone",
+            details=others,
+            resolution="Use that cluster's cluster.yaml (--config). If it is abandoned, remove "
+            "/var/lib/onebaton/cluster on these machines.",
+        )

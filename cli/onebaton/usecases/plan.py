@@ -1,0 +1,190 @@
+"""``plan``: decides what is left of a rollout, shows it, and writes it down for review."""
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import onebaton
+from onebaton.config.load import load
+from onebaton.config.types import SecretSource
+from onebaton.context import Context
+from onebaton.errors import RefusedError, UsageError
+from onebaton.health.check import DoctorInputs
+from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
+from onebaton.model import Preview, Secret, StateIdentity, World
+from onebaton.options import Options
+from onebaton.parallel import meanwhile
+from onebaton.planner import PlanView, describe_roll, plan_roll
+from onebaton.review import plan_file
+from onebaton.review.artefact import Artefact, PlanOptions
+from onebaton.review.comment import plan_comment, refusal_comment
+from onebaton.review.compose import compose, first_nodes
+from onebaton.review.settings import settings_of
+from onebaton.rollout.gates import refuse_if_any
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.state.secrets import keep_from_programs, resolve
+from onebaton.usecases.doctor import collect_inputs
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import Target
+
+#: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
+WATCHED_S = 2.0
+HOUR_S = 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """A plan, and what it was decided on; ``examined`` is ``None`` if the doctor was not needed."""
+
+    desired: DesiredState
+    world: World
+    plan: Plan
+    examined: DoctorInputs | None
+
+    def describe(self) -> PlanView:
+        view = describe_roll(self.desired, self.world, self.plan)
+        if self.examined is None:
+            return view
+        checkup = self.examined.checkup
+        return replace(view, carried=checkup.carried, warnings=(*view.warnings, *checkup.lost))
+
+
+def decide(context: Context, desired: DesiredState, world: World) -> Decision:
+    """Plan what is left of the rollout. Nothing may be changed before these checks have passed.
+
+    :raises RefusedError: if another change is unfinished, or if the planner, the platform or the
+        doctor finds a reason against the rollout.
+    """
+    plan = _plan_steps(context, desired, world)
+    nodes = first_nodes(world, plan)
+    # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
+    if nodes is not None and without_busy_members(desired, world) is not None:
+        context.platform.pending(nodes)
+    return Decision(desired, world, plan, _ask_doctor(context, desired, world, plan))
+
+
+def show_plan(context: Context) -> PlanView:
+    context.platform.check()
+    world = observe(context, with_rate=True)
+    return decide(context, Target(context).desired, world).describe()
+
+
+def make_plan(
+    context: Context, *, out: Path | None, markdown: str | None, key: str | None, sign: Path | None
+) -> tuple[PlanView | None, str]:
+    """Show, write or only sign a plan; returns it, and its comment if one was composed."""
+    if (sign or key is not None) and (key is None or (out is None) == (sign is None)):
+        raise UsageError(
+            "--sign-key signs one file of a plan",
+            resolution="Name a file to write (--out FILE), or an existing one (--sign FILE).",
+        )
+    if sign is not None:
+        private_key = _read_key(context, key)
+        digest = plan_file.write(sign, plan_file.read(sign).artefact, private_key)
+        context.reporter.note(f"signed the plan {sign}, {digest}")
+        return None, ""
+    if out is None and markdown is None:
+        return show_plan(context), ""
+    return _write_plan(context, out, Path(markdown) if markdown not in (None, "-") else None, key)
+
+
+def read_settings(options: Options) -> dict[str, str]:
+    """The settings in the configuration file now: it may be changed while a rollout runs."""
+    config = load(options.config, version=options.version, state=options.state)
+    return settings_of(config, options.config.absolute().parent)
+
+
+def _plan_steps(context: Context, desired: DesiredState, world: World) -> Plan:
+    findings = [*context.notes.read_pending().against_rollout(desired, world)]
+    refuse_if_any(desired.zone, findings, again="onebaton plan")
+    return plan_roll(desired, world)
+
+
+def _ask_doctor(
+    context: Context, desired: DesiredState, world: World, plan: Plan
+) -> DoctorInputs | None:
+    """Refuse for a blocker, but ignore what an interrupted step left: that step repairs it."""
+    settled = without_busy_members(desired, world) if plan.steps else None
+    if settled is None:
+        return None
+    context.reporter.progress(f"examining the zone for {WATCHED_S:g} s")
+    inputs = collect_inputs(context, desired, settled, window_s=WATCHED_S)
+    refuse_if_any(desired.zone, find_blockers(inputs), again="onebaton plan")
+    return inputs
+
+
+def _write_plan(
+    context: Context, out: Path | None, comment_file: Path | None, key: str | None
+) -> tuple[PlanView, str]:
+    context.platform.check()
+    try:
+        decision, artefact = _compose(context, observe(context, with_rate=True))
+    except RefusedError as error:
+        if comment_file is not None:
+            # An older comment would be mistaken for this plan's.
+            plan_file.write_text(comment_file, refusal_comment(context.config.zone.name, error))
+        raise
+    private_key = _read_key(context, key)
+    comment = _comment(replace(context.options, plan=out), artefact)
+    if out is not None:
+        digest = plan_file.write(out, artefact, private_key)
+        context.reporter.note(f"wrote the plan {out}, {digest}")
+    if comment_file is not None:
+        plan_file.write_text(comment_file, comment)
+    return decision.describe(), comment
+
+
+def _compose(context: Context, world: World) -> tuple[Decision, Artefact]:
+    """As :func:`decide`, with the platform's preview, which is made while the zone is watched."""
+
+    def ask_platform() -> tuple[StateIdentity | None, Preview]:
+        preview = platform.preview(nodes) if nodes is not None else Preview(())
+        return platform.recorded(), preview
+
+    desired, platform, options = Target(context).desired, context.platform, context.options
+    plan = _plan_steps(context, desired, world)
+    nodes = first_nodes(world, plan)
+    with meanwhile(ask_platform) as asking:
+        examined = _ask_doctor(context, desired, world, plan)
+        state, preview = asking.result()
+    situation, now = Situation(desired, world), context.clock.now()
+    return Decision(desired, world, plan, examined), compose(
+        desired,
+        world,
+        plan,
+        onebaton=onebaton.__version__,
+        asked=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
+        settings=read_settings(options),
+        channel=context.config.image.channel,
+        platform=platform.kind,
+        state=state,
+        preview=preview,
+        findings=diagnose(replace(examined, situation=situation)) if examined else (),
+        carried=examined.checkup.carried if examined else (),
+        created_at=now,
+        expires_at=now + context.config.plans.max_age_hours * HOUR_S,
+    )
+
+
+def _comment(options: Options, artefact: Artefact) -> str:
+    ways_back = ["if it is killed or stopped, the same command resumes it"]
+    if artefact.cut_way is None:
+        ways_back += ["before the hand-over, `onebaton abort` returns to the old generation"]
+    else:
+        ways_back += [
+            "`onebaton rollback` restores the old generation, and first lists what would be lost",
+            "`onebaton finalize` destroys it",
+        ]
+    return plan_comment(artefact, command=options.command_line("rollout"), ways_back=ways_back)
+
+
+def _read_key(context: Context, text: str | None) -> Secret | None:
+    """The key to sign a plan with, from ``env:NAME``, ``file:PATH`` or a path."""
+    if text is None:
+        return None
+    if text.startswith("env:") and (name := text.removeprefix("env:")):
+        source = SecretSource(env=name)
+    else:
+        source = SecretSource(file=Path(text.removeprefix("file:")).expanduser().absolute())
+    keep_from_programs(source)
+    return resolve(source, key="--sign-key", reporter=context.reporter, whole=True)

@@ -1,0 +1,106 @@
+"""``rehearse``: tries a schema migration on a copy, or a whole rollout in a clone."""
+
+from dataclasses import replace
+
+from onebaton.clone.clone import clones_in
+from onebaton.context import Context
+from onebaton.cutover.rehearse import Rehearsal, keep_rehearsal, key_of
+from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.model import ClonePhase
+from onebaton.usecases.change import begin_change, make_step_context, name_run
+from onebaton.usecases.clones import CloneRequest, create_clone, remove_clone
+from onebaton.usecases.rollout import roll_out
+from onebaton.views import RehearsalView
+
+#: Name of a clone that is created for one rehearsal.
+TEMPORARY = "for-rehearsal"
+
+
+def rehearse(
+    context: Context, clone: str | None, *, in_clone: bool, keep: bool
+) -> tuple[RehearsalView, RefusedError | None]:
+    """The rehearsal, and the refusal if it found something that blocks a cut-over."""
+    if clone is not None and not in_clone:
+        raise UsageError(
+            f"{clone}: a clone can only be named with --in clone",
+            resolution=f"To rehearse in it: onebaton rehearse --in clone {clone}",
+        )
+    view = (
+        rehearse_in_clone(context, clone, keep=keep) if in_clone else _migrate(context, keep=keep)
+    )
+    refusal = RefusedError(
+        f"the rehearsal of OpenNebula {view.version} found what blocks a cut-over",
+        details=view.refusals,
+        resolution="Production was not touched. Correct that, then rehearse again.",
+    )
+    return view, refusal if view.refusals else None
+
+
+def _migrate(context: Context, *, keep: bool) -> RehearsalView:
+    with begin_change(context, "rehearse") as change:
+        ctx, retry = make_step_context(context), context.options.command_line("rehearse")
+        rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry)
+        return _save(context, rehearsal.run(accepted=context.options.accepted, keep=keep))
+
+
+def rehearse_in_clone(context: Context, name: str | None, *, keep: bool) -> RehearsalView:
+    """Rehearse and roll out in a clone, and save the measurements in production's state.
+
+    :param name: ``None`` for the only clone, or a temporary one if there is none.
+    """
+    chosen = name or _find_only_clone(context)
+    if chosen == TEMPORARY and name is None:
+        # An earlier rehearsal left it, perhaps in the middle of a cut-over, or with --keep.
+        remove_clone(context, TEMPORARY)
+        chosen = None
+    if chosen is None:
+        with context.derive(version=None) as production:
+            create_clone(production, CloneRequest(TEMPORARY))
+    is_temporary = chosen is None and not keep
+    try:
+        view = _roll_clone(context, chosen or TEMPORARY)
+    except OnebatonError as error:
+        if is_temporary:
+            error.resolution = "The temporary clone is destroyed. Use --keep to inspect it."
+        raise
+    finally:
+        if is_temporary:
+            remove_clone(context, TEMPORARY)
+    title = f"{view.title}, a clone of {context.config.zone.name}"
+    return _save(context, replace(view, title=title))
+
+
+def _roll_clone(context: Context, name: str) -> RehearsalView:
+    with context.derive(clone=name) as clone:
+        view = replace(_migrate(clone, keep=False), clone=name)
+    if view.refusals:
+        return view
+    with context.derive(clone=name) as clone:
+        report = roll_out(clone)
+    downtimes = [gap.longest_s for gap in report.gaps if (gap.target, gap.kind) == ("VIP", "write")]
+    # The last note of a kept report is its location, which goes with the clone.
+    notes = report.notes[:-1] if report.began_at is not None else report.notes
+    measured_s = round(max(downtimes), 2) if downtimes else None
+    return replace(view, measured_s=measured_s, measured=report.gaps, notes=(*view.notes, *notes))
+
+
+def _save(context: Context, view: RehearsalView) -> RehearsalView:
+    key = key_of(name_run(context, view.version))
+    view = replace(view, kept_as=f"{context.config.state}/{key}")
+    keep_rehearsal(context.store, key, view)
+    return view
+
+
+def _find_only_clone(context: Context) -> str | None:
+    clones = clones_in(context.store)
+    if len(clones) > 1:
+        raise UsageError(
+            f"there are several clones: {', '.join(clone.name for clone in clones)}",
+            resolution="Name one: onebaton rehearse --in clone NAME",
+        )
+    if clones and clones[0].phase is not ClonePhase.READY and clones[0].name != TEMPORARY:
+        raise RefusedError(
+            f"the clone {clones[0].name} is not finished",
+            resolution=f"Resume it: onebaton clone create {clones[0].name}",
+        )
+    return clones[0].name if clones else None

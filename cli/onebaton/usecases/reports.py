@@ -1,0 +1,42 @@
+"""``report``: the reports that runs have kept."""
+
+from pathlib import Path
+
+from onebaton.context import Context
+from onebaton.errors import UsageError
+from onebaton.report import kept
+from onebaton.views import ReportView
+
+
+def list_reports(context: Context) -> tuple[kept.KeptRow, ...]:
+    return kept.list_reports(context.store)
+
+
+def read_report(
+    context: Context, run: str | None, form: str | None, out: Path | None
+) -> tuple[kept.KeptRow, ...] | ReportView | bytes | None:
+    """The report, its text in a format, or nothing if that goes to a file; without a run, all."""
+    if run is None and (form or out):
+        raise UsageError(
+            "--format and --out are about one report",
+            resolution="Name its run, or `last`: onebaton report last --out report.html",
+        )
+    if run is None:
+        return list_reports(context)
+    if form is None and out is not None and (form := out.suffix[1:]) not in ("html", "md", "json"):
+        raise UsageError(
+            f"--out {out}: its ending names no format", resolution="Add --format html, md or json."
+        )
+    run = kept.newest_run(context.store) if run == "last" else run
+    if form is None:
+        return kept.load(context.store, run)
+    content = kept.load_text(context.store, run, form)
+    if out is None:
+        return content
+    try:
+        out.write_bytes(content)
+    except OSError as error:
+        raise UsageError(
+            f"{out} cannot be written: {error.strerror}", resolution="Name another file."
+        ) from None
+    return None

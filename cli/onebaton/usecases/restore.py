@@ -1,0 +1,171 @@
+"""``restore``: rebuilds a lost zone from a backup, on new machines."""
+
+import json
+from dataclasses import replace
+
+from onebaton.backup import restore
+from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, place_of
+from onebaton.backup.restore import RestoreRecord, restore_note
+from onebaton.config.schema import ModuleConfig
+from onebaton.context import Context
+from onebaton.errors import RefusedError, UnavailableError, UsageError
+from onebaton.model import CutoverPhase, Image, NodeState, World
+from onebaton.node.configuration import read_files
+from onebaton.rollout.boundaries import operations
+from onebaton.rollout.steps.provision import Provision
+from onebaton.rollout.steps.step import nodes_wanted
+from onebaton.templates import moment
+from onebaton.usecases.backup import choose_backup, read_backups
+from onebaton.usecases.bootstrap import complete_zone
+from onebaton.usecases.change import Change, begin_change, make_step_context, require_no_clone
+from onebaton.usecases.observation import observe
+from onebaton.views import ReportView
+
+
+def restore_zone(context: Context, name: str | None, gone: str | None) -> ReportView:
+    """:param gone: the zone's name, as the operator's word that its old machines are off."""
+    _confirm(context, name)
+    with begin_change(context, "restore") as change:
+        require_no_clone(context, "backups")
+        record, backup = _choose(context, name)
+        if record is None or record.phase == "loading":
+            _require_schema(change.target.image, backup)
+            _require_silence(context)
+            context.reporter.progress(f"reading the backup {backup.name}")
+            for snapshot in backup.snapshots:
+                context.backups.check(snapshot)
+            # Reading it may have taken long, and a zone that was switched off may be back.
+            _require_silence(context)
+            if record is None:
+                _require_gone(context, backup, gone)
+            record = _load_first_server(change, backup, is_resumed=record is not None)
+        complete_zone(change)
+        notes = _list_caveats(context, backup, record.strays)
+        notes += change.verify_cloud(strict=True, retry="verify", notes=notes)
+        title = f"zone {context.config.zone.name} restored from the backup {backup.name}"
+        return change.report(title, notes=notes, nothing=notes)
+
+
+def _confirm(context: Context, name: str | None) -> None:
+    at, zone = moment(_choose(context, name)[1].holds_until), context.config.zone.name
+    stopped = [n.spec.name for n in context.platform.nodes() if n.state is NodeState.STOPPED]
+    destroyed = f", and destroy {', '.join(stopped)}" if stopped else ""
+    context.confirm(f"restore the zone {zone} as it was at {at} UTC{destroyed}", "")
+
+
+def _choose(context: Context, name: str | None) -> tuple[RestoreRecord | None, Backup]:
+    """The unfinished restore, if there is one, and the backup to restore."""
+    record = restore_note(context.store).load()
+    if record is None or not record.owns(context.platform.nodes()):
+        return None, choose_backup(context, name)
+    if record.phase == "founding" and name not in (None, record.backup):
+        raise RefusedError(
+            f"the zone is being restored from the backup {record.backup}, and not from {name}",
+            resolution="Resume that: onebaton restore; or abort it: onebaton destroy",
+        )
+    return record, choose_backup(context, name or record.backup)
+
+
+def _require_schema(image: Image, backup: Backup) -> None:
+    if str(image.schema) != backup.schema:
+        raise RefusedError(
+            f"the backup {backup.name} has the database schema {backup.schema}, and "
+            f"{image.name} needs {image.schema}",
+            resolution=f"Restore it with its own release (--version {backup.version}), then roll "
+            "the zone to another.",
+        )
+
+
+def _require_silence(context: Context) -> None:
+    try:
+        world = observe(context)
+    except UnavailableError:
+        return
+    cutover = context.notes.cutover.load()
+    is_cutting = cutover is not None and cutover.phase is CutoverPhase.CUTTING
+    if is_cutting and not any(member.raft for member in world.members):
+        return  # the servers are only known from the record of that cut-over
+    raise RefusedError(
+        f"a server of the zone {context.config.zone.name} still answers",
+        resolution="If the zone can be repaired, do that: see `onebaton doctor`. If most of its "
+        "servers are lost permanently: save the database of the remaining one, switch its machine "
+        "off, and run this again. To inspect a backup: onebaton clone NAME --from backup",
+    )
+
+
+def _require_gone(context: Context, backup: Backup, gone: str | None) -> None:
+    """Check that no machine of the old zone runs."""
+    config, name = context.config, context.config.zone.name
+    if gone not in (None, name):
+        raise UsageError(f"--gone: the zone is called {name}", resolution="Give its name.")
+    # Without its state, a module of the operator's shows only what its inventory lists.
+    sees_all = not isinstance(config.platform, ModuleConfig) or bool(config.platform.inventory)
+    unseen: list[str] = []
+    # The zone may have been elsewhere when this backup was made, or when the newest one was.
+    for one in {one.name: one for one in (backup, read_backups(context)[-1])}.values():
+        files = read_files(context.backups.read_whole(one.files))
+        place = files.get(PLACE_FILE)
+        is_here = place is not None and place.content.decode() == place_of(config.platform)
+        unseen += [
+            f"{server} ({address})"
+            for server, address, is_node in json.loads(files[SERVERS_FILE].content)
+            if not (is_node and sees_all and is_here)
+        ]
+    nodes = context.platform.nodes()
+    unused = restore.find_unused(context.frontends, nodes, timeout_s=config.rollout.timeouts.boot_s)
+    used = [node for node in nodes if node.spec.name not in unused]
+    restore.require_gone(name, used, unseen, is_sure=gone == name)
+
+
+def _load_first_server(change: Change, backup: Backup, *, is_resumed: bool) -> RestoreRecord:
+    """Create the machines, and put everything of the backup on the first one."""
+    context, first = change.context, change.target.desired.specs("a")[0]
+    note = restore_note(context.store)
+    change.lock.require()
+    machines = _create_machines(change, is_resumed=is_resumed)
+    change.lock.require()
+    record = RestoreRecord(backup.name, machines, change.target.image.digest)
+    note.save(record)
+    context.reporter.note(f"loading the backup {backup.name} on {first.name}")
+    source = restore.StoredDatabase(context.backups, backup, context.reporter.warn)
+    strays = restore.fill(make_step_context(context), context.frontends, source, first)
+    for stray in strays:
+        context.reporter.warn(stray)
+    change.lock.require()
+    record = replace(record, phase="founding", strays=strays)
+    note.save(record)
+    return record
+
+
+def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
+    """Create new machines in place of all old ones; returns their instance ids."""
+    context, ctx = change.context, make_step_context(change.context)
+    step, nowhere = Provision(change.target.desired.specs("a")), World.without_zone()
+    nodes = context.platform.nodes()
+    if not is_resumed or {node.spec for node in nodes} != set(step.nodes):
+        # The old machines go in two steps. With the last node the platform would also remove what
+        # hypervisors may still use, such as the network or the security group.
+        for last in nodes_wanted(nodes)[-1:]:
+            context.platform.apply([last])
+            context.platform.apply([spec for spec in step.nodes if spec.name != last.name])
+        # The unfinished changes of the old zone ended with it.
+        context.notes.forget_changes()
+        latest(context.store).forget()
+    if step.check(ctx, nowhere):
+        context.reporter.note(str(step))
+        step.apply(ctx, nowhere)
+    step.verify(ctx, nowhere)
+    return tuple(node.instance for node in context.platform.nodes())
+
+
+def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> tuple[str, ...]:
+    """What a restored zone may not know, a sentence each."""
+    at, running = moment(backup.holds_until), operations(context.api, observe(context))
+    warning = "stop a virtual machine there before you start it here: two on one disk destroy it"
+    return (
+        f"it has every write that was acknowledged before {at} UTC (log index {backup.log_index})",
+        f"the next {restore.LOST_IDS} ids of virtual machines, images, networks and datastores are "
+        "skipped: lost ones may still be in use",
+        *((*strays, warning) if strays else ["no virtual machine was found on another host"]),
+        *([f"these were in the middle of an operation: {running}"] if running else []),
+    )

@@ -1,0 +1,127 @@
+"""How a rollout's plan was approved: as a reviewed file, or at the prompt."""
+
+import contextlib
+import sys
+from collections.abc import Iterator
+from dataclasses import asdict, replace
+
+import onebaton
+from onebaton.context import Context
+from onebaton.cutover.rehearse import newest_rehearsal
+from onebaton.errors import RefusedError, UsageError
+from onebaton.model import World
+from onebaton.planner import plan_roll
+from onebaton.report.console import show
+from onebaton.review import plan_file
+from onebaton.review.artefact import Artefact, essence
+from onebaton.review.guard import PlanGuard, PlanInputs
+from onebaton.review.plan_file import PlanFile
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.stages import itinerary
+from onebaton.rollout.steps.step import Step
+from onebaton.state.store import digest_of
+from onebaton.usecases.observation import observe
+from onebaton.usecases.plan import Decision, read_settings
+
+
+class NoGuard:
+    """In place of a :class:`PlanGuard`, if there is no reviewed plan to keep to."""
+
+    def decided(self, _world: World, plan: Plan) -> Plan:
+        return plan
+
+    def take(self, run: str) -> None: ...
+    def seen(self, world: World) -> None: ...
+    def before(self, step: Step) -> None: ...
+    def finished(self) -> None: ...
+
+
+@contextlib.contextmanager
+def open_plan_file(context: Context) -> Iterator[tuple[Context, PlanFile | None]]:
+    """Read the file of ``--plan``; the context has the options that the plan was made with."""
+    options = context.options
+    if options.plan is None:
+        yield context, None
+        return
+    file = plan_file.read(options.plan)
+    asked = file.artefact.asked
+    differs = {
+        "--version": options.version not in (None, asked.version),
+        "--cut": options.cut not in (None, asked.cut),
+        "--accept-loss": bool(options.accepted) and set(options.accepted) != set(asked.accepted),
+    }
+    if flags := ", ".join(filter(differs.get, differs)):
+        raise UsageError(
+            f"the plan {options.plan} contradicts {flags}",
+            resolution="Leave the option out, or make another plan.",
+        )
+    with context.derive(**asdict(asked), image_digest=file.artefact.image.digest) as planned:
+        yield planned, file
+
+
+def guard_plan(context: Context, file: PlanFile | None, world: World) -> PlanGuard | NoGuard:
+    """Ensure that exactly the file's plan is carried out; RefusedError if it must not be."""
+    options, plans, zone = context.options, context.config.plans, context.config.zone.name
+    if file is None:
+        if plans.require_signature:
+            raise RefusedError(
+                "only signed plans are carried out: plans.require_signature is set",
+                resolution="Make a plan (`onebaton plan --out FILE --sign-key KEY`), then: "
+                "onebaton rollout --plan FILE",
+            )
+        return NoGuard()
+    artefact = file.artefact
+    signer = file.require_trusted(plans.public_keys, required=plans.require_signature)
+    if signer is not None:
+        context.reporter.note(f"the plan is signed by {signer}")
+    elif file.signatures:
+        context.reporter.warn("the plan's signature is not checked: plans.public_keys is empty")
+    if artefact.zone != zone:
+        raise RefusedError(
+            f"the plan is of the zone {artefact.zone}, and the configuration of {zone}",
+            resolution="Use the configuration that the plan was made with.",
+        )
+    replan = f"{options.command_line('plan')} --out {options.plan}"
+    guard = PlanGuard(
+        file, context.store, lambda: _read_inputs(context, artefact), context.clock, replan
+    )
+    guard.begin(world)
+    short = essence(artefact).removeprefix("sha256:")[:12]
+    context.reporter.note(f"carrying out the plan {short}, {len(artefact.steps)} steps")
+    return guard
+
+
+def confirm_plan(context: Context, decision: Decision) -> Decision:
+    """Show the plan and ask, unless its next step must not wait; ask again if it has changed."""
+    desired = decision.desired
+    while decision.plan.steps:
+        if itinerary(decision.world, decision.plan, desired.image.digest).must_continue:
+            break
+        context.reporter.progress("")
+        with contextlib.redirect_stdout(sys.stderr):
+            show(decision.describe())
+        sys.stderr.write("\n")
+        context.confirm("carry out this plan", "")
+        agreed, world = decision.plan, observe(context, with_rate=True)
+        decision = replace(decision, world=world, plan=plan_roll(desired, world))
+        if decision.plan.steps == agreed.steps:
+            break
+        context.reporter.warn("the zone changed meanwhile: this is the plan now")
+    return decision
+
+
+def _read_inputs(context: Context, artefact: Artefact) -> PlanInputs:
+    """What the plan was based on besides the zone, as it is now."""
+    planned, catalogue = artefact.image, context.catalogue
+    image, revoked = catalogue.by_digest(planned.digest), catalogue.revoked().get(planned.digest)
+    channel = catalogue.channel(planned.channel) if planned.channel is not None else None
+    rehearsal = newest_rehearsal(context.store, image) if image and artefact.rehearsal else None
+    return PlanInputs(
+        onebaton=onebaton.__version__,
+        settings=read_settings(context.options),
+        known=image is not None,
+        revoked=revoked.reason if revoked is not None else "",
+        channel_digest=channel.digest if channel is not None else None,
+        rehearsal=digest_of(asdict(rehearsal)) if rehearsal is not None else "",
+        state=context.platform.recorded(),
+    )

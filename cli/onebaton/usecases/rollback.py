@@ -1,0 +1,78 @@
+"""``rollback`` and ``finalize``: what becomes of the old generation after a cut-over."""
+
+from functools import partial
+
+from onebaton.context import Context
+from onebaton.cutover import rollback
+from onebaton.errors import RefusedError
+from onebaton.model import World
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.steps.provision import Destroy
+from onebaton.usecases.change import begin_change
+from onebaton.usecases.observation import observe
+from onebaton.views import ReportView
+
+
+def roll_back(context: Context) -> ReportView:
+    def decide(world: World) -> Plan:
+        # The last step forgets the cut-over: after it nothing is left to do.
+        return rollback.plan_rollback(world) if world.last_cutover is not None else Plan()
+
+    context.platform.check()
+    step, lost = _assess(context)
+    for line in lost:
+        context.reporter.note(line)
+    stopped, started = ", ".join(step.stop), ", ".join(server.name for server in step.servers)
+    context.confirm(f"stop {stopped or 'no node'} and bring {started} back", "")
+    with begin_change(context, "rollback") as change:
+        _, lost = _assess(context)
+        record = context.notes.cutover.load()
+        # Every server of both generations stops or starts: only the virtual IP is probed.
+        change.take_steps(decide, observer=partial(observe, for_rollback=True), probed="vip")
+        context.notes.forget_changes()
+        _, drivers = change.follow_up_drivers(every=True)
+        version = (record and record.version) or "its old servers"
+        title = f"zone {context.config.zone.name} is back on {version}"
+        return change.report(title, notes=(*lost, *drivers))
+
+
+def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
+    """The step that rolls back, and what would be lost, a sentence each."""
+    world = observe(context, for_rollback=True)
+    step = rollback.choose_rollback(world)
+    machines = rollback.changed_machines(world, context.standby)
+    lost = (*rollback.lost_writes(world, context.standby), *machines)
+    if machines and "vm_pool" not in context.options.accepted:
+        raise RefusedError(
+            "the old generation is out of date about virtual machines: one could run twice",
+            details=lost,
+            resolution="Keep this list, and correct these machines after the rollback. To roll "
+            f"back: {context.options.command_line('rollback')} --accept-loss vm_pool",
+        )
+    return step, lost
+
+
+def finalize(context: Context) -> ReportView:
+    def decide(world: World) -> Plan:
+        return rollback.plan_finalize(world, context.config.zone.size)
+
+    context.platform.check()
+    world, zone = observe(context), context.config.zone.name
+    if steps := decide(world).steps:
+        for line in rollback.machines_that_stay(world):
+            context.reporter.note(line)
+        nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
+        context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
+    with begin_change(context, "finalize") as change:
+        world = observe(context)
+        if not decide(world).steps:
+            why = (
+                "the last cut-over is final already"
+                if world.last_cutover
+                else "there was no cut-over"
+            )
+            return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
+        change.verify_cloud()
+        change.take_steps(decide)
+        notes = rollback.machines_that_stay(world)
+        return change.report(f"zone {zone}: the last cut-over is final", notes=notes)

@@ -1,0 +1,213 @@
+"""``rollout`` and ``continue``: bring the zone onto the configured image."""
+
+import contextlib
+import getpass
+import socket
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+
+from onebaton.config.schema import Event
+from onebaton.context import Context
+from onebaton.cutover.cut import CutReport
+from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.planner import plan_roll
+from onebaton.review.guard import PlanGuard
+from onebaton.rollout.boundaries import Run, StageBoundaries
+from onebaton.rollout.notices import Notice, Notify
+from onebaton.rollout.progress import goal_of
+from onebaton.rollout.stage_progress import Approval, is_unfinished
+from onebaton.rollout.stages import itinerary
+from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.observation import observe
+from onebaton.usecases.plan import Decision, decide
+from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
+from onebaton.views import ReportView
+
+
+def roll_out(context: Context, *, prompt: bool = False) -> ReportView:
+    """Carry out a rollout; with a reviewed plan, exactly that one.
+
+    :param prompt: show a plan that was not reviewed, and ask before it is carried out.
+    """
+    with open_plan_file(context) as (context, file), begin_change(context, "rollout") as change:  # noqa: PLR1704
+        world = observe(context, with_rate=True)
+        guard = guard_plan(context, file, world)
+        decision = decide(context, change.target.desired, world)
+        decision = replace(decision, plan=guard.decided(world, decision.plan))
+        _require_stage(context, decision)
+        if prompt and file is None:
+            decision = confirm_plan(context, decision)
+        rollout = Rollout(change, decision, guard)
+        if not rollout.has_work():
+            return rollout.report_nothing()
+        with rollout.begin():
+            if not rollout.take_steps():
+                return rollout.report_pause()
+            if not rollout.update_hypervisors():
+                return rollout.report_interruption()
+            rollout.verify_cloud()
+        return rollout.finish()
+
+
+def approve_and_resume(context: Context, approver: str | None) -> ReportView:
+    """Approve the next stage of a waiting rollout, for the steps that were left, and resume it."""
+    name, notes = approver or f"{getpass.getuser()}@{socket.gethostname()}", context.notes
+    with context.hold_lock("continue"):
+        progress = notes.stages.load()
+        if progress is None or (waiting := progress.waiting) is None or not notes.rollout.load():
+            raise RefusedError(
+                "no rollout waits for an approval",
+                resolution=f"To begin or resume one: {context.options.command_line('rollout')}",
+            )
+        stage, steps = waiting.stage, waiting.steps
+        if progress.approval is not None:
+            context.reporter.note(f"{stage} was approved by {progress.approval.by} already")
+        else:
+            approval = Approval(stage, name, context.clock.now(), waiting.run, steps)
+            notes.stages.save(replace(progress, approval=approval))
+            context.reporter.note(
+                f"{name} approves the stage {stage}, with {len(steps)} steps left"
+            )
+    return roll_out(context)
+
+
+def _require_stage(context: Context, decision: Decision) -> None:
+    until = context.options.until
+    stages = itinerary(decision.world, decision.plan, decision.desired.image.digest).stages
+    if until is not None and until not in stages:
+        kind = "a cut-over" if "cut" in stages else "a roll"
+        raise UsageError(
+            f"--until {until}: this rollout is {kind}, which has no such stage",
+            resolution=f"Its stages are {', '.join(stages)}.",
+        )
+
+
+class Rollout:
+    """One run of a rollout whose plan is approved."""
+
+    def __init__(self, change: Change, decision: Decision, guard: PlanGuard | NoGuard) -> None:
+        self._change, self._decision, self._guard = change, decision, guard
+        self._context = context = change.context
+        self._image = image = decision.desired.image
+        restarts_zone = any(step.restarts_zone for step in decision.plan.steps)
+        self._is_cut_over = bool(decision.world.kept_servers) or restarts_zone
+        verb = "cut over" if self._is_cut_over else "rolled"
+        self._title = f"zone {context.config.zone.name} {verb} to {image.version}"
+        self._cut = CutReport(context.clock, context.reporter, decision.world)
+        self._earlier = context.notes.rollout.load()
+        self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
+        self._notes: list[str] = []
+        self._driver_notes: tuple[str, ...] = ()
+        self._webhook: Notify = lambda _notice: None
+
+    def has_work(self) -> bool:
+        """Steps are left, or an earlier run stopped after its last one."""
+        context, decision, cloud = self._context, self._decision, self._change.cloud
+        is_resumed = self._earlier is not None and self._earlier.digest == self._image.digest
+        progress = context.notes.stages.load()
+        if not is_resumed:
+            progress = None
+            context.notes.stages.forget()
+        return (
+            bool(decision.plan.steps)
+            or (is_resumed and decision.desired.syncs_hypervisors)
+            or (cloud is not None and cloud.is_due(decision.world))
+            or is_unfinished(progress, self._image.digest, context.config.stages)
+        )
+
+    @contextlib.contextmanager
+    def begin(self) -> Iterator[None]:
+        """Record the rollout, and notify the webhook of its beginning and of a failure."""
+        self._guard.take(self._change.run)
+        self._context.notes.rollout.save(self._record)
+        with self._context.open_webhook() as self._webhook:
+            self._notify("begun", f"begun: {self._title}")
+            try:
+                yield
+            except OnebatonError as error:
+                self._notify("failed", error.message, *error.details)
+                raise
+
+    def take_steps(self) -> bool:
+        """Returns ``False`` if the run stopped between two stages."""
+        desired, guard = self._decision.desired, self._guard
+        self._change.take_steps(
+            lambda world: guard.decided(world, plan_roll(desired, world)),
+            probed="servers",
+            ctx=replace(make_step_context(self._context), reporter=self._cut),
+            listeners=(self._cut, guard),
+            staged=self._make_boundaries,
+        )
+        return self._change.recorder.ending == "finished"
+
+    def update_hypervisors(self) -> bool:
+        """Returns ``False`` if that was interrupted."""
+        outcome, self._driver_notes = self._change.follow_up_drivers()
+        self._notes += (*self._cut.notes(self._change.recorder.steps), *self._driver_notes)
+        return outcome != "interrupted"
+
+    def verify_cloud(self) -> None:
+        self._notes += self._change.verify_cloud()
+        self._notify("finished", self._title, *self._driver_notes)
+
+    def finish(self) -> ReportView:
+        self._forget()
+        self._notes += (
+            f"{name} is no node of this cluster: it stays as it is, stopped and masked"
+            for name in (() if self._is_cut_over else self._record.strangers)
+        )
+        return self._change.report(self._title, notes=self._notes)
+
+    def report_nothing(self) -> ReportView:
+        with self._context.open_probe(start=False):
+            pass  # removes the document that the probe of a killed run may have left
+        self._forget()
+        return self._change.report(self._title, nothing=self._cut.notes())
+
+    def report_pause(self) -> ReportView:
+        recorder, zone = self._change.recorder, self._context.config.zone.name
+        title = f"zone {zone} on its way to {self._image.version}: {recorder.ending}"
+        return self._change.report(title, notes=recorder.said)
+
+    def report_interruption(self) -> ReportView:
+        recorder = self._change.recorder
+        recorder.ending = "interrupted"
+        recorder.go_on = self._context.options.command_line("rollout")
+        return self._change.report(self._title, notes=self._notes)
+
+    def _forget(self) -> None:
+        self._context.notes.forget_rollout()
+        self._guard.finished()
+
+    def _notify(self, event: Event, text: str, *details: str) -> None:
+        zone, now = self._context.config.zone.name, self._context.clock.now()
+        self._webhook(Notice(event, zone, self._change.run, now, text, details=details))
+
+    def _make_boundaries(self, stop: threading.Event) -> StageBoundaries:
+        context, change, options = self._context, self._change, self._context.options
+        boundaries = StageBoundaries(
+            run=Run(
+                zone=context.config.zone.name,
+                version=self._image.version,
+                image_digest=self._image.digest,
+                again=options.command_line("rollout"),
+                beyond=replace(options, until=None).command_line("rollout"),
+                approving=options.command_line("continue"),
+                until=options.until,
+            ),
+            recorder=change.recorder,
+            settings=context.config.stages,
+            note=context.notes.stages,
+            observe=lambda: observe(context),
+            api=context.api,
+            clock=context.clock,
+            reporter=context.reporter,
+            stop=stop,
+            run_program=context.run_hook,
+            notify=self._webhook,
+        )
+        if change.cloud is not None:
+            desired = self._decision.desired
+            boundaries.check_cloud = change.cloud.between_steps(desired, change.recorder, stop)
+        return boundaries

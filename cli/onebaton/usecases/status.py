@@ -1,0 +1,24 @@
+"""``status``: the zone, its servers and their nodes."""
+
+from onebaton.backup.backup import latest
+from onebaton.clone.clone import clones_in, noted
+from onebaton.context import Context
+from onebaton.report.status import StatusView, status_view
+from onebaton.usecases.observation import observe
+from onebaton.usecases.target import read_revoked
+
+
+def read_status(context: Context) -> StatusView:
+    world, pending = observe(context), context.notes.read_pending()
+    progress = context.notes.stages.load() if pending.goal is not None else None
+    return status_view(
+        world,
+        context.config.zone.vip.to_model(),
+        context.clock.now(),
+        pending,
+        read_revoked(context),
+        waiting=progress.waiting if progress is not None else None,
+        clones=clones_in(context.store),
+        itself=noted(context.store).load() if context.config.clone is not None else None,
+        backup=latest(context.store).load(),
+    )

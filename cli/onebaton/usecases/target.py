@@ -1,0 +1,149 @@
+"""Chooses the image for the configured version, and with it the desired state of the zone."""
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cached_property
+
+from onebaton.backup.restore import restore_note
+from onebaton.context import Context
+from onebaton.cutover.rehearse import newest_rehearsal
+from onebaton.errors import RefusedError
+from onebaton.model import UNKNOWN_SCHEMA, CutoverPhase, Image, short_name
+from onebaton.rollout.situation import CutoverOptions, DesiredState
+
+DAY_S = 86400.0
+
+
+class Target:
+    """The choice is made once, on first use."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    @cached_property
+    def revoked(self) -> Mapping[str, str]:
+        return read_revoked(self._context)
+
+    @cached_property
+    def image(self) -> Image:
+        """The first candidate that the platform has; RefusedError if it has none."""
+        context = self._context
+        version, channel = context.config.image.version, context.config.image.channel
+        for image in self.list_candidates():
+            if image.platform == context.platform.kind and context.platform.image_present(image):
+                return image
+        if channel is not None:
+            raise RefusedError(
+                f"the image of the channel {channel} is not on this platform",
+                resolution="See `onebaton images list`, and promote one that is.",
+            )
+        # A clone takes its images from its zone's catalogue.
+        bake = replace(context.options, clone=None, version=version).command_line("bake")
+        raise RefusedError(
+            f"no image of OpenNebula {version} was baked", resolution=f"Bake it: {bake}"
+        )
+
+    @cached_property
+    def desired(self) -> DesiredState:
+        return self.desire(self.image)
+
+    @property
+    def desired_or_unbaked(self) -> DesiredState:
+        """As :attr:`desired`; without a baked image, with one whose digest is empty."""
+        with contextlib.suppress(RefusedError):
+            return self.desired
+        settings, platform = self._context.config.image, self._context.platform.kind
+        name, version = f"OpenNebula {settings.version}", settings.version
+        return self.desire(
+            Image(name, "", version, UNKNOWN_SCHEMA, platform, settings.base, "", "", "")
+        )
+
+    def desire(self, image: Image) -> DesiredState:
+        context = self._context
+        config, rehearsal = context.config, newest_rehearsal(context.store, image)
+        return DesiredState(
+            zone=config.zone.name,
+            size=config.zone.size,
+            strategy=config.rollout.strategy,
+            image=image,
+            slots={name: tuple(map(str, group)) for name, group in config.network.generations},
+            gates=config.rollout.gates,
+            oned=config.oned,
+            steered_timeout_ms=config.rollout.steered_election_timeout_ms,
+            port=config.zone.port,
+            cut=CutoverOptions(
+                way=context.options.cut or config.rollout.cut,
+                max_outage_s=config.rollout.max_outage_s,
+                rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,
+                rehearsal=rehearsal,
+                rehearsal_age_s=context.clock.now() - rehearsal.began_at if rehearsal else 0.0,
+                accepted=frozenset(context.options.accepted),
+            ),
+            revoked=self.revoked.get(image.digest, ""),
+            # The hosts in a clone's database are those of the zone that it copies.
+            syncs_hypervisors=config.rollout.hypervisors.sync and config.clone is None,
+        )
+
+    def list_candidates(self) -> tuple[Image, ...]:
+        """Images of the configured version, in the order in which to try them.
+
+        An unfinished rollout, and a cut-over that is not final, keep their own image, whatever was
+        baked or promoted since. Otherwise it is the channel's image, or the newest that was not
+        revoked. A reviewed plan names its image.
+        """
+        context = self._context
+        if (planned := context.options.image_digest) is not None:
+            return tuple(image for image in context.catalogue.list() if image.digest == planned)
+        images = context.catalogue.find(context.config.image.version)
+        begun, reason = _find_unfinished(context)
+        if (channel := context.config.image.channel) is not None:
+            promoted = _find_promoted(context, channel)
+            images = (
+                *(image for image in images if image.digest == promoted),
+                *(image for image in images if image.digest == begun != promoted),
+            )
+        ordered = sorted(images, key=lambda i: (i.digest != begun, i.digest in self.revoked))
+        if images and ordered[0] != images[0]:
+            if ordered[0].digest != begun:
+                reason = f"that one was revoked: {self.revoked[images[0].digest]}"
+            context.reporter.note(f"using {ordered[0].short}, not {images[0].short}: {reason}")
+        return tuple(ordered)
+
+
+def read_revoked(context: Context) -> Mapping[str, str]:
+    """Why images must not be used, by digest."""
+    return {digest: entry.reason for digest, entry in context.catalogue.revoked().items()}
+
+
+def find_present_image(context: Context, digest: str) -> Image | None:
+    """The image with this digest, if both the catalogue and the platform have it."""
+    image = context.catalogue.by_digest(digest)
+    return image if image is not None and context.platform.image_present(image) else None
+
+
+def _find_unfinished(context: Context) -> tuple[str, str]:
+    """Digest of the image of an unfinished change, and which change; both empty if none."""
+    restore = restore_note(context.store).load()
+    if restore is not None and restore.owns(context.platform.nodes()):
+        return restore.image_digest, "a restore to it is unfinished"
+    rollout, cutover = context.notes.rollout.load(), context.notes.cutover.load()
+    if rollout is not None and any(
+        node.spec.image_digest == rollout.digest for node in context.platform.nodes()
+    ):
+        return rollout.digest, "the rollout to it is unfinished"
+    if cutover is not None and cutover.phase is not CutoverPhase.FINAL:
+        return cutover.image_digest, "the cut-over to it is not final"
+    return "", ""
+
+
+def _find_promoted(context: Context, channel: str) -> str:
+    """Digest of the channel's image; RefusedError if it is not of the configured version."""
+    held, version = context.catalogue.channel(channel), context.config.image.version
+    if held is None or held.version != version:
+        holds = f"holds {short_name(held.image)}, of {held.version}" if held else "holds no image"
+        raise RefusedError(
+            f"the channel {channel} {holds}, and image.version is {version}",
+            resolution=f"Promote one: onebaton images promote IMAGE {channel}",
+        )
+    return held.digest

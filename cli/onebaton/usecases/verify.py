@@ -1,0 +1,26 @@
+"""``verify``: checks that the cloud works."""
+
+from onebaton.cloud.checks import CloudError
+from onebaton.context import Context
+from onebaton.errors import RefusedError
+from onebaton.rollout.runner import RunRecorder
+from onebaton.usecases.change import guard_cloud, name_run
+from onebaton.usecases.observation import observe
+from onebaton.views import ReportView
+
+
+def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
+    guard, zone = guard_cloud(context, "verify"), context.config.zone.name
+    if guard is None:
+        raise RefusedError(
+            f"{zone} is a clone: it has no hypervisors and no datastores",
+            resolution="Use the cluster.yaml of the zone that it copies (--config).",
+        )
+    recorder = RunRecorder(name_run(context, "verify"), context.clock)
+    try:
+        guard.verify(observe(context), recorder, strict=True)
+    except CloudError as error:
+        recorder.ending = "failed"
+        return recorder.view(f"zone {zone}: {error.message}", (), ()), error
+    proved = ", ".join(row.proved for row in recorder.steps)
+    return recorder.view(f"zone {zone}: {proved}", (), guard.warnings), None

@@ -1,0 +1,94 @@
+"""The production context, with a simulated cluster behind its ports."""
+
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+
+from tests.fakes.cloud import FakeCloud
+from tests.fakes.desired import ELSEWHERE, SLOTS
+from tests.fakes.examiner import FakeExaminer, sound
+from tests.fakes.hypervisors import FakeHypervisors
+from tests.fakes.simulated.cluster import PASSWORD, VIP, SimulatedCluster
+from tests.fakes.store import MemoryStore
+
+from onebaton.adoption.inventory import Inventory
+from onebaton.context import Context
+from onebaton.notes import Notes, open_notes
+
+CONFIG = """\
+zone:
+  name: z
+  size: {size}
+  vip:
+    address: {vip}/24
+  credentials:
+    password:
+      file: secrets/oneadmin
+image:
+  version: 6.10.5
+  repository:
+    url: packages
+platform:
+  kind: podman
+network:
+  subnet: 10.0.0.0/24
+  generations:
+    a: [{a}]
+    b: [{b}]
+ssh:
+  key: secrets/key
+rollout:
+  strategy: {strategy}
+  probe:
+    enabled: false
+"""
+MACHINES = (
+    *(f"z-{slot}{number}" for slot in "ab" for number in range(1, 10)),
+    *(f"one-{number}" for number in range(1, len(ELSEWHERE) + 1)),
+)
+
+
+def make_folder(folder: Path, *, size: int = 3, strategy: str = "surge", more: str = "") -> Path:
+    """A folder with a configuration and what it names; the configuration's path.
+
+    :param more: further sections.
+    """
+    (folder / "secrets").mkdir(parents=True)
+    (folder / "packages").mkdir()
+    (folder / "secrets" / "oneadmin").write_text(f"{PASSWORD}\n")
+    (folder / "secrets" / "oneadmin").chmod(0o600)
+    for name in ("key", "key.pub"):
+        (folder / "secrets" / name).write_text("secret-of-ssh\n")
+    file = folder / "cluster.yaml"
+    slots = {name: ", ".join(SLOTS[name]) for name in ("a", "b")}
+    file.write_text(CONFIG.format(size=size, strategy=strategy, vip=VIP, **slots) + more)
+    return file
+
+
+def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
+    """A context whose ports lead to the cluster; ``ports`` replace or add to them."""
+    ports = {
+        "clock": cluster.clock,
+        "api": cluster.api,
+        "frontends": cluster.frontends,
+        "platform": cluster.platform,
+        "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
+        "standby": cluster.standby,
+        "hypervisors": FakeHypervisors(),
+        "cloud": FakeCloud(),
+        "take_inventory": lambda _hosts: Inventory((), {}),
+        **ports,
+    }
+
+    class Simulated(Context):
+        def __init__(self, *given: object) -> None:
+            super().__init__(*given)
+            self.__dict__.update(ports)
+
+        @cached_property
+        def notes(self) -> Notes:
+            in_memory = "config" in ports
+            notes = open_notes(self.store, MemoryStore()) if in_memory else super().notes
+            return replace(notes, cutover=cluster.cutover_note)
+
+    return Simulated
