@@ -162,6 +162,7 @@ def test_only_those_who_need_it_reach_the_nodes(lab: AwsLab):
         *((port, "tcp", "10.9.0.0/16") for port in (22, 2633)),
         *((port, "tcp", "10.8.0.0/16") for port in (2633, 2634, 2616)),
         *((4124, protocol, "10.7.0.0/16") for protocol in ("tcp", "udp")),
+        (22, "tcp", "10.7.0.0/16"),  # the hypervisors' way back
     }
 
 
