@@ -108,7 +108,8 @@ def wait_following(lab: NodeLab, host: SshTarget) -> None:
 
 def test_every_method_is_called_on_an_unreachable_machine():
     methods = {name for name, _ in inspect.getmembers(FrontEnds) if not name.startswith("_")}
-    assert methods == {*CALLS, "facts_of", "wait_ready", "freeze"}
+    # With an empty inventory, apply_inventory needs no machine: see test_inventory.py.
+    assert methods == {*CALLS, "apply_inventory", "facts_of", "wait_ready", "freeze"}
 
 
 @pytest.mark.parametrize("method", CALLS)
