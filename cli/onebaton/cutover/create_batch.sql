@@ -1,4 +1,4 @@
--- Create the batch's database anew, empty, with the character set of the warm one.
+-- Re-create the batch's database, empty, with the character set of the warm one.
 DROP DATABASE IF EXISTS `:batch`;
 SELECT CONCAT('CREATE DATABASE `:batch` CHARACTER SET ', default_character_set_name,
               ' COLLATE ', default_collation_name) INTO @make

@@ -1,4 +1,4 @@
--- Create the database of notes anew. premigration.py adds a table for each of the zone's tables.
+-- Re-create the database of notes. premigration.py adds a table for each of the zone's tables.
 DROP DATABASE IF EXISTS `:notes`;
 CREATE DATABASE `:notes` CHARACTER SET utf8mb4;
 -- Changed tables that have no key.

@@ -1,17 +1,17 @@
-"""Cut over: stop the old generation for good, and let a new server with the next release lead.
+"""Cut over: stop the old generation permanently, and let a server of the next release lead.
 
 This is the most dangerous step. At every moment:
 
 * no write is acknowledged after the old servers were stopped, and every write acknowledged before
   is in the new leader's database;
 * two generations never lead at once, and two machines never hold the virtual IP;
-* any failure takes the cut-over back as long as the new server cannot have won its election; once
-  it has led, only ``onebaton rollback`` does;
+* any failure rolls the cut-over back as long as the new server cannot have won its election;
+  once it has led, only ``onebaton rollback`` does;
 * if this run dies and is not repeated, one generation starts to serve again by itself: the new one
   if it was released in time, otherwise the old one.
 
-The zone takes no writes until the new server leads. So everything in between is short, waits in
-small intervals, and reports how long it took.
+The zone accepts no writes until the new server leads, so everything in between is short, polls at
+small intervals, and reports its duration.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,7 +21,7 @@ from functools import partial
 from typing import NoReturn
 
 from onebaton.cutover.premigration import SETTINGS
-from onebaton.cutover.prepare import hold, require_warm_parity, server_to_be, start_followers
+from onebaton.cutover.prepare import future_server, hold, require_warm_parity, start_followers
 from onebaton.cutover.rollback import (
     OldServers,
     arm_auto_restart,
@@ -85,28 +85,26 @@ from onebaton.rollout.steps.step import (
 from onebaton.views import StepRow
 from onebaton.waiting import Pending
 
-#: Seconds between two looks at the new server.
-LOOK_S = 0.05
+POLL_S = 0.05
 #: Seconds to wait until the new server leads. Its election takes about one.
 LEAD_S = 15.0
 #: Seconds to wait until a candidate accepts a heartbeat. It refuses one at most: if it has begun a
 #: new election since its term was read.
 HEARTBEAT_S = 5.0
-#: Stands for the digest of the secrets on a machine that does not answer.
-SOME_SECRETS = "unknown"
+#: Placeholder for the digest of the secrets on an unreachable machine.
+UNKNOWN_DIGEST = "unknown"
 #: Stages in which a stand-by runs.
-STANDING = (PremigrationStage.HELD, PremigrationStage.RELEASED)
+RUNNING_STAGES = (PremigrationStage.HELD, PremigrationStage.RELEASED)
 
 
 @dataclass(frozen=True, slots=True)
 class CutOver(Step):
-    """Stop the old generation for good, bring the last records over, and let the new one lead.
+    """Stop the old generation permanently, transfer the last records, and let the new one lead.
 
-    The new zone has one server then, and the other new nodes join it next.
+    The new zone then has one server; the other new nodes join it next.
 
-    :param way: ``stand-by``: the node's ``oned`` runs already; ``plain``: its database is migrated
-        during the outage.
-    :param others: new nodes whose copies are migrated ahead too and are completed afterwards.
+    :param way: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
+    :param others: new nodes whose copies are also migrated ahead, and completed afterwards.
     """
 
     stage = "cut"
@@ -122,7 +120,7 @@ class CutOver(Step):
     def __str__(self) -> str:
         if self.way == "stand-by":
             return f"cut over to {self.node}, which is held"
-        return f"cut over to {self.node}, the plain way: migrate during the outage"
+        return f"cut over to {self.node} by offline migration: migrate during the downtime"
 
     def quorum_during(self, situation: Situation) -> Quorum:
         """The zone stops for a moment; then it has one server."""
@@ -149,7 +147,7 @@ class CutOver(Step):
         # If an earlier run nearly finished the cut-over, the new server is a member already.
         there = situation.member_of(spec)
         # Its machine may have failed after a run was killed in the outage; the step handles that.
-        unseen = replace(booted(situation), secret_digest=SOME_SECRETS)
+        unseen = replace(booted(situation), secret_digest=UNKNOWN_DIGEST)
         first = leading_alone(
             situation,
             there.server if there is not None else server,
@@ -168,7 +166,7 @@ class CutOver(Step):
     def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse unless the old leader leads and the new node is ready to take its place.
 
-        A cut-over that was begun is always needed: it is finished or taken back.
+        An interrupted cut-over is always needed: it is finished or rolled back.
         """
         record = ctx.cutover_note.load()
         if record is not None and record.phase is CutoverPhase.SERVED:
@@ -176,52 +174,44 @@ class CutOver(Step):
         if record is not None and record.phase is CutoverPhase.CUTTING:
             if record.served_at is not None:
                 raise RefusedError(
-                    "the last cut-over is being taken back: `onebaton rollback` goes on"
+                    "the last cut-over is being rolled back: run `onebaton rollback` to resume"
                 )
             return True
         CutoverRun.of(self, ctx, world).require_ready()
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Do what takes time first, then cut over.
-
-        If a killed run left its record, finish its cut-over, or take it back if that is impossible.
-        """
-        crossing = CutoverRun.of(self, ctx, world)
+        """Prepare and cut over. A killed run's cut-over is finished, or else rolled back."""
+        run = CutoverRun.of(self, ctx, world)
         record = ctx.cutover_note.load()
         if record is not None and record.phase is not CutoverPhase.CUTTING:
             record = None
-        if record is not None and (problem := crossing.find_fatal_problem(record)) is not None:
-            crossing.roll_back(record, problem, harmless=record.cut_index is None)
-        if record is not None and not leads(ctx, crossing.leader):
-            crossing.cross(record)
+        if record is not None and (problem := run.find_fatal_problem(record)) is not None:
+            run.roll_back(record, problem, harmless=record.cut_index is None)
+        if record is not None and not leads(ctx, run.leader):
+            run.switch_over(record)
             return
-        crossing.prepare()
-        with crossing.primed():
-            old = list(crossing.old.values())
-            arm_auto_restart(ctx, old, crossing.host, after_s=crossing.allowed_s)
-            record = replace(
-                crossing.last_cutover, phase=CutoverPhase.CUTTING, began_at=ctx.clock.now()
-            )
+        run.prepare()
+        with run.primed():
+            old = list(run.old.values())
+            arm_auto_restart(ctx, old, run.host, after_s=run.allowed_s)
+            record = replace(run.last_cutover, phase=CutoverPhase.CUTTING, began_at=ctx.clock.now())
             accepted = tuple(sorted(ctx.accepted))
             record = replace(record, cut_index=None, served_at=None, accepted=accepted)
             ctx.cutover_note.save(record)
-            crossing.cross(record)
+            run.switch_over(record)
 
     def verify(self, ctx: StepContext, world: World) -> str:
         """Wait until only the new server's machine holds the virtual IP."""
         wait_one_vip_holder(ctx, host_named(world, self.node))
-        return "every record brought over"  # otherwise it would have been taken back
+        return "every record brought over"  # otherwise it would have been rolled back
 
 
 @dataclass(frozen=True, slots=True)
 class CutoverRun:
-    """One cut-over, from the old generation to one new server.
+    """One cut-over, from the old generation to the new ``server`` on ``host``.
 
-    :param host: the new server's machine.
-    :param server: the new server's entry in the new zone's list.
     :param last_cutover: the record of the old generation; a killed run may have written it.
-    :param others: machines whose copies are completed afterwards.
     """
 
     ctx: StepContext
@@ -234,12 +224,8 @@ class CutoverRun:
 
     @classmethod
     def of(cls, step: CutOver, ctx: StepContext, world: World) -> "CutoverRun":
-        """Find all that takes part in a cut-over.
-
-        :raises RefusedError: if no server leads, or a machine is missing.
-        """
         host, last_cutover = host_named(world, step.node), record_cutover(world, step)
-        server = server_to_be(ctx, host, last_cutover.zone, world)
+        server = future_server(ctx, host, last_cutover.zone, world)
         others = tuple(host_named(world, name) for name in step.others)
         return cls(
             ctx, step.way, host, server, last_cutover, old_servers(last_cutover, world), others
@@ -247,12 +233,10 @@ class CutoverRun:
 
     @property
     def leader(self) -> Server:
-        """The old server that leads or led."""
         return next(server for server in self.old if server.id == self.last_cutover.leader_id)
 
     @property
     def allowed_s(self) -> float:
-        """How long nobody may be able to write."""
         return allowed_outage_s(self.ctx.max_outage_s, self.way)
 
     @property
@@ -263,7 +247,6 @@ class CutoverRun:
     # Before the outage
 
     def require_ready(self) -> None:
-        """Refuse unless the old leader leads and the new node is ready to take its place."""
         require_leads(self.ctx, self.leader)
         facts, name = self._facts(), self.host.name
         if self.way == "stand-by":
@@ -272,12 +255,12 @@ class CutoverRun:
         elif facts.database is None or facts.schema != self.last_cutover.schema:
             problem = f"{name} holds no copy of the zone's database"
         else:
-            problem = f"oned runs on {name} already" if facts.oned_active else None
+            problem = f"oned is already running on {name}" if facts.oned_active else None
         if problem is not None:
-            raise RefusedError(problem, resolution="Run the same command again: it plans anew.")
+            raise RefusedError(problem, resolution="Run the same command again to make a new plan.")
 
     def prepare(self) -> None:
-        """Do everything that takes time while the old generation still serves."""
+        """Do all slow work while the old generation still serves."""
         ctx, source = self.ctx, self.source
         if self.way == "stand-by":
             require_warm_parity(ctx, source, self.host)
@@ -312,27 +295,24 @@ class CutoverRun:
             require_leads(ctx, self.leader)
             yield
 
-    # The outage
+    # The downtime
 
-    def cross(self, record: CutoverRecord) -> None:
-        """Stop the old servers, bring the last records over, and let the new server lead.
-
-        If anything fails before it leads, the cut is taken back.
-        """
+    def switch_over(self, record: CutoverRecord) -> None:
+        """Stop the old servers, transfer the last records and let the new server lead, or roll back."""
         facts = self._facts() if record.cut_index is not None else None
-        # The plain way, a server that has led may be down now: it counts as released.
+        # In an offline migration, a server that has led may be down: it counts as released.
         released = facts is not None and (
             self._is_released(facts) or self._has_written(record, facts)
         )
-        if not (released and self._new_leads()):
+        if not (released and self._is_new_leader()):
             try:
                 self._freeze()
                 if not released:
-                    record = self._bring_over(record)
+                    record = self._transfer_records(record)
             except OnebatonError as error:
                 self.roll_back(record, error, harmless=not released)
             try:
-                # A stand-by that was released, and has ended since, only has to be started.
+                # A released stand-by that has exited since only has to be started.
                 if self.way == "plain" or (released and not self._facts().oned_active):
                     self._start()
                 else:
@@ -352,24 +332,21 @@ class CutoverRun:
         with self._timed("old servers stopped and masked"):
             self.ctx.frontends.freeze(self.source, others, drain_s=DRAIN_S)
 
-    def _bring_over(self, record: CutoverRecord) -> CutoverRecord:
-        """Bring over and migrate the last records; return ``record`` with the last one's index."""
+    def _transfer_records(self, record: CutoverRecord) -> CutoverRecord:
+        """Transfer and migrate the last records; return ``record`` with the last index."""
         with self._timed("last record known"):
             index = self._last_index()
             record = replace(record, cut_index=index)
             self.ctx.cutover_note.save(record)
         if self.way == "stand-by":
-            self._bring_ahead(record, index)
+            self._migrate_last_batch(record, index)
         else:
-            self._bring_plain(record, index)
+            self._migrate_offline(record, index)
         self._time_left(record)
         return record
 
     def _last_index(self) -> int:
-        """Index of the last record that the old leader applied, and so of all acknowledged writes.
-
-        :raises StepFailedError: if another old database holds a record that the leader's lacks.
-        """
+        """Index of the last record that the old leader applied, and so of all acknowledged writes."""
         found = on_all(list(self.old.values()), self.ctx.frontends.log_position)
         ours = found[self.source]
         ahead = [
@@ -380,43 +357,43 @@ class CutoverRun:
         if ahead:
             name = self.source.name
             raise StepFailedError(
-                f"{name} led, and other databases hold what its own lacks",
+                f"{name} was the leader, but other databases hold records that it lacks",
                 details=[f"{name}: index {ours.last_applied} applied, term {ours.term}", *ahead],
-                resolution="Run the same command again: it plans anew from what it sees.",
+                resolution="Run the same command again to make a new plan.",
             )
         return ours.last_applied
 
-    def _bring_ahead(self, record: CutoverRecord, index: int) -> None:
+    def _migrate_last_batch(self, record: CutoverRecord, index: int) -> None:
         """Migrate the last batch, and compare its rows with the old leader's."""
         ctx, source = self.ctx, self.source
-        with self._timed("last records migrated"), meanwhile(self._loosen) as loosened:
+        with self._timed("last records migrated"), meanwhile(self._unfence) as unfenced:
             try:
                 batch = ctx.standby.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)
                 )
             except DeadlineError:
-                # This raises a clearer error if the outage has reached its limit.
+                # This raises a clearer error if the downtime has reached its limit.
                 self._time_left(record)
                 raise
-            loosened.result()
+            unfenced.result()
         _require_reached(self.host, batch.reached.last_applied, index)
         if SETTINGS in batch.rows:
             ctx.reporter.warn(
                 f"the default quotas were changed in the last seconds: {self.server.name} still "
-                "goes by the ones before. Set them again (`oneuser defaultquota`, `onegroup "
+                "uses the previous ones. Set them again (`oneuser defaultquota`, `onegroup "
                 "defaultquota`), or restart opennebula.service there when the others have joined"
             )
         with self._timed("last rows compared"):
             differing = ctx.standby.differing_rows(source, self.host)
         if differing:
             raise StepFailedError(
-                f"the last records left other rows on {self.host.name} than on {source.name}",
+                f"after the last records, rows on {self.host.name} differ from {source.name}",
                 details=[f"tables: {', '.join(differing)}"],
-                resolution="Rehearse again (`onebaton rehearse`), or cut over the plain way "
+                resolution="Rehearse again (`onebaton rehearse`), or use the offline migration "
                 "(--cut plain).",
             )
 
-    def _bring_plain(self, record: CutoverRecord, index: int) -> None:
+    def _migrate_offline(self, record: CutoverRecord, index: int) -> None:
         """Ship the last records, write the real server list, and migrate the whole database."""
         ctx = self.ctx
         if self._facts().schema == record.schema:  # otherwise a killed run has migrated it
@@ -429,7 +406,7 @@ class CutoverRun:
             left_s = self._time_left(record)
             ctx.standby.upgrade(self.host, source=self.source, timeout_s=left_s)
 
-    def _loosen(self) -> None:
+    def _unfence(self) -> None:
         """Remove the stand-by's fence: its server list alone keeps it from winning an election.
 
         It reads the list when it becomes a candidate. So a heartbeat makes it a follower first; one
@@ -446,15 +423,14 @@ class CutoverRun:
             return self._send_heartbeat(own.term + 1)
 
         self.ctx.wait_for(
-            f"{self.server.name} to hear a heartbeat",
+            f"{self.server.name} to accept a heartbeat",
             poll,
             timeout_s=HEARTBEAT_S,
-            interval_s=LOOK_S,
+            interval_s=POLL_S,
         )
         self.ctx.standby.unfence(self.host, server=self.server)
 
     def _release(self) -> None:
-        """Give the held stand-by its real server list, with which it wins its election."""
         with self._timed("stand-by released"):
             self.ctx.standby.release(self.host, server=self.server)
 
@@ -479,25 +455,25 @@ class CutoverRun:
     def _wait_leads(self) -> None:
         """Wait until the new server leads.
 
-        If it became a candidate with its old server list, it cannot win, and a heartbeat has it try
-        again. It is sent only after two looks that found a candidate in the same term: a server
-        that was elected right before it would give up the lead.
+        If it became a candidate with its old server list, it cannot win, and a heartbeat makes it
+        retry. The heartbeat is sent only after two polls found a candidate in the same term,
+        because it would make a newly elected leader step down.
         """
-        seen_in: int | None = None
+        previous_term: int | None = None
 
         def poll() -> bool | Pending:
-            nonlocal seen_in
+            nonlocal previous_term
             own = self.ctx.api.raft_status(self.server.endpoint)
-            stands_in = own.term if own.state is RaftState.CANDIDATE else None
-            if stands_in is not None and stands_in == seen_in:
-                self._send_heartbeat(stands_in + 1)
-                stands_in = None
-            seen_in = stands_in
+            term = own.term if own.state is RaftState.CANDIDATE else None
+            if term is not None and term == previous_term:
+                self._send_heartbeat(term + 1)
+                term = None
+            previous_term = term
             return True if own.state is RaftState.LEADER else Pending(own.state.name.lower())
 
         with self._timed("new server leads"):
             self.ctx.wait_for(
-                f"{self.server.name} to lead", poll, timeout_s=LEAD_S, interval_s=LOOK_S
+                f"{self.server.name} to lead", poll, timeout_s=LEAD_S, interval_s=POLL_S
             )
 
     def _serve(self, record: CutoverRecord) -> CutoverRecord:
@@ -511,16 +487,15 @@ class CutoverRun:
         return served
 
     def _time_left(self, record: CutoverRecord) -> float:
-        """Seconds that the outage may still take."""
+        """Seconds of downtime that remain allowed."""
         allowed_s = self.allowed_s
         passed_s = self.ctx.clock.now() - record.began_at
         if passed_s >= allowed_s:
             raise DeadlineError(
-                f"the outage takes longer than the {allowed_s:g} s that are allowed: "
-                f"{passed_s:.1f} s so far",
-                resolution="Look at which part took the time, then run the same command again. The "
-                f"limit is rollout.max_outage_s, and {STANDBY_OUTAGE_S:g} s at most with the "
-                "stand-by; the plain way has all of it (--cut plain).",
+                f"the downtime exceeds its limit of {allowed_s:g} s: {passed_s:.1f} s have passed",
+                resolution="Check which part was slow, then run the same command again. The limit "
+                f"is rollout.max_outage_s; with the stand-by it is at most {STANDBY_OUTAGE_S:g} "
+                "s, unlike with the offline migration (--cut plain).",
             )
         return allowed_s - passed_s
 
@@ -531,7 +506,7 @@ class CutoverRun:
         yield
         self.ctx.reporter.note(f"{part}: {self.ctx.clock.monotonic() - begin:.2f} s")
 
-    # After the outage
+    # After the downtime
 
     def _complete_others(self, record: CutoverRecord) -> None:
         """Bring the other copies to the old zone's last record, so that they can join at once.
@@ -550,14 +525,14 @@ class CutoverRun:
         for host, answer in on_each(self.others, complete).items():
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(
-                    f"the copy on {host.name} cannot be used, it is seeded anew: {answer.message}"
+                    f"the copy on {host.name} is unusable and will be reseeded: {answer.message}"
                 )
                 ctx.standby.discard(host)
 
-    # What a killed run left
+    # Resuming after a killed run
 
     def find_fatal_problem(self, record: CutoverRecord) -> OnebatonError | None:
-        """Why the cut-over of a killed run cannot go on; ``None`` if it can."""
+        """Why the cut-over of a killed run cannot be resumed; ``None`` if it can."""
         name = self.host.name
         try:
             facts = self._facts()
@@ -569,14 +544,16 @@ class CutoverRun:
         if self._has_written(record, facts):
             return None
         if self.ctx.standby.is_given_up(self.host):
-            problem = "the run that did it died, and the old servers started again"
+            problem = "its run died, and the old servers restarted"
         elif self._is_released(facts) and leads(self.ctx, self.leader):
             problem = f"{self.leader.name} leads again, and {name} may lead too"
         elif facts.oned_masked:
             problem = f"{name} was stopped and masked"
         elif self.way == "plain" and facts.database is None:
             problem = f"{name} has no database"
-        elif self.way == "stand-by" and not (facts.oned_active and stage_of(facts) in STANDING):
+        elif self.way == "stand-by" and not (
+            facts.oned_active and stage_of(facts) in RUNNING_STAGES
+        ):
             problem = f"no stand-by is held on {name} any more"
         return RefusedError(problem) if problem is not None else None
 
@@ -596,14 +573,14 @@ class CutoverRun:
         led = self.way == "plain" or self._is_released(facts)
         return led and facts.database.last_index > record.cut_index
 
-    # Taking back
+    # Rolling back
 
     def roll_back(self, record: CutoverRecord, error: OnebatonError, *, harmless: bool) -> NoReturn:
-        """Stop the new server, start the old generation again, and raise an error that says so.
+        """Stop the new server, restart the old generation, and raise an error that reports it.
 
         :param harmless: the new server never had a server list with which it can win an election.
-        :raises LockedError: if another run took the lock, because this one stood still for long
-            (its machine was suspended). The new server may serve by now.
+        :raises LockedError: if another run took the lock while this one was stalled (its machine
+            was suspended). The new server may be serving.
         """
         with suppress(UnavailableError):
             self.ctx.require_lock()
@@ -612,42 +589,34 @@ class CutoverRun:
             bring_back(self.ctx, self.old, record.leader_id)
         except OnebatonError as second:
             raise StepFailedError(
-                f"the cut-over failed and was not taken back: {second.message}",
+                f"the cut-over failed and was not rolled back: {second.message}",
                 details=[*second.details, f"it failed because: {error.message}", *error.details],
                 resolution=second.resolution
-                or "Run the same command again: it finishes the cut-over or takes it back.",
+                or "Run the same command again to finish the cut-over or roll it back.",
             ) from error
         on_each(self.others, partial(self.ctx.frontends.cut_off_leader, drain_s=0.0))
         forget(self.ctx, [self.host])
         raise StepFailedError(
-            f"the cut-over failed and was taken back; the old generation serves: {error.message}",
+            f"the cut-over failed and was rolled back; the old generation serves: {error.message}",
             details=error.details,
             resolution=error.resolution
-            or "When that is repaired, run the same command again: it prepares the node anew.",
+            or "Fix the cause, then run the same command again to retry.",
         ) from error
 
-    def _new_leads(self) -> bool:
-        """Whether the new server leads. It is asked on its machine: a firewall may keep this one
-        away from its API, and not the clients.
-
-        :raises UnavailableError: if the machine is not reached.
-        """
+    def _is_new_leader(self) -> bool:
+        """Ask on its machine: a firewall may block its API for this machine, but not for clients."""
         own = self.ctx.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
     def _stop_unless_served(self, record: CutoverRecord, *, harmless: bool) -> None:
-        """Stop the new server, and refuse to go on if it has taken writes.
-
-        :raises StepFailedError: if it leads, or has led.
-        :raises UnavailableError: if its machine cannot be reached, and it may have led.
-        """
-        again = (
-            "Run the same command again to go on with it; 'onebaton rollback' gives up what it "
-            "has taken and brings the old generation back."
+        """Stop the new server; raise if it leads, has led, or is unreachable and may have led."""
+        remedy = (
+            "Run the same command again to resume, or 'onebaton rollback' to discard its writes "
+            "and restore the old generation."
         )
         try:
-            if not harmless and (self._new_leads() or self._has_written(record, self._facts())):
-                raise StepFailedError(f"{self.server.name} leads the new zone", resolution=again)
+            if not harmless and (self._is_new_leader() or self._has_written(record, self._facts())):
+                raise StepFailedError(f"{self.server.name} leads the new zone", resolution=remedy)
             stop_for_good(self.ctx, [self.host])
         except OnebatonError as error:
             if harmless:
@@ -659,9 +628,9 @@ class CutoverRun:
                 return
             raise
         if not harmless and self._has_written(record, self._facts()):
-            # Only it has these writes: it serves on.
+            # Only the new server has these writes, so it keeps serving.
             self.ctx.standby.start(self.host)
-            raise StepFailedError(f"{self.server.name} has taken writes", resolution=again)
+            raise StepFailedError(f"{self.server.name} has accepted writes", resolution=remedy)
         # If this run dies now, the old servers start by themselves, although this one was released.
         with suppress(OnebatonError):
             self.ctx.standby.give_up(self.host)
@@ -676,12 +645,7 @@ def _require_reached(host: SshTarget, reached: int, index: int | None) -> None:
 
 
 def record_cutover(world: World, step: CutOver) -> CutoverRecord:
-    """The record of the old generation.
-
-    A cut-over that was begun has one already; it is updated if an old server leads again.
-
-    :raises RefusedError: if no server leads, or the leader's machine did not tell its schema.
-    """
+    """The old generation's record. An existing one is updated if an old server leads again."""
     record, leader = world.last_cutover, world.leader
     if record is not None and record.phase is CutoverPhase.CUTTING:
         if leader is None or leader.server not in record.zone.servers:
@@ -689,8 +653,8 @@ def record_cutover(world: World, step: CutOver) -> CutoverRecord:
         return replace(record, zone=world.zone, leader_id=leader.server.id)
     if leader is None or leader.facts is None or leader.facts.schema is None:
         raise RefusedError(
-            "the zone has no leader, or its machine does not tell the database's schema",
-            resolution="Look at it with `onebaton status`.",
+            "the zone has no leader, or the leader's database schema is unknown",
+            resolution="Check the zone with `onebaton status`.",
         )
     node = next((n for n in world.nodes if n.spec.name == step.node), None)
     if node is None:
@@ -721,10 +685,7 @@ SMALLEST_REDUNDANT = 3
 
 
 class CutReport:
-    """What a rollout's report says about its cut-over; implements the port ``Reporter``.
-
-    Steps report through it, so that it can list what took time during the outage.
-    """
+    """A ``Reporter`` that collects the timings of a cut-over for the rollout's report."""
 
     def __init__(self, clock: Clock, reporter: Reporter, world: World) -> None:
         self._reporter = reporter
@@ -752,11 +713,11 @@ class CutReport:
         self._reporter.expect(seconds)
 
     def before(self, step: Step) -> None:
-        """Take note of the step that is carried out next."""
+        """Record the step that runs next."""
         self._is_cutting = isinstance(step, CutOver)
 
     def seen(self, world: World) -> None:
-        """Take note of the world after a step."""
+        """Record the world after a step."""
         self._is_cutting = False
         self._world = world
         if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
@@ -775,7 +736,7 @@ class CutReport:
             or last_cutover.served_at is None
         ):
             return ()
-        way = "held stand-by" if last_cutover.way == "stand-by" else "plain way"
+        way = "held stand-by" if last_cutover.way == "stand-by" else "offline migration"
         seconds = last_cutover.served_at - last_cutover.began_at
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]

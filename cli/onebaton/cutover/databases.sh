@@ -22,7 +22,7 @@ end_work() {
   done
 }
 
-# drop_databases USER DATABASE…: drop databases, and the user's rights to them.
+# drop_databases USER DATABASE…: drop databases, and the user's permissions on them.
 drop_databases() {
   local name user=$1
   shift

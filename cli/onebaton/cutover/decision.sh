@@ -1,14 +1,14 @@
 # shellcheck shell=bash
 # Decide which generation serves if the run that cuts over dies.
 #
-# In a cut-over no server runs between the stop of the old ones and the release of the new one. If
-# the run dies then, the old servers have to start again by themselves, but not if the new one may
-# lead already. A file on the new node decides. It says "released" (the new server may lead) or
-# "given-up" (the old ones may start), and what was written first counts. An old server starts only
-# after it has read "given-up" there; it stays down while the new node does not answer.
+# No server runs between the stop of the old ones and the release of the new one. If the run dies
+# then, the old servers must restart by themselves, unless the new one may already lead. A file on
+# the new node decides: "released" (the new server may lead) or "given-up" (the old ones may start),
+# whichever was written first. An old server starts only after it has read "given-up" there; it
+# stays down while the new node is unreachable.
 #
-# The old servers ask over ssh as oneadmin, because front-ends share that user's keys. So the folder
-# belongs to oneadmin, while only root can use /var/lib/onebaton.
+# The old servers ask over ssh as oneadmin, because front-ends share that user's keys. The directory
+# therefore belongs to oneadmin, while only root can use /var/lib/onebaton.
 
 # On the new node: delete an earlier decision, and print the ssh host keys.
 open_decision() {
@@ -18,8 +18,8 @@ open_decision() {
   cat /etc/ssh/ssh_host_*_key.pub
 }
 
-# decide WORD: write a decision unless there is one, and print the one that counts. The file is made
-# by a hard link, which fails if it exists, and only after the word is on the disk.
+# decide WORD: write a decision unless there is one, and print the one that counts. The file is
+# created by a hard link, which fails if it exists, and only after the word is on disk.
 decide() {
   local wish
   wish=$(mktemp /var/lib/onebaton-cut/wish.XXXXXX)
@@ -32,7 +32,7 @@ decide() {
   cat /var/lib/onebaton-cut/decision
 }
 
-# On the new node: its server may lead. Ends with 86 if the old ones were told to start again.
+# On the new node: its server may lead. Exits with 86 if the old ones may restart.
 decide_released() {
   mkdir -p /var/lib/onebaton-cut
   [ "$(decide released)" = released ] || exit 86
@@ -47,7 +47,7 @@ give_up() {
   mv -f $file.new $file
 }
 
-# On an old server: do not start by itself any more. Without its script the unit does nothing. It is
+# On an old server: cancel the automatic restart. Without its script the unit does nothing. It is
 # not removed, because systemd would forget TimeoutStopSec, and might wait 90 s for its end.
 relieve() {
   rm -f /var/lib/onebaton/return /var/lib/onebaton-cut/host-keys

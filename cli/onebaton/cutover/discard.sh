@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Stop and mask oned, and remove all that the cut-over brought to this node, with its own database.
-# The fence is removed last.
+# Stop and mask oned, and remove the node's database and the cut-over's leftovers, the fence last.
 : "${vips:?}" "${user:?}" "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source held.sh
 source databases.sh
@@ -9,10 +8,10 @@ source decision.sh
 mask_unit
 end_at_once
 give_up
-# A migrator that hangs would keep the run waiting, long after the cut-over was taken back.
+# A migrator that hangs would keep the run waiting, long after the cut-over was rolled back.
 pkill -KILL -u oneadmin -f '/onedb upgrade ' || true
 drop_databases "$user" "$warm" "$notes" "$batch"
-# The user keeps its rights to this database, as they belong to the node's configuration.
+# The user keeps its permissions on this database, as they belong to the node's configuration.
 end_work "$database"
 sql -e "DROP DATABASE IF EXISTS \`$database\`"
 rm -f /var/lib/onebaton/{ahead,ahead.seed,parked}

@@ -1,13 +1,11 @@
 # shellcheck shell=bash
-# Let nothing but ssh to this node through, for all users: drivers would reach hypervisors over ssh,
-# and helpers run as root.
+# Block all but inbound ssh, for all users: drivers would ssh to hypervisors; helpers run as root.
 #
-# The rules only look at ports, because connection tracking is not available everywhere. They let
-# through what a machine needs to keep its address (DHCP, neighbour discovery) and time (NTP): a
-# fence may stay for days, and a clock that jumps by seconds afterwards would start an election.
+# The rules match only ports, because connection tracking is not available everywhere. They allow
+# what a machine needs to keep its address (DHCP, neighbour discovery) and time (NTP): a fence may
+# stay for days, and a clock that jumps by seconds afterwards would start an election.
 #
-# Running this again replaces the rules without a gap. Then the fence is tested: if addresses are
-# still reached, they are printed, and the script ends with 93.
+# A second run replaces the rules atomically. Prints addresses still reachable, and exits with 93.
 : "${table:?}" "${port:?}" "${ssh_port:?}"
 # Addresses with an API, to test the fence with.
 : "${outside?}"

@@ -5,9 +5,9 @@
 # which cannot be executed; a unit that is not enabled, is not restarted, and does not start without
 # the fence, which a restart of the node removes.
 #
-# Files: $held says what is held, and is written first; $held-instance is systemd's id of the run of
-# oned that is held; $held-hooks lists the disabled hooks with their former modes. The lock file of
-# oned is renamed to one.onebaton-held, because onedb refuses to run while it exists.
+# Files: $held identifies what is held, and is written first; $held-instance is systemd's invocation
+# id of the held oned; $held-hooks lists the disabled hooks with their former modes. oned's lock
+# file is renamed to one.onebaton-held, because onedb refuses to run while it exists.
 source ../node/unit.sh
 
 held=/var/lib/onebaton/held
@@ -51,7 +51,7 @@ pause_list() {
 }
 
 # loosen SERVER: undo all that holds the running oned, except for its server list and lock file.
-# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Ends with 88 if no oned
+# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Exits with 88 if no oned
 # runs, and with 89 if it is not the one that was held. Units are reloaded only once, as it is slow.
 loosen() {
   runs || exit 88

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Print how oned is held here, as key=value; changes nothing.
+# Print the state of the held oned as key=value; read-only.
 #
 # at_start is a digest of what oned reads only at its start, and not when it becomes the leader: the
 # key of encrypted attributes (one_key) and the zone's settings, such as the default quotas

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# End a running oned, and make the unit and Raft's hooks harmless before the next start. SIGKILL is
-# used, because a candidate ignores SIGTERM (docs/opennebula.md, "Elections"), and a held oned has
-# nothing to lose. Ends with 90 if a hook can still be executed, and names it.
+# Kill a running oned, and disarm the unit and Raft's hooks before the next start. A candidate
+# ignores SIGTERM (docs/opennebula.md, "Elections"), and a held oned has nothing to lose. Exits with
+# 90 and names a hook that is still executable.
 : "${vips:?}"
 # One word that identifies what is held.
 : "${token:?}"

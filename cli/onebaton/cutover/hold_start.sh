@@ -3,7 +3,7 @@
 : "${vips:?}" "${port:?}" "${timeout_ms:?}"
 source held.sh
 
-# "$?" would not tell: if the connection breaks, the script may end after a command that succeeded.
+# "$?" is unreliable: if the connection breaks, the script may exit after a successful command.
 safe=no
 leave() { [ "$safe" = yes ] || kill_oned; }
 trap leave EXIT

@@ -11,48 +11,40 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
-from onebaton.cutover.new_nodes import AGAIN, NewNodes
+from onebaton.cutover.new_nodes import RESUME, NewNodes
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import OnedbRun, SshTarget
 from onebaton.node.mariadb import Session
 from onebaton.parallel import Running, has_ended, meanwhile
 
-#: Seconds between two looks at a migrator that is loading.
-LOOK_S = 0.05
+POLL_S = 0.05
 _BLOCKED_SQL = """SELECT id FROM information_schema.processlist
 WHERE db = DATABASE() AND state LIKE 'Waiting for table%lock'"""
 
 
 @dataclass(frozen=True, slots=True)
 class Migrator:
-    """A migrator that cannot read its database yet.
-
-    :param lock: the connection that blocks it.
-    """
+    """A migrator that is blocked by the connection ``lock``."""
 
     lock: Session
     run: Running[OnedbRun]
 
     def wait_loaded(self, *, until: float = math.inf) -> None:
-        """Wait until it is blocked by the lock.
-
-        :param until: an earlier deadline than that of :func:`start_migrator`, in monotonic seconds.
-        :raises StepFailedError: if it ends instead.
-        """
+        """Wait until the lock blocks it. ``until`` is an earlier deadline, in monotonic seconds."""
         while not self.lock.rows(_BLOCKED_SQL, what="waiting for onedb to load"):
-            if has_ended(self.run, timeout_s=LOOK_S):
+            if has_ended(self.run, timeout_s=POLL_S):
                 self.run.result()
                 raise StepFailedError(
                     f"onedb upgrade on {self.lock.place} ended without reading its database",
-                    resolution="Cut over the plain way (--cut plain).",
+                    resolution="Use the offline migration (--cut plain).",
                 )
             if time.monotonic() >= until:
                 raise DeadlineError(
-                    f"onedb upgrade on {self.lock.place} did not load in time", resolution=AGAIN
+                    f"onedb upgrade on {self.lock.place} did not load in time", resolution=RESUME
                 )
 
     def finish(self, *, timeout_s: float) -> OnedbRun:
-        """Let it migrate what the database holds now; its time is counted from here.
+        """Let it migrate the database's current content; its duration counts from this call.
 
         :raises StepFailedError: if it fails, or if the lock was lost: it may have run too early.
         """
@@ -61,8 +53,8 @@ class Migrator:
         self.lock.rows("UNLOCK TABLES", what="letting onedb run")
         if not has_ended(self.run, timeout_s=begin + timeout_s - time.monotonic()):
             raise DeadlineError(
-                f"onedb upgrade on {self.lock.place} did not end within {timeout_s:.0f} s",
-                resolution=AGAIN,
+                f"onedb upgrade on {self.lock.place} timed out after {timeout_s:.0f} s",
+                resolution=RESUME,
             )
         return replace(self.run.result(), seconds=time.monotonic() - begin)
 

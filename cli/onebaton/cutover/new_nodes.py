@@ -23,20 +23,15 @@ SHORT_TIMEOUT_S = 30.0
 ONEDB_TIMEOUT_S = 4 * 3600.0
 #: For dropping databases and for comparing rows.
 LONG_TIMEOUT_S = 600.0
-#: Number of last lines of a failed run that a message shows.
+#: Number of last output lines that an error shows.
 SHOWN_LINES = 8
 
-AGAIN = "Run the same command again: it goes on from what it finds."
+RESUME = "Run the same command again to resume."
 
 
 @dataclass(frozen=True, slots=True)
 class NewNodes:
-    """The new nodes of one cluster.
-
-    :param vips: the zone's virtual IPs, separated by blanks: a node with a fenced ``oned`` must
-        hold none of them.
-    :param port: of the XML-RPC API.
-    """
+    """The new nodes of one cluster. A fenced node must hold none of ``vips`` (space-separated)."""
 
     ssh: Ssh
     database: DatabaseConfig
@@ -53,11 +48,7 @@ class NewNodes:
         stdin: str | bytes | None = None,
         timeout_s: float = SHORT_TIMEOUT_S,
     ) -> str:
-        """Run a script and return what it printed.
-
-        :param what: what is being done, for messages.
-        :raises OnebatonError: if it fails; the message explains the exit status.
-        """
+        """Run a script and return its output; an error names ``what`` and explains the status."""
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
         if done.status != 0:
             raise _failure(done, host, what)
@@ -68,7 +59,6 @@ class NewNodes:
         return self.open_database(host, self.database.name)
 
     def open_database(self, host: SshTarget, name: str) -> NodeDatabase:
-        """A database on a machine."""
         return NodeDatabase(self.ssh, host, name)
 
     def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
@@ -98,28 +88,19 @@ class NewNodes:
         )
 
     def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:
-        """``onedb upgrade`` of a database.
-
-        :raises StepFailedError: if the migrator fails.
-        """
         run = self.onedb(host, "upgrade --no-backup -v", database, way=way, timeout_s=timeout_s)
         if run.status != 0:
             raise StepFailedError(
                 f"onedb upgrade of {database} on {host.name} ended with status {run.status}",
                 details=run.lines[-SHOWN_LINES:],
-                resolution="The old servers' databases are unchanged. Look for these words in the "
-                "release's known issues; `onebaton rehearse` shows the same on a copy.",
+                resolution="The old servers' databases are unchanged. Search the release's known "
+                "issues for this error; `onebaton rehearse` reproduces it on a copy.",
             )
         return run
 
     def fence(self, host: SshTarget, table: str, *, outside: Sequence[str]) -> None:
-        """Let only ssh into and out of the node, and test that.
-
-        :param table: name of the fence's table in nftables.
-        :param outside: addresses whose API the node must not reach any more.
-        :raises StepFailedError: if it still reaches one of them.
-        """
-        what = "raising a fence"
+        """Allow only ssh into and out of the node, and test that with the addresses ``outside``."""
+        what = "setting up the fence"
         text = script(
             "cutover/fence.sh",
             table=table,
@@ -132,7 +113,7 @@ class NewNodes:
             reached = ", ".join(sorted(done.stdout.split()))
             raise StepFailedError(
                 f"the fence around {host.name} does not hold: {reached} was reached through it",
-                resolution="Look at nftables on the node (`nft list ruleset`). No oned was started "
+                resolution="Check nftables on the node (`nft list ruleset`). No oned was started "
                 "there.",
             )
         if done.status != 0:
@@ -141,11 +122,7 @@ class NewNodes:
     def start_fenced(
         self, host: SshTarget, text: str, *, stdin: bytes | None = None, timeout_s: float
     ) -> str:
-        """Run a script that starts ``oned`` and waits for its API; return what it printed.
-
-        :raises DeadlineError: if ``oned`` does not answer in time.
-        :raises StepFailedError: if it ends instead.
-        """
+        """Run a script that starts ``oned`` and waits for its API; return its output."""
         what = "starting oned behind a fence"
         limit_s = timeout_s + SHORT_TIMEOUT_S
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, check=False)
@@ -156,7 +133,7 @@ class NewNodes:
         details = service.explain_end(self.run(host, service.LOG_SCRIPT, "reading oned.log"))
         resolution = (
             f"Read /var/log/one/oned.log on {host.name} (a rehearsal with --keep leaves it): the "
-            "next release does not start on the migrated copy. Production is as it was."
+            "next release does not start on the migrated copy. Production is unchanged."
         )
         if done.status == service.TOO_SLOW:
             raise DeadlineError(
@@ -165,17 +142,17 @@ class NewNodes:
                 resolution=resolution,
             )
         raise StepFailedError(
-            f"oned ended instead of starting on the migrated copy on {host.name}",
+            f"oned exited during startup on the migrated copy on {host.name}",
             details=details,
             resolution=resolution,
         )
 
     def ask(self, host: SshTarget, body: bytes, *, timeout_s: float) -> str:
-        """Send a request to ``oned`` from its own node, as its fence lets no other machine ask.
+        """Send a request to ``oned`` from its own node, because its fence blocks other machines.
 
         The request goes through standard input, because it contains a password.
 
-        :returns: the answer with its HTTP headers; empty if nothing listens.
+        :returns: the response with its HTTP headers; empty if nothing listens.
         """
         head = (
             f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{self.port}\r\nContent-Type: text/xml\r\n"
@@ -187,9 +164,8 @@ class NewNodes:
         return done.stdout
 
 
-def read_onedb(printed: str) -> OnedbRun:
-    """Parse what ``onedb.sh`` printed."""
-    status, ms, peak_kib, *lines = printed.splitlines()
+def read_onedb(output: str) -> OnedbRun:
+    status, ms, peak_kib, *lines = output.splitlines()
     return OnedbRun(
         status=int(status),
         seconds=int(ms) / 1000,
@@ -199,10 +175,7 @@ def read_onedb(printed: str) -> OnedbRun:
 
 
 def body_of(answer: str) -> bytes:
-    """The body of an answer of :meth:`NewNodes.ask`.
-
-    :raises FailedCallError: if it is incomplete or reports a failure.
-    """
+    """The body of an HTTP response; FailedCallError if it is incomplete or reports a failure."""
     if not answer:
         raise FailedCallError("the connection was refused")
     head, _, body = answer.replace("\r\n", "\n").partition("\n\n")
@@ -210,52 +183,52 @@ def body_of(answer: str) -> bytes:
     if not re.fullmatch(r"HTTP/1\.\d 200\b.*", status):
         raise FailedCallError(f"it answered with {status[:40]!r}")
     if not body.rstrip().endswith("</methodResponse>"):
-        raise FailedCallError("it closed the connection without a whole answer")
+        raise FailedCallError("it closed the connection before the response was complete")
     return body.encode()
 
 
 def _failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
-    """The error that an exit status of this folder's scripts stands for."""
-    name, said = host.name, done.stderr.strip()
+    """The error for an exit status of this package's scripts."""
+    name, stderr = host.name, done.stderr.strip()
     known: dict[int, OnebatonError] = {
         83: RefusedError(
             f"{name} holds no complete seed to set aside",
-            resolution="Run the same command again: it seeds the node anew.",
+            resolution="Run the same command again to reseed the node.",
         ),
         84: RefusedError(
-            f"{name} was given its server list and may have taken writes: its database is not "
-            "made anew",
-            resolution="See `onebaton status`, and `onebaton rollback` for the way back.",
+            f"{name} was given its server list and may have accepted writes: its database is not "
+            "re-created",
+            resolution="See `onebaton status`; to roll back, run `onebaton rollback`.",
         ),
         85: RefusedError(
-            f"a migration of the database on {name} was begun and did not end well",
-            details=["a second run over what the first one left would lose rows"],
-            resolution=f"Drop the database on {name}, then run the same command again: it seeds "
-            "the node anew.",
+            f"an earlier migration of the database on {name} did not complete",
+            details=["a second run on the half-migrated database would lose rows"],
+            resolution=f"Drop the database on {name}, then run the same command again to reseed "
+            "the node.",
         ),
         86: RefusedError(
-            f"the cut-over to {name} was given up: the old servers start again",
-            details=["nobody could write for longer than is allowed"],
-            resolution=AGAIN,
+            f"the cut-over to {name} was aborted: the old servers restart",
+            details=["the write downtime exceeded its limit"],
+            resolution=RESUME,
         ),
         87: RefusedError(
-            f"oned is held on {name}: what holds it is not taken away while it runs",
-            resolution=AGAIN,
+            f"oned is held on {name}: its safeguards are not removed while it runs",
+            resolution=RESUME,
         ),
         88: StepFailedError(
-            f"oned does not run any more on {name}",
-            details=["it was held, or released, and has ended since"],
-            resolution=f"Read /var/log/one/oned.log there. {AGAIN}",
+            f"oned is not running on {name}",
+            details=["it was held, or released, and has exited since"],
+            resolution=f"Read /var/log/one/oned.log there. {RESUME}",
         ),
         89: StepFailedError(
-            f"oned on {name} was started anew since it was held",
+            f"oned on {name} was restarted while it was held",
             details=["it keeps its fence and its list"],
-            resolution=AGAIN,
+            resolution=RESUME,
         ),
         90: StepFailedError(
-            f"a hook of Raft on {name} can still be run: {said}",
+            f"a Raft hook on {name} is still executable: {stderr}",
             details=["oned was not started"],
-            resolution="See what keeps its mode from being changed (`lsattr`).",
+            resolution="Check what prevents changing its permissions (`lsattr`).",
         ),
     }
     return known.get(done.status) or explain_status(done, host, what)

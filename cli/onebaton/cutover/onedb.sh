@@ -1,14 +1,13 @@
 # shellcheck shell=bash
-# Run onedb on one database of this node. Prints a line each for its exit status, the milliseconds
-# that it took, and the KiB of memory of its largest process; then its output. It gets its password
-# by the environment.
+# Run onedb on one database of this node, with its password in the environment. Prints a line each
+# for its exit status, its milliseconds, and its largest process's KiB of memory; then its output.
 #
 # onedb refuses to run while oned's lock file exists, or while an API answers at ONE_XMLRPC, which a
 # node may set to the virtual IP (docs/opennebula.md, "Schema").
 : "${command:?}" "${database:?}" "${user:?}" "${port:?}"
-# alone: ends with 97 if an oned runs here. once: the same, and ends with 85 if a migration of this
-# seed was begun before and failed: migrators rename old tables, and drop those that an earlier run
-# renamed, so a second run would lose rows. beside: an oned may run on another database.
+# alone: exits with 97 if an oned runs here. once: the same, and exits with 85 if a migration of
+# this seed failed before: migrators rename old tables, and drop those that an earlier run renamed,
+# so a second run would lose rows. beside: an oned may run on another database.
 : "${way:?}"
 source ../node/unit.sh
 source databases.sh
@@ -46,8 +45,8 @@ runuser -u oneadmin -- env HOME=/var/lib/one onedb $command -S localhost -u "$us
 job=$!
 set +m
 if [ "$way" != beside ]; then
-  # VmHWM is the highest use of memory so far; it has to be read before the process ends. This is
-  # left out in a cut-over, because it costs time.
+  # VmHWM, the peak memory use, must be read before the process exits. A cut-over has no time for
+  # it.
   peak=0
   look() {
     local pid key value

@@ -1,7 +1,7 @@
 """A copy of the zone's database that is migrated before the cut-over and kept current in batches.
 
-A stand-by runs on such a copy, and a rehearsal tests that it ends up right. Each has its own names
-for the four databases on a new node (:class:`~onebaton.node.mariadb.Names`):
+A stand-by runs on such a copy, and a rehearsal verifies it. Each has its own names for the four
+databases on a new node (:class:`~onebaton.node.mariadb.Names`):
 
 - the *warm* one has the zone's own schema, and is kept current by shipping Raft's log;
 - the *migrated* one is a copy of it with the next release's schema;
@@ -11,7 +11,7 @@ for the four databases on a new node (:class:`~onebaton.node.mariadb.Names`):
   "Migrators"). It is created in advance, and the changed rows are added when it is used.
 
 A note is the primary key of a row, or the name of a table without a key. It is *open* until a batch
-has brought the row over. Then it is *used*, and stays until the next batch, so that the row can be
+has transferred the row. Then it is *used*, and stays until the next batch, so that the row can be
 compared with the zone's.
 """
 # ruff: noqa: S608 - names are the server's own, of tables and columns, or the configuration's
@@ -36,12 +36,12 @@ from onebaton.zone.api import DOCUMENT_TYPE
 
 #: A table with at most this many rows goes through the migrator whole.
 SMALL_ROWS = 1000
-#: What a migrator writes for itself: never brought over, and whole in each batch.
+#: The migrator's own tables: never transferred, and whole in each batch.
 VERSIONS = ("db_versioning", "local_db_versioning")
 #: Raft's log keeps growing, and migrators treat each of its records by itself.
 NEVER_WHOLE = frozenset({"logdb"})
 
-#: Further tables beside the notes; ``create_notes.sql`` says what they hold.
+#: Further tables beside the notes, described in ``create_notes.sql``.
 WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
 #: The row of ``onebaton_ready`` that is there while the next batch's database exists.
 BATCH_EXISTS = 1
@@ -49,7 +49,7 @@ BATCH_EXISTS = 1
 USED = "onebaton_used"
 
 #: The settings that a dump uses, so that rows are copied unchanged.
-_AS_THEY_ARE = (
+_DUMP_SETTINGS = (
     "SET NAMES utf8mb4;\nSET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO', foreign_key_checks = 0"
 )
 #: The zone's settings, such as the default quotas. ``oned`` reads them only when it starts.
@@ -63,17 +63,14 @@ _LOCAL_COLUMNS = {"logdb": frozenset({"timestamp", "applied"})}
 _NUMBER = re.compile(r"(?:tiny|small|medium|big)?int\b", re.IGNORECASE)
 
 
-# Tables
-
-
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column; if ``is_made``, its value is computed from others and cannot be inserted."""
+    """A column; a generated one cannot be inserted."""
 
     name: str
     type: str
     nullable: bool
-    is_made: bool
+    is_generated: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,11 +84,10 @@ class Table:
     @property
     def names(self) -> tuple[str, ...]:
         """Names of the columns that can be inserted."""
-        return tuple(column.name for column in self.columns if not column.is_made)
+        return tuple(column.name for column in self.columns if not column.is_generated)
 
     @property
     def shape(self) -> dict[str, Column]:
-        """Columns by name; tables with equal shapes can take each other's rows."""
         return {column.name: column for column in self.columns}
 
 
@@ -99,7 +95,6 @@ Tables = dict[str, Table]
 
 
 def read_tables(session: Session, *databases: str) -> list[Tables]:
-    """The tables of each database, by name."""
     # Each database has its own statements: the server finds a schema fast only by a constant name.
     statements = [sql("cutover/tables.sql", database=name) for name in databases]
     rows = session.rows(";\n".join(statements), what="reading the tables' columns")
@@ -133,12 +128,12 @@ def tables_in(rows: Rows, database: str) -> Tables:
 
 # Statements
 #
-# Joins read the notes first (STRAIGHT_JOIN), because there are few. The server would read the large
-# table first, as its statistics still say that the other one is empty.
+# Joins read the few notes first (STRAIGHT_JOIN). The server would read the large table first,
+# because its statistics still show the other one as empty.
 
 
 def notes_sql(names: Names, tables: Sequence[Table]) -> str:
-    """Create the database of notes anew, and triggers that write there which rows change."""
+    """Re-create the database of notes, and the triggers that record changed rows there."""
     notes = names.notes
     statements = [sql("cutover/create_notes.sql", notes=notes)]
     for table in tables:
@@ -179,7 +174,7 @@ def _triggers(names: Names, table: Table) -> Iterator[str]:
 
 
 def trigger_name(table: str, event: str) -> str:
-    """A short name for a trigger; ``databases.sh`` finds triggers by its beginning."""
+    """A short trigger name; ``databases.sh`` finds triggers by its prefix."""
     return f"onebaton_{hashlib.sha256(table.encode()).hexdigest()[:16]}_{event}"
 
 
@@ -198,7 +193,7 @@ def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str
         statements.append(
             f"{into} {columns} FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
             f"`{source}`.`{table.name}` AS s ON {_on(table, 's')} WHERE c.{USED} = 0"
-            f"{_but_own(table, 's')}"
+            f"{_except_own(table, 's')}"
         )
     return statements
 
@@ -210,16 +205,14 @@ def delete_sql(names: Names, table: Table, target: str) -> str:
     return (
         f"DELETE t FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
         f"`{target}`.`{table.name}` AS t ON {_on(table, 't')} WHERE c.{USED} = 0"
-        f"{_but_own(table, 't')}"
+        f"{_except_own(table, 't')}"
     )
 
 
 def digest_sql(table: Table, chosen: str, *, database: str = "") -> str:
-    """Ask for the number of rows and a digest of their contents, whatever their order.
+    """Select the row count and an order-independent digest of the rows that match ``chosen``.
 
-    Each value is digested by itself: large ones together would be too long for the server.
-
-    :param chosen: condition that chooses the rows.
+    Each value is hashed separately: large ones together would be too long for the server.
     """
     left_out = _LOCAL_COLUMNS.get(table.name, frozenset())
     parts = ", ".join(
@@ -238,12 +231,9 @@ def _on(table: Table, side: str) -> str:
     return " AND ".join(f"c.`{column}` = {side}.`{column}`" for column in table.key)
 
 
-def _but_own(table: Table, side: str) -> str:
+def _except_own(table: Table, side: str) -> str:
     """Leave out the row with a server's own term and vote: it is never replaced."""
     return f" AND {side}.`name` <> '{OWN_ATTRIBUTE}'" if table.name == SETTINGS else ""
-
-
-# The copy
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,8 +272,6 @@ class Premigration:
     def left_s(self) -> float:
         return max(self.deadline - time.monotonic(), 1.0)
 
-    # Called once
-
     def note_changes(self) -> list[Table]:
         """Begin to note which rows of the warm database change; return its :meth:`tables`."""
         tables = self.tables()
@@ -296,23 +284,17 @@ class Premigration:
         self.nodes.copy_database(self.host, names.warm, names.migrated, timeout_s=self.left_s)
         self.session.rows(
             f"GRANT ALL PRIVILEGES ON `{names.batch}`.* TO '{user}'@'localhost'",
-            what="letting onedb into the batch's database",
+            what="granting access to the batch's database",
         )
 
     def upgrade(self) -> OnedbRun:
-        """Migrate the whole copy.
-
-        :raises StepFailedError: if the migrator fails, or drops rows that it must not drop.
-        """
         return self._upgrade(self.names.migrated)
 
     def try_out(self) -> None:
         """Migrate a batch without changes, and compare its tables with those of the migrated copy.
 
-        Its large tables are empty. So if a table that the migrator created is equal in both, it was
-        made from small tables only, and each batch can bring it over whole.
-
-        :raises StepFailedError: if the migrator fails, or batches cannot be brought over.
+        Its large tables are empty. If a table that the migrator created is equal in both, it was
+        therefore derived from small tables only, and each batch can transfer it whole.
         """
         names = self.names
         self.make_ready()
@@ -323,7 +305,7 @@ class Premigration:
             self._require_same_shape(name, batch, migrated)
         made = self._differing([name for name in batch if name not in warm])
         if made:
-            raise self._misfit(f"made of tables that are too large for a batch: {', '.join(made)}")
+            raise self._conflict(f"derived from tables too large for a batch: {', '.join(made)}")
 
     # Called for each batch
 
@@ -334,8 +316,8 @@ class Premigration:
         if exists:
             return
         (tables,) = read_tables(self.session, names.warm)
-        what = "making a database for the next batch"
-        self.session.rows(_AS_THEY_ARE, what=what)
+        what = "creating the next batch's database"
+        self.session.rows(_DUMP_SETTINGS, what=what)
         statements = [
             self._not_ready_sql,
             sql("cutover/create_batch.sql", batch=names.batch, warm=names.warm),
@@ -358,11 +340,9 @@ class Premigration:
         return start_migrator(self.nodes, self.host, self.names.batch, timeout_s=self.left_s)
 
     def bring(self, started: Migrator | None = None) -> tuple[dict[str, int], float]:
-        """Bring all rows with open notes over.
+        """Transfer all rows with open notes, with the migrator ``started`` if there is one.
 
-        :param started: the batch's migrator, if it was started ahead.
-        :returns: number of rows by table, with deleted ones, and seconds that the migrator took.
-        :raises StepFailedError: if the migrator fails, or its result does not fit into the copy.
+        :returns: number of rows by table, including deleted ones, and the migrator's seconds.
         """
         names = self.names
         warm, migrated = read_tables(self.session, names.warm, names.migrated)
@@ -371,27 +351,25 @@ class Premigration:
         changed = [table for table in tables if table.name in opened]
         if not changed and started is None:
             return {}, 0.0
-        what = "bringing changed rows over"
-        self.session.rows(_AS_THEY_ARE, what=what)
+        what = "transferring changed rows"
+        self.session.rows(_DUMP_SETTINGS, what=what)
         with nullcontext(started) if started else self.start_migrator() as migrator:
             self._commit(exchange_sql(names, changed, names.warm, names.batch), what)
             with self._keeping_rows(names.batch):
                 seconds = migrator.finish(timeout_s=self.left_s).seconds
-        (come,) = read_tables(self.session, names.batch)
-        concerned = [*opened, *(name for name in come if name not in warm)]
-        if made := self._follow_migrator(concerned, come, migrated):
-            # CREATE and DROP commit by themselves; a repeated run leaves out what is done.
+        (result,) = read_tables(self.session, names.batch)
+        concerned = [*opened, *(name for name in result if name not in warm)]
+        if made := self._follow_migrator(concerned, result, migrated):
+            # CREATE and DROP commit implicitly; a repeated run skips what is done.
             self.session.rows(";\n".join(made), what=what)
-        put = [*self._put_changed(changed, come), *self._put_new(warm, come)]
+        put = [*self._put_changed(changed, result), *self._put_new(warm, result)]
         self._commit([*put, *self._use_notes(tables, opened, used)], what)
         return {table.name: opened[table.name] for table in changed}, seconds
 
     def differing_rows(self, theirs: Session) -> tuple[str, ...]:
-        """Tables in which the rows of the last batch differ between the warm database and a source.
+        """Tables in which the last batch's rows differ between the warm database and ``theirs``.
 
-        What each server writes for itself is left out, such as the time in Raft's log.
-
-        :param theirs: a connection to the source's database.
+        Values that each server writes for itself are ignored, such as the time in Raft's log.
         """
         tables = self.tables()
         _, used = self._notes(tables)
@@ -404,16 +382,15 @@ class Premigration:
         )
 
     def noted(self) -> dict[str, int]:
-        """Number of rows with open notes, by table."""
         return self._notes(self.tables())[0]
 
     def tables(self) -> list[Table]:
-        """Tables of the warm database whose rows are brought over."""
+        """Tables of the warm database whose rows are transferred."""
         return _followed(read_tables(self.session, self.names.warm)[0])
 
-    # Parts
-
-    def _follow_migrator(self, tables: Sequence[str], come: Tables, migrated: Tables) -> list[str]:
+    def _follow_migrator(
+        self, tables: Sequence[str], result: Tables, migrated: Tables
+    ) -> list[str]:
         """Statements that create or drop tables of the copy, as the migrator did in the batch.
 
         Whether it creates a table may depend on the rows (docs/opennebula.md, "Migrators").
@@ -421,21 +398,21 @@ class Premigration:
         statements = []
         for name in tables:
             place = f"`{self.names.migrated}`.`{name}`"
-            if name in come and name in migrated:
-                self._require_same_shape(name, come, migrated)
-            elif name in come:
+            if name in result and name in migrated:
+                self._require_same_shape(name, result, migrated)
+            elif name in result:
                 statements.append(f"CREATE TABLE {place} LIKE `{self.names.batch}`.`{name}`")
             elif name in migrated:
                 statements.append(f"DROP TABLE {place}")
         return statements
 
-    def _put_changed(self, changed: Sequence[Table], come: Tables) -> list[str]:
+    def _put_changed(self, changed: Sequence[Table], result: Tables) -> list[str]:
         """Statements that replace the changed rows in the migrated copy."""
         # Tables that the migrator dropped are left out.
-        fitting = [replace(come[old.name], key=old.key) for old in changed if old.name in come]
+        fitting = [replace(result[old.name], key=old.key) for old in changed if old.name in result]
         for table in fitting:
             if not set(table.key) <= set(table.shape):
-                raise self._misfit(f"the key of {table.name} is not what it was")
+                raise self._conflict(f"the key of {table.name} has changed")
         put = exchange_sql(self.names, fitting, self.names.batch, self.names.migrated)
         if any(table.name == ZONES for table in fitting):
             put += self._keep_own_list()
@@ -449,25 +426,24 @@ class Premigration:
             what="reading the server lists",
         )
         statements = []
-        for oid, come, own in rows:
+        for oid, result, own in rows:
             try:
-                body = object_xml.with_own_part(bytes.fromhex(come), bytes.fromhex(own))
+                body = object_xml.with_own_part(bytes.fromhex(result), bytes.fromhex(own))
             except ValueError as error:
-                raise self._misfit(f"row {oid} of {ZONES}: {error}") from None
+                raise self._conflict(f"row {oid} of {ZONES}: {error}") from None
             statements.append(
                 f"UPDATE `{self.names.migrated}`.{ZONES} SET body = {literal(body)} "
                 f"WHERE oid = {int(oid)}"
             )
         return statements
 
-    def _put_new(self, warm: Tables, come: Tables) -> list[str]:
-        """Statements that bring over the tables that the migrator created, whole."""
-        new = self._differing([name for name in come if name not in warm])
-        tables = [replace(come[name], key=()) for name in new]
+    def _put_new(self, warm: Tables, result: Tables) -> list[str]:
+        """Statements that transfer the tables that the migrator created, whole."""
+        new = self._differing([name for name in result if name not in warm])
+        tables = [replace(result[name], key=()) for name in new]
         return exchange_sql(self.names, tables, self.names.batch, self.names.migrated)
 
     def _differing(self, tables: Sequence[str]) -> list[str]:
-        """Those of these tables that differ between the batch and the migrated copy."""
         if not tables:
             return []
         sums = []
@@ -511,7 +487,7 @@ class Premigration:
         rows = self.session.rows(
             f"SELECT 'r', '' FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS};\n"
             f"SELECT 'w', name FROM `{self.names.notes}`.{TABLES} WHERE is_whole",
-            what="seeing how far the copy is",
+            what="reading the state of the copy",
         )
         return ("r", "") in rows, {value for kind, value in rows if kind == "w"}
 
@@ -549,7 +525,7 @@ class Premigration:
         return f"DELETE FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS}"
 
     def _use_batch(self) -> None:
-        """Note that the batch's database has to be made anew: it goes through the migrator once."""
+        """Mark the batch's database as used: it passes the migrator once, and is then re-created."""
         self.session.rows(self._not_ready_sql, what="using the batch's database")
 
     def _commit(self, statements: Sequence[str], what: str) -> None:
@@ -563,35 +539,29 @@ class Premigration:
     @contextmanager
     def _keeping_rows(self, database: str) -> Iterator[None]:
         """Refuse a migration in this block that drops rows, unless that was accepted."""
-        ask = partial(self.session.rows, what="counting rows")
-        before = count_rows(ask, database) if self.accepted is not None else {}
+        query = partial(self.session.rows, what="counting rows")
+        before = count_rows(query, database) if self.accepted is not None else {}
         yield
         if self.accepted is not None:
-            require_rows_kept(before, count_rows(ask, database), self.accepted, self.host)
+            require_rows_kept(before, count_rows(query, database), self.accepted, self.host)
 
-    def _require_same_shape(self, name: str, come: Tables, migrated: Tables) -> None:
-        one, other = come.get(name), migrated.get(name)
+    def _require_same_shape(self, name: str, result: Tables, migrated: Tables) -> None:
+        one, other = result.get(name), migrated.get(name)
         if (one and one.shape) != (other and other.shape):
-            raise self._misfit(f"{name} has other columns in a batch than in the whole")
+            raise self._conflict(f"the columns of {name} differ between batch and copy")
 
-    def _misfit(self, problem: str) -> StepFailedError:
+    def _conflict(self, problem: str) -> StepFailedError:
         return StepFailedError(
-            f"what the migrator made of a batch does not fit into the copy on {self.host.name}",
+            f"the migrated batch conflicts with the copy on {self.host.name}",
             details=[problem],
-            resolution="This pair of releases cannot be migrated ahead: cut over the plain way "
+            resolution="This pair of releases cannot be migrated ahead: use the offline migration "
             "(--cut plain).",
         )
 
 
-def count_rows(ask: Callable[[str], Rows], database: str) -> dict[str, int]:
-    """Number of rows by table that a migrator has to keep.
-
-    Left out are tables that each server writes for itself, and the documents of the probe that runs
-    during a rollout.
-
-    :param ask: sends a statement to the database's server.
-    """
-    tables = ask(
+def count_rows(query: Callable[[str], Rows], database: str) -> dict[str, int]:
+    """Row counts that a migrator must preserve: without local tables and the probe's documents."""
+    tables = query(
         "SELECT table_name FROM information_schema.tables "
         f"WHERE table_schema = '{database}' AND table_type = 'BASE TABLE'"
     )
@@ -601,7 +571,7 @@ def count_rows(ask: Callable[[str], Rows], database: str) -> dict[str, int]:
         for (name,) in tables
         if name not in LOCAL_TABLES and name != SETTINGS
     )
-    return {name: int(count) for name, count in ask(counting)} if counting else {}
+    return {name: int(count) for name, count in query(counting)} if counting else {}
 
 
 def require_rows_kept(
@@ -609,7 +579,7 @@ def require_rows_kept(
 ) -> None:
     """Refuse a migration that dropped rows, unless that was accepted for their table.
 
-    The rehearsal looked for such rows too, but others may have been written since.
+    The rehearsal checked this too, but more rows may have been written since.
     """
     lost = {
         table: f"{table}: {rows} → {after.get(table, 0)}"
@@ -620,8 +590,8 @@ def require_rows_kept(
         raise StepFailedError(
             f"the migration loses rows of {', '.join(lost)}, and that was not accepted",
             details=[*lost.values(), f"seen on {host.name}; the zone's own database has them all"],
-            resolution="See which rows these are: `onebaton rehearse`. If they may be lost, run "
-            f"the same command with {' '.join(f'--accept-loss {table}' for table in lost)}.",
+            resolution="Run `onebaton rehearse` to see these rows. If they may be lost, run the "
+            f"same command with {' '.join(f'--accept-loss {table}' for table in lost)}.",
         )
 
 

@@ -31,21 +31,17 @@ from onebaton.rollout.steps.step import (
 )
 from onebaton.waiting import Pending
 
-#: Stages in which the migrated copy is complete.
-WHOLE = (PremigrationStage.MIGRATED, PremigrationStage.HELD)
-#: After a batch with at most this many log records a copy counts as level. Steady writes may never
-#: allow that, because the start of the migrator alone takes 1.6 s.
+COMPLETE_STAGES = (PremigrationStage.MIGRATED, PremigrationStage.HELD)
+#: After a batch with at most this many log records a copy counts as in sync. Steady writes may
+#: never allow that, because the start of the migrator alone takes 1.6 s.
 TINY_BATCH_RECORDS = 40
-#: Most starts of a stand-by. It is started again if the zone's settings changed meanwhile.
+#: A stand-by is restarted if the zone's settings changed during its start.
 MAX_STARTS = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Prepare(Step):
-    """Migrate copies of the zone ahead on all targets in parallel; the zone is only read.
-
-    :param source: name of the follower's machine whose log is shipped.
-    """
+    """Migrate copies ahead on all targets in parallel, from the follower ``source``; read-only."""
 
     stage = "prepared"
     source: str = field(compare=False)
@@ -75,7 +71,7 @@ class Prepare(Step):
         source = host_named(world, self.source)
 
         def prepare(host: SshTarget) -> None:
-            if stage_of(ctx.frontends.facts(host)) not in WHOLE:
+            if stage_of(ctx.frontends.facts(host)) not in COMPLETE_STAGES:
                 # This creates the database's user: the migrator needs it, and a seed lacks it.
                 ctx.configure(host, SOLO_ID)
                 run = ctx.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
@@ -89,8 +85,7 @@ class Prepare(Step):
 class Hold(Step):
     """Start the next release on its migrated copy, unable to win an election.
 
-    :param source: name of the follower's machine whose log is shipped.
-    :param others: the other new nodes, which are started as waiting servers.
+    The ``others`` are started as waiting servers.
     """
 
     stage = "held"
@@ -117,13 +112,13 @@ class Hold(Step):
         """Whether ``oned`` is not held there yet; refuse without a migrated copy."""
         facts = ctx.frontends.facts(host_named(world, self.node))
         stage = stage_of(facts)
-        if stage not in WHOLE:
+        if stage not in COMPLETE_STAGES:
             raise RefusedError(f"the copy on {self.node} is not migrated ahead")
         return stage is not PremigrationStage.HELD or not facts.oned_active
 
     def apply(self, ctx: StepContext, world: World) -> None:
         host, servers = host_named(world, self.node), world.zone.servers
-        server = server_to_be(ctx, host, world.zone, world)
+        server = future_server(ctx, host, world.zone, world)
         source = host_named(world, self.source)
         others = [host_named(world, name) for name in self.others]
         start_followers(ctx, server, others)
@@ -131,15 +126,15 @@ class Hold(Step):
 
     def verify(self, ctx: StepContext, world: World) -> None:
         """Wait for the end of its warm-up, for which there is no time in the cut-over."""
-        wait_stands(ctx, host_named(world, self.node))
+        wait_until_candidate(ctx, host_named(world, self.node))
 
 
-def server_to_be(ctx: StepContext, host: SshTarget, old: Zone, world: World) -> Server:
+def future_server(ctx: StepContext, host: SshTarget, old: Zone, world: World) -> Server:
     """The new node's entry in the server list after the cut, with an id that no old server had."""
     endpoint = ctx.endpoint(host.address)
     facts = {member.host.name: member.facts for member in world.members} | world.node_facts
-    its = facts.get(host.name)
-    version = its.package_version if its is not None else None
+    own = facts.get(host.name)
+    version = own.package_version if own is not None else None
     alone = Server(-1, host.name, endpoint, grpc_endpoint(endpoint, version or ""))
     return servers_to_come(old.servers, (alone,))[0]
 
@@ -147,23 +142,22 @@ def server_to_be(ctx: StepContext, host: SshTarget, old: Zone, world: World) -> 
 def follow_closely(
     ctx: StepContext, source: SshTarget, host: SshTarget, *others: SshTarget
 ) -> None:
-    """Bring changes over in batches, until one is tiny or they become no smaller.
+    """Migrate changes in batches, until a batch is tiny or they stop shrinking.
 
-    :param others: further copies, which get a batch in each round too.
-    :raises StepFailedError: if the zone writes faster than it can be followed.
+    The ``others`` get a batch in each round too. Fails if the zone writes too fast to follow.
     """
 
-    def bring() -> int:
+    def follow_batch() -> int:
         follow = partial(ctx.standby.follow, source, timeout_s=ctx.timeouts.catch_up_s)
         batch = on_all([host, *others], follow)[host]
         ctx.reporter.progress(
-            f"{batch.records} log records brought over to {host.name}, "
-            f"{batch.migrator_s:.1f} s of it in the migrator"
+            f"{batch.records} log records transferred to {host.name}, {batch.migrator_s:.1f} s of "
+            "it in the migrator"
         )
         return batch.records
 
     slow = "its changes can be migrated"
-    until_caught_up(bring, tiny=TINY_BATCH_RECORDS, source=source, host=host, slow=slow)
+    until_caught_up(follow_batch, tiny=TINY_BATCH_RECORDS, source=source, host=host, slow=slow)
 
 
 def hold(
@@ -175,15 +169,13 @@ def hold(
     production: Sequence[Server],
     others: Sequence[SshTarget] = (),
 ) -> None:
-    """Run the next release on its copy, level with the zone and unable to win an election.
+    """Run the next release on its copy, in sync with the zone and unable to win an election.
 
-    This is repeated right before the cut. A stand-by that runs already goes on running, unless
-    something changed that ``oned`` only reads when it starts, such as the default quotas: then it
-    is restarted, and goes through its warm-up before the old generation stops.
+    This is repeated right before the cut. A running stand-by is restarted only if something changed
+    that ``oned`` reads only at startup, such as the default quotas; it then completes its warm-up
+    before the old generation stops.
 
-    :param server: its entry in the server list after the cut.
-    :param production: servers that it must not reach; it must not reach their virtual IP either.
-    :param others: further copies to keep level.
+    :param production: servers that it must not reach, nor their virtual IP.
     """
     for _ in range(MAX_STARTS):
         follow_closely(ctx, source, host, *others)
@@ -192,39 +184,37 @@ def hold(
             host,
             server=server,
             election_timeout_ms=ctx.steered_timeout_ms,
-            outside=[*(one.address for one in production), *(vip.address for vip in ctx.vips)],
+            outside=[*(peer.address for peer in production), *(vip.address for vip in ctx.vips)],
             timeout_s=ctx.timeouts.start_s,
         )
-        wait_stands(ctx, host)
+        wait_until_candidate(ctx, host)
         if not is_new:
             return
 
 
 def start_followers(ctx: StepContext, leader: Server, hosts: Sequence[SshTarget]) -> None:
-    """Begin to start waiting servers on the other migrated copies, where none run.
+    """Start waiting servers on the other migrated copies where none run, without waiting.
 
-    So the new zone is redundant seconds after the cut, however long a start takes.
-
-    :param leader: the only server of the new zone right after the cut.
+    The new zone is then redundant seconds after the cut, however long a start takes.
     """
 
     def entry(host: SshTarget) -> Server:
-        """As the leader's entry, at this machine's address."""
+        """Like the leader's entry, at this machine's address."""
         grpc = leader.grpc.replace(leader.address, host.address)
         return Server(-1, host.name, ctx.endpoint(host.address), grpc, foreseen_in=0)
 
-    coming = dict(zip(hosts, servers_to_come((leader,), map(entry, hosts)), strict=True))
-    servers = (leader, *coming.values())
+    future = dict(zip(hosts, servers_to_come((leader,), map(entry, hosts)), strict=True))
+    servers = (leader, *future.values())
 
     def start(host: SshTarget) -> None:
-        if not is_waiting_as(ctx, host, coming[host], servers, steered=False):
-            start_outside(ctx, host, coming[host], servers, steered=False)
+        if not is_waiting_as(ctx, host, future[host], servers, steered=False):
+            start_outside(ctx, host, future[host], servers, steered=False)
 
     on_all(hosts, start)
 
 
-def wait_stands(ctx: StepContext, host: SshTarget) -> None:
-    """Wait until a held stand-by stands for an election, which ends its warm-up; it cannot win."""
+def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
+    """Wait until a held stand-by is a candidate, which ends its warm-up; it cannot win."""
 
     def poll() -> bool | Pending:
         status = ctx.standby.held_status(host)
@@ -249,7 +239,7 @@ def require_warm_parity(ctx: StepContext, source: SshTarget, host: SshTarget) ->
         bring=lambda index: ctx.standby.follow(source, host, up_to=index, timeout_s=timeout_s),
         read=lambda: ctx.standby.warm_checksums(host),
         resolution=(
-            "No zone uses it. Have the new nodes made anew: `onebaton abort`, then run the same "
-            "command again."
+            "No zone uses it. Run `onebaton abort`, then the same command again to re-create the "
+            "new nodes."
         ),
     )

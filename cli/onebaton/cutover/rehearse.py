@@ -1,16 +1,16 @@
 """Rehearse a change of the database schema: everything but the cut, while production runs.
 
-The zone is only read: a follower is dumped without locks and its log is shipped, as for a roll. All
-else happens on copies on one new node outside of the zone. A killed rehearsal leaves that node, and
-the next one clears it.
+The zone is only read: a follower is dumped without locks and its log is shipped, as for a roll.
+Everything else happens on copies on one new node outside of the zone. A killed rehearsal leaves
+that node behind, and the next one clears it.
 
-There are two ways to the next schema. The plain way migrates the whole database during the outage.
-The held stand-by migrates a copy ahead, so that the outage only has to bring changed rows over. It
-is allowed only if a rehearsal of these releases with this database had the same result both ways.
+The offline migration migrates the whole database during the downtime. The held stand-by migrates a
+copy ahead, so that only changed rows remain for the downtime. It is allowed only if both methods
+had the same result in a rehearsal of these releases with this database.
 
-The next release's own ``onedb version`` says whether the schema changes; version numbers do not.
-Migrators may drop rows silently, so rows are counted before and after, and a loss stops everything
-unless its table was accepted by name (docs/opennebula.md, "Schema", "Migrators").
+The next release's own ``onedb version`` decides whether the schema changes, not version numbers.
+Migrators may drop rows silently, so rows are counted before and after, and a loss blocks the
+cut-over unless its table was accepted by name (docs/opennebula.md, "Schema", "Migrators").
 """
 
 import json
@@ -54,17 +54,14 @@ from onebaton.zone.api import session_of
 DATABASES_AT_ONCE = 4
 #: Additional room for MariaDB's own logs.
 SPARE_BYTES = 256 * 1024 * 1024
-#: Tables that are left out when the copies are compared.
-NOT_COMPARED = tuple(f"{name}: what each migration notes of itself" for name in VERSIONS)
+#: Tables that the comparison of the copies ignores.
+NOT_COMPARED = tuple(f"{name}: each migration's own bookkeeping" for name in VERSIONS)
 #: Exit statuses of ``onedb version`` (docs/opennebula.md, "Schema").
 SAME_SCHEMA, UPGRADE_NEEDED, DATABASE_NEWER = 0, 2, 3
-#: What ``onedb upgrade`` says if the packages contain no migrator.
+#: Output of ``onedb upgrade`` if the packages contain no migrator.
 _NO_MIGRATOR = "missing migration descriptors"
 _RAN = re.compile(r"> Running migrator \S*/((?:shared|local)/\S+)")
 _FSCK_ERRORS = re.compile(r"Total errors found: (\d+)")
-
-
-# The run
 
 
 @dataclass(slots=True)
@@ -85,38 +82,32 @@ class Rehearsal:
 
         :param accepted: tables that may lose rows.
         :param keep: keep the node with its warm database, and its ``oned`` masked.
-        :raises RefusedError: if a gate is shut, the disk is too small, the database is newer
-            than the image, or a migrator is missing.
-        :raises StepFailedError: if the next release fails on the copy.
         """
         began_at = self.ctx.clock.now()
-        situation = self._open_situation()
+        situation = self._check_situation()
         spec = situation.targets[0]
         try:
-            source, host = self._seeded(situation, spec)
-            self._level(source.host, host, "log shipped until level")
-            view = self._asked(source, host, began_at)
+            source, host = self._create_and_seed(situation, spec)
+            self._catch_up(source.host, host, "log shipped until in sync")
+            view = self._check_schema(source, host, began_at)
             if view.verdict == "cut-over":
-                view = self._migrated(source, host, accepted, view)
+                view = self._migrate_copies(source, host, accepted, view)
         except (OnebatonError, KeyboardInterrupt):
             try:
-                self._leave(spec, keep=keep)
+                self._clean_up(spec, keep=keep)
             except OnebatonError as error:
                 self.ctx.reporter.warn(
-                    f"{spec.name} could not be put away ({error.message}); it is no member, and "
-                    "the next rehearsal clears it"
+                    f"{spec.name} could not be cleaned up ({error.message}); it is not a member, "
+                    "and the next rehearsal clears it"
                 )
             raise
-        self._leave(spec, keep=keep)
+        self._clean_up(spec, keep=keep)
         return view
 
     # The node
 
-    def _open_situation(self) -> Situation:
-        """Clear what an earlier rehearsal left, and refuse if the zone cannot be copied.
-
-        :raises RefusedError: if a gate is shut, or new nodes are in the zone already.
-        """
+    def _check_situation(self) -> Situation:
+        """Clear what an earlier rehearsal left, and refuse if the zone cannot be copied."""
         # "surge" adds a node for the rehearsal, even if the zone itself is rolled otherwise.
         desired = replace(self.desired, strategy="surge")
         situation = Situation(desired, self.ctx.observe())
@@ -124,12 +115,12 @@ class Rehearsal:
             # The next nodes would have their addresses.
             names = ", ".join(server.name for server in kept)
             raise RefusedError(
-                "the last cut-over is neither final nor taken back",
+                "the last cut-over is neither final nor rolled back",
                 details=[f"the old generation is kept: {names}"],
-                resolution="Finish it (`onebaton rollout`) and make it final (`onebaton finalize`),"
-                f" or take it back (`onebaton rollback`); then: {self.again}",
+                resolution="Finish it (`onebaton rollout`, then `onebaton finalize`) or roll it "
+                f"back (`onebaton rollback`); then: {self.again}",
             )
-        if self._cleared(situation):
+        if self._clear_leftovers(situation):
             situation = Situation(desired, self.ctx.observe())
         require_open(situation, but=(same_schema, large_enough), again=self.again)
         if situation.new:
@@ -140,14 +131,14 @@ class Rehearsal:
             )
         return situation
 
-    def _cleared(self, situation: Situation) -> bool:
-        """Clear earlier rehearsals, and a stand-by in the new node's place; say whether any was."""
+    def _clear_leftovers(self, situation: Situation) -> bool:
+        """Clear earlier rehearsals, and a stand-by in the new node's place; True if there was any."""
         spec, is_cleared = situation.targets[0], False
         for node in situation.world.nodes:
             name, facts = node.spec.name, situation.world.node_facts.get(node.spec.name)
             if facts is None:
                 continue
-            # Rehearsals of any image are cleared: an oned outside of the zone shuts a gate.
+            # Rehearsals of any image are cleared: an oned outside of the zone fails a gate.
             if facts.ahead is None:
                 if self.migrations.clear(node.host):
                     self.ctx.reporter.note(f"cleared what an earlier rehearsal left on {name}")
@@ -155,19 +146,16 @@ class Rehearsal:
             elif _collide(node.spec, spec):
                 # This stops oned before it removes its fence.
                 self.ctx.standby.discard(node.host)
-                self.ctx.reporter.note(f"gave up the stand-by on {name}: a rollout makes it anew")
+                self.ctx.reporter.note(f"discarded the stand-by on {name}: a rollout re-creates it")
                 is_cleared = True
         return is_cleared
 
-    def _seeded(self, situation: Situation, spec: NodeSpec) -> tuple[Member, SshTarget]:
-        """Make one node of the new image, and seed it.
-
-        :returns: the server that it was seeded from, and the node.
-        """
+    def _create_and_seed(self, situation: Situation, spec: NodeSpec) -> tuple[Member, SshTarget]:
+        """Create and seed one node of the new image; return the source server and the node."""
         ctx, source = self.ctx, situation.source
         if source is None:
             raise RefusedError(
-                "no server can be copied from",
+                "there is no server to copy from",
                 resolution="See `onebaton status`: a healthy follower is needed.",
             )
         # A platform may replace machines that do not run, and must not do so with production's.
@@ -175,32 +163,32 @@ class Rehearsal:
         down = [node.spec.name for node in others if node.state is not NodeState.RUNNING]
         if down:
             raise RefusedError(
-                f"machines of this cluster do not run: {', '.join(down)}",
-                resolution="A new node asked for now would have them replaced too. Start them, "
-                "or let a rollout finish, then rehearse again.",
+                f"machines of this cluster are not running: {', '.join(down)}",
+                resolution="Creating a node would replace them too. Start them, or let a rollout "
+                "finish, then rehearse again.",
             )
-        find_blockers = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
-        # A machine that is not up is replaced, and its facts say nothing about the new one.
+        blockers = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
+        # A machine that is down is replaced, so its facts do not apply to the new one.
         is_warm = situation.is_up(spec) and situation.is_seeded(spec)
         begin = ctx.clock.monotonic()
-        if find_blockers:
-            self._take(Destroy(find_blockers), situation.world)
-        self._take(Provision((spec,)), situation.world)
+        if blockers:
+            self._run_step(Destroy(blockers), situation.world)
+        self._run_step(Provision((spec,)), situation.world)
         self._watch.since(begin, "one node of the new image")
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.migrations.clear(host)
         self._require_room(source.host, host)
         if is_warm:
-            ctx.reporter.note(f"{spec.name} was kept, and is brought level")
+            ctx.reporter.note(f"{spec.name} was kept, and is being caught up")
         else:
             begin = ctx.clock.monotonic()
-            self._take(Seed(source.host.name, (spec.name,)), there)
+            self._run_step(Seed(source.host.name, (spec.name,)), there)
             self._watch.since(begin, f"seed from {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
         return source, host
 
-    def _take(self, step: Step, world: World) -> None:
+    def _run_step(self, step: Step, world: World) -> None:
         if is_needed(step, self.ctx, world, again=self.again):
             step.apply(self.ctx, world)
         step.verify(self.ctx, world)
@@ -222,7 +210,7 @@ class Rehearsal:
                 resolution=f"Give the nodes of the new image a larger disk, then: {self.again}",
             )
 
-    def _leave(self, spec: NodeSpec, *, keep: bool) -> None:
+    def _clean_up(self, spec: NodeSpec, *, keep: bool) -> None:
         """Destroy the node, or stop and mask its ``oned``."""
         nodes = self.ctx.platform.nodes()
         host = next((node.host for node in nodes if node.spec == spec), None)
@@ -237,7 +225,7 @@ class Rehearsal:
             return
         if not keep:
             self.ctx.reporter.warn(
-                f"{', '.join(down)} does not run: nothing is asked of the platform, and "
+                f"{', '.join(down)} is not running: the platform is left unchanged, and "
                 f"{spec.name} stays until the next rehearsal"
             )
         self.ctx.frontends.stop(host, mask=True, timeout_s=self.ctx.timeouts.stop_s)
@@ -246,29 +234,29 @@ class Rehearsal:
 
     # The copies
 
-    def _level(self, source: SshTarget, host: SshTarget, what: str) -> None:
-        """Ship the zone's log until the warm database is level; ``what`` names it in the report."""
+    def _catch_up(self, source: SshTarget, host: SshTarget, what: str) -> None:
+        """Ship the zone's log until the warm database is in sync; ``what`` is for the report."""
         begin = self.ctx.clock.monotonic()
         records = ship_until_caught_up(self.ctx, source, host)
         self._watch.since(begin, f"{what} ({records} records)")
 
-    def _asked(self, source: Member, host: SshTarget, began_at: float) -> RehearsalView:
+    def _check_schema(self, source: Member, host: SshTarget, began_at: float) -> RehearsalView:
         """Ask the next release's ``onedb`` whether the zone's schema has to change."""
         image, facts = self.desired.image, source.facts
         schema = facts.schema if facts is not None else None
-        status, said = self.migrations.ask_version(host)
+        status, output = self.migrations.ask_version(host)
         known = (SAME_SCHEMA, UPGRADE_NEEDED, DATABASE_NEWER)
         if schema is None or status not in known:
             raise StepFailedError(
-                f"onedb {image.version} cannot tell the schema of the copy on {host.name}",
-                details=[f"status {status}", *said[-5:]],
-                resolution=f"With --keep the node stays to be looked at: {self.again} --keep",
+                f"onedb {image.version} cannot determine the schema of the copy on {host.name}",
+                details=[f"status {status}", *output[-5:]],
+                resolution=f"To keep the node for inspection: {self.again} --keep",
             )
         if status == DATABASE_NEWER:
             raise RefusedError(
                 f"the zone's database is newer than OpenNebula {image.version}",
-                details=[f"its schema is {schema}", *said[-5:]],
-                resolution="OpenNebula knows no way back: bake a release of this schema or later.",
+                details=[f"its schema is {schema}", *output[-5:]],
+                resolution="OpenNebula cannot downgrade: bake a release of this schema or later.",
             )
         is_roll = status == SAME_SCHEMA
         return RehearsalView(
@@ -289,7 +277,7 @@ class Rehearsal:
             else (),
         )
 
-    def _migrated(
+    def _migrate_copies(
         self, source: Member, host: SshTarget, accepted: Collection[str], view: RehearsalView
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
@@ -297,8 +285,8 @@ class Rehearsal:
         # Before any migration: the first one creates files that later ones leave alone.
         files = migrations.secret_files(host)
         failed = self._migrate_ahead(host)
-        # What production wrote meanwhile has to be brought over in batches.
-        self._level(source.host, host, "log shipped again until level")
+        # Production's writes in the meantime have to be transferred in batches.
+        self._catch_up(source.host, host, "log shipped again until in sync")
         begin = ctx.clock.monotonic()
         ctx.frontends.ship_log(source.host, host)
         records_s = ctx.clock.monotonic() - begin
@@ -337,7 +325,7 @@ class Rehearsal:
             fsck_errors=int(errors[-1]) if errors else None,
             forecast=forecast,
             forecast_s=_sum(forecast),
-            notes=(*needless(tables, accepted), *unanswered(after.rows, pools)),
+            notes=(*unused_acceptances(tables, accepted), *pool_mismatches(after.rows, pools)),
         )
         refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
@@ -347,8 +335,8 @@ class Rehearsal:
     def _migrate_ahead(self, host: SshTarget) -> PremigrationProof | None:
         """Migrate a copy ahead, as for a stand-by; return a disproof if that fails.
 
-        The rehearsal goes on then, because the plain way does not need this copy. If the migrator
-        itself is broken, the rehearsal fails at the whole copy.
+        The rehearsal then continues, because the offline migration does not need this copy. If the
+        migrator itself is broken, the rehearsal fails at the whole copy.
         """
         begin = self.ctx.clock.monotonic()
         self.ctx.reporter.progress("migrating a copy ahead, without a sample of its rows")
@@ -361,33 +349,33 @@ class Rehearsal:
         return None
 
     def _prove(self, host: SshTarget) -> PremigrationProof:
-        """Bring over what the copy migrated ahead lacks, and compare it with the whole one."""
+        """Complete the copy migrated ahead, and compare it with the whole one."""
         begin = self.ctx.clock.monotonic()
-        self.ctx.reporter.progress("bringing rows over in batches, and comparing all tables")
+        self.ctx.reporter.progress("transferring rows in batches, and comparing all tables")
         try:
             proof = self.migrations.prove_ahead(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
-            self.ctx.reporter.warn(f"what changed could not be brought over: {error.message}")
+            self.ctx.reporter.warn(f"the changes could not be transferred: {error.message}")
             return _disproof(error)
         rows = sum(proof.rows.values())
-        self._watch.since(begin, f"{rows} rows brought over in batches, all tables compared")
+        self._watch.since(begin, f"{rows} rows transferred in batches, all tables compared")
         return proof
 
     def _with_proof(
         self, view: RehearsalView, proof: PremigrationProof, records_s: float
     ) -> RehearsalView:
-        """Add to the report whether a copy can be migrated ahead, and the outage's forecast."""
+        """Add to the report whether a copy can be migrated ahead, and the estimated downtime."""
         view = replace(
             view,
             ahead_proven=not proof.differing,
             doubts=tuple(
-                f"migrated ahead it is not as migrated whole: {what}" for what in proof.differing
+                f"the copies migrated ahead and whole differ: {what}" for what in proof.differing
             ),
             stamps=NOT_COMPARED if proof.rows else (),
             brought_over=tuple(sorted(proof.rows.items())),
         )
         if proof.differing:
-            # A way that was not proved has no forecast.
+            # An unproven method has no estimate.
             return view
         forecast = forecast_standby(
             records_s=records_s,
@@ -404,10 +392,9 @@ class Rehearsal:
     def _serve(
         self, host: SshTarget, outside: str, rows: Mapping[str, int]
     ) -> tuple[float, Mapping[str, int]]:
-        """Start the next ``oned`` on the copy, fenced off, read every pool, and stop it.
+        """Start the next ``oned`` on the copy, fenced off from ``outside``, and read every pool.
 
-        :param outside: an address of production, to test the fence with.
-        :returns: seconds that the start took, and number of objects by table.
+        :returns: duration of the start in seconds, and number of objects by table.
         """
         ctx, migrations = self.ctx, self.migrations
         ctx.reporter.progress("starting the next oned on the copy, fenced off")
@@ -435,12 +422,12 @@ class Rehearsal:
         return StepFailedError(
             f"onedb {command} of the copy ended with status {run.status}",
             details=run.lines[-8:],
-            resolution=f"Production was not touched. To look at the copy: {self.again} --keep",
+            resolution=f"Production is unchanged. To inspect the copy: {self.again} --keep",
         )
 
 
-def _collide(one: NodeSpec, other: NodeSpec) -> bool:
-    return one.name == other.name or one.address == other.address
+def _collide(spec: NodeSpec, other: NodeSpec) -> bool:
+    return spec.name == other.name or spec.address == other.address
 
 
 def _disproof(error: StepFailedError) -> PremigrationProof:
@@ -477,8 +464,8 @@ def compare(
     return tuple(rows)
 
 
-def needless(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str, ...]:
-    """Name the tables that were accepted to lose rows and lose none: the name may be mistyped."""
+def unused_acceptances(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str, ...]:
+    """Name the accepted tables that lose no rows: the name may be mistyped."""
     lost = {table.name for table in tables if table.accepted}
     named = {*filter(is_table, accepted)}
     return tuple(
@@ -486,10 +473,10 @@ def needless(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str
     )
 
 
-def unanswered(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[str, ...]:
-    """Name the pools for which the number of objects that ``oned`` answers is not that of rows."""
+def pool_mismatches(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[str, ...]:
+    """Name the pools for which ``oned`` returns more or fewer objects than there are rows."""
     return tuple(
-        f"{name} holds {rows[name]} rows, and the next oned answers {count} objects"
+        f"{name} holds {rows[name]} rows, but the next oned returns {count} objects"
         for name, count in sorted(pools.items())
         if rows.get(name) != count
     )
@@ -503,7 +490,7 @@ def changed_files(before: Mapping[str, str], after: Mapping[str, str]) -> tuple[
     return tuple(sorted(lines))
 
 
-# The forecast of the time without writes
+# Estimating the write downtime
 
 _MEASURED_HERE = "measured in this rehearsal"
 _MEASURED_BEFORE = "measured on a real zone of three, not here"
@@ -513,7 +500,7 @@ _ELECTION_S = 1.0
 
 
 def forecast_plain(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
-    """The plain way's parts between the stop of the old servers and the first write."""
+    """The offline migration's parts between the stop of the old servers and the first write."""
     return (
         _STOP,
         PartRow("the last log records", 0.7, _MEASURED_BEFORE),
@@ -525,12 +512,7 @@ def forecast_plain(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
 
 
 def forecast_standby(*, records_s: float, batch_s: float, steered_s: float) -> tuple[PartRow, ...]:
-    """The held stand-by's parts; none of them takes longer with a larger database.
-
-    :param records_s: to ship a few log records.
-    :param batch_s: to migrate changed rows and put them in place.
-    :param steered_s: election timeout of the held ``oned``.
-    """
+    """The held stand-by's parts; none of them takes longer with a larger database."""
     election_s = max(_ELECTION_S, steered_s)
     return (
         _STOP,
@@ -547,28 +529,28 @@ def _sum(forecast: Sequence[PartRow]) -> float:
     return round(sum(part.seconds for part in forecast), 1)
 
 
-def choose_way(wish: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
-    """The way that a rollout will take, and why.
-
-    :returns: ``None`` if the requested way was not proved, or takes longer than is allowed.
-    """
+def choose_way(options: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
+    """The method that a rollout will use, and why; ``None`` if it is unproven or too slow."""
     doubts = "; ".join(view.doubts) or "no copy was migrated ahead"
     way: CutWay
-    if view.ahead_proven and wish.way != "plain":
+    if view.ahead_proven and options.way != "plain":
         way, named = "stand-by", "the held stand-by"
         because = "a copy migrated ahead ended up equal to one migrated whole"
-    elif wish.way == "stand-by":
-        return None, f"the held stand-by is asked for, and was not proved: {doubts}"
+    elif options.way == "stand-by":
+        return None, f"the held stand-by was requested, but not proven: {doubts}"
     else:
-        way, named = "plain", "the plain way"
-        because = "it is asked for" if wish.way == "plain" else doubts
+        way, named = "plain", "the offline migration"
+        because = "it was requested" if options.way == "plain" else doubts
     outage_s = view.outage_s(way)
     if outage_s is None:
         return way, f"{named}, because {because}"
-    allowed_s = allowed_outage_s(wish.max_outage_s, way)
+    allowed_s = allowed_outage_s(options.max_outage_s, way)
     if outage_s > allowed_s:
-        return None, f"{named} takes {outage_s:.1f} s without writes, and {allowed_s:g} are allowed"
-    return way, f"{named}, because {because}: {outage_s:.1f} s without writes"
+        return (
+            None,
+            f"{named} needs {outage_s:.1f} s of write downtime; the limit is {allowed_s:g} s",
+        )
+    return way, f"{named}, because {because}: {outage_s:.1f} s of write downtime"
 
 
 # Reports are kept in the state, because a cut-over is planned with them
@@ -586,9 +568,9 @@ def keep_rehearsal(store: Store, key: str, view: RehearsalView) -> None:
 
 
 def newest_rehearsal(store: Store, image: Image) -> RehearsalView | None:
-    """The newest rehearsal of this very image; others of the same version do not count.
+    """The newest rehearsal of exactly this image; others of the same version do not count.
 
-    :raises UnreadableError: if a report that may be the newest cannot be read.
+    :raises UnreadableError: if a report that may be the newest is unreadable.
     """
     keys = [key for key in store.keys(REPORTS) if key.endswith(f"-{image.version}.json")]
     for key in reversed(keys):

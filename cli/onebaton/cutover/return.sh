@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Runs on an old server during a cut-over, which stops that server. If the run dies, and the new
-# server was not released within this many seconds, the old one starts again.
+# On an old server: restart oned if the new server was not released within after_s seconds.
 : "${after_s:?}" "${new:?}"
 # Scripts: to decide on the new node, and to start oned on this machine.
 : "${decide:?}" "${start:?}"
@@ -9,7 +8,7 @@ source ask_new_node.sh
 set -uo pipefail
 sleep "$after_s"
 until decision=$(ask <<< "$decide") && [ -n "$decision" ]; do
-  echo "$new does not say whether it serves: this server stays down until it does"
+  echo "$new does not report whether it serves: this server stays down until it does"
   sleep 5
 done
 echo "the cut-over to $new is $decision"

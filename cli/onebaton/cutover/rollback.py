@@ -1,13 +1,12 @@
-"""After a cut-over: take it back, or give the old generation up.
+"""After a cut-over: roll it back, or finalize it.
 
-**Taking back** is possible until the cut-over is final. The new servers are stopped for good before
-the old ones start: two generations that lead at once would both acknowledge writes, which could not
-be merged. It can be repeated after a crash at any point, because the cut-over's record is deleted
-last.
+**Rolling back** is possible until the cut-over is final. The new servers are stopped permanently
+before the old ones start: two leading generations would both acknowledge writes, which could not be
+merged. It can be resumed after a crash at any point, because the cut-over's record is deleted last.
 
-**Giving up** needs a complete and healthy new zone with its virtual IP. First the record says that
-the cut-over is final; then the old generation's nodes are destroyed, each only if it is stopped and
-masked and no member runs on it. Machines that onebaton did not make stay as they are.
+**Finalizing** needs a complete and healthy new zone with its virtual IP. First the record is marked
+final; then each old node is destroyed, if it is stopped and masked and no member runs on it.
+Machines that onebaton did not create are left unchanged.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -57,33 +56,31 @@ from onebaton.waiting import Pending
 
 
 def plan_rollback(world: World) -> Plan:
-    """Plan to bring the old generation back; what was written since the cut is lost."""
+    """Plan to restore the old generation; writes since the cut are lost."""
     step = choose_rollback(world)
-    why = "the cut-over is taken back: its servers stop, then the old ones start on their databases"
+    why = (
+        "the cut-over is rolled back: its servers stop, then the old ones start on their databases"
+    )
     back = Quorum(len(step.servers), len(step.servers))
     return Plan((Transition(step, why, world.quorum, during=back, after=back),))
 
 
 def choose_rollback(world: World) -> "RollBack":
-    """The step that takes the last cut-over back.
-
-    :raises RefusedError: without a cut-over, if it is final, if an old server is not as it was
-        left, or if the new leader cannot be stopped.
-    """
+    """Refuse without an open cut-over, if an old server changed, or if a leader is unstoppable."""
     last_cutover = world.last_cutover
     if last_cutover is None:
         raise RefusedError(
-            f"there is no cut-over of the zone {world.zone.name!r} to take back",
-            details=["none is recorded, or it was taken back already"],
-            resolution="See how the zone stands: `onebaton status`.",
+            f"there is no cut-over of the zone {world.zone.name!r} to roll back",
+            details=["none is recorded, or it was already rolled back"],
+            resolution="Check the zone with `onebaton status`.",
         )
     if last_cutover.phase is CutoverPhase.FINAL:
         raise RefusedError(
-            "the cut-over is final, and the old generation is given up: there is no way back",
+            "the cut-over is final, and the old generation is discarded: no rollback is possible",
             details=[f"the zone runs on {', '.join(s.name for s in world.zone.servers)}"],
             resolution="A dump of the old database, if there is one, can be restored by hand.",
         )
-    found = [*_unfit_to_return(world, last_cutover), *_unstoppable(world, last_cutover)]
+    found = [*_changed_old_servers(world, last_cutover), *_unstoppable(world, last_cutover)]
     refuse_if_any(world.zone.name, found, again="onebaton rollback")
     gone = {node.spec.name for node in world.nodes if node.state is NodeState.VANISHED}
     stop = tuple(sorted(_new_machines(world, last_cutover).keys() - gone))
@@ -91,22 +88,18 @@ def choose_rollback(world: World) -> "RollBack":
 
 
 def plan_finalize(world: World, size: int) -> Plan:
-    """Plan to give the old generation up and destroy its nodes; an empty plan if there is none.
-
-    :param size: number of servers that the zone should have.
-    :raises RefusedError: during a cut-over, or if the new zone is not complete and healthy.
-    """
+    """Plan to destroy the old generation, if any, once the new zone has ``size`` healthy servers."""
     last_cutover = world.last_cutover
     if last_cutover is None:
         return Plan()
     if last_cutover.phase is CutoverPhase.CUTTING:
         raise RefusedError(
-            "a cut-over is under way: nothing can be made final yet",
-            details=[f"to {last_cutover.node}, begun and not served yet"],
-            resolution="Go on with it (`onebaton rollout`), or take it back (`onebaton rollback`).",
+            "a cut-over is in progress: it cannot be finalized yet",
+            details=[f"to {last_cutover.node}, which has not served yet"],
+            resolution="Resume it (`onebaton rollout`), or roll it back (`onebaton rollback`).",
         )
     old = _old_nodes(world, last_cutover)
-    found = [*_not_put_away(world, old)]
+    found = [*_not_stopped_and_masked(world, old)]
     steps: list[tuple[Step, str]] = []
     if last_cutover.phase is CutoverPhase.SERVED:
         seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
@@ -114,11 +107,11 @@ def plan_finalize(world: World, size: int) -> Plan:
         found += [
             holds_images(name) for name, facts in seen.items() if facts and facts.local_datastores
         ]
-        why = "the new zone is complete and healthy; after this there is no way back"
+        why = "the new zone is complete and healthy; after this no rollback is possible"
         steps.append((Finalize(last_cutover.zone.servers), why))
     if old:
         names = tuple(node.spec.name for node in old)
-        steps.append((Destroy(names), "of the generation that was given up, stopped and masked"))
+        steps.append((Destroy(names), "of the discarded generation, stopped and masked"))
     refuse_if_any(world.zone.name, found, again="onebaton finalize")
     now = world.quorum
     return Plan(tuple(Transition(step, why, now, now, now) for step, why in steps))
@@ -135,10 +128,10 @@ def _new_machines(world: World, last_cutover: CutoverRecord) -> dict[str, FrontE
     return nodes | {member.host.name: member.facts for member in members}
 
 
-# What prevents taking a cut-over back
+# What blocks a rollback
 
 
-def _unfit_to_return(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
+def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
     """Old machines that are not as the cut-over left them."""
     serving = [
         name
@@ -152,8 +145,10 @@ def _unfit_to_return(world: World, last_cutover: CutoverRecord) -> Iterator[Find
         )
         for server in last_cutover.zone.servers
     }
-    # A rollback that was begun is finished by a majority of them.
-    enough = _is_begun(last_cutover) and majority(len(seen_at)) <= sum(map(bool, seen_at.values()))
+    # A majority of them suffices to finish an interrupted rollback.
+    enough = _is_rolling_back(last_cutover) and majority(len(seen_at)) <= sum(
+        map(bool, seen_at.values())
+    )
     for server, facts in seen_at.items():
         host, node = machine_of(server, world.nodes), node_at(server.address, world.nodes)
         if facts is None and enough:
@@ -163,10 +158,10 @@ def _unfit_to_return(world: World, last_cutover: CutoverRecord) -> Iterator[Find
             if node is not None and node.state is not NodeState.RUNNING:
                 seen = f"its machine is {node.state.value}"
             yield Finding(
-                f"the old server {server.name} cannot be brought back as it was",
+                f"the old server {server.name} cannot be restored",
                 seen,
-                "Bring its machine back. If it is lost for good and the old generation is needed, "
-                "start the other old servers by hand, the new ones stopped and masked.",
+                "Recover its machine. If it is permanently lost and the old generation is needed, "
+                "stop and mask the new servers, and start the other old ones by hand.",
             )
             continue
         yield from _old_database(server, facts, last_cutover)
@@ -174,23 +169,23 @@ def _unfit_to_return(world: World, last_cutover: CutoverRecord) -> Iterator[Find
             wrong = "runs" if facts.oned_active else "is not masked"
             yield Finding(
                 f"the old server {server.name} {wrong}, and {serving[0]} serves",
-                "both generations may have taken writes: neither holds all of them",
-                f"Stop and mask opennebula.service on {server.name}; look at what was written "
-                "there before the cut-over is taken back.",
+                "both generations may have accepted writes: neither holds all of them",
+                f"Stop and mask opennebula.service on {server.name}; check what was written there "
+                "before you roll back.",
             )
 
 
 def _old_database(
     server: Server, facts: FrontEndFacts, last_cutover: CutoverRecord
 ) -> Iterator[Finding]:
-    way_out = "It is not what it was when it served: compare it with its dumps before it is used."
+    remedy = "It has changed since it served: compare it with its dumps before you use it."
     if facts.database is None:
-        yield Finding(f"the old server {server.name} has no database", "none was found", way_out)
+        yield Finding(f"the old server {server.name} has no database", "none was found", remedy)
     elif facts.schema != last_cutover.schema:
         yield Finding(
             f"the database of the old server {server.name} has another schema",
             f"{facts.schema}, and it was {last_cutover.schema}",
-            way_out,
+            remedy,
         )
     elif (
         server.id == last_cutover.leader_id
@@ -200,12 +195,12 @@ def _old_database(
         yield Finding(
             f"the old leader {server.name} lacks records that it had",
             f"{facts.database.last_applied} applied, and the cut was at {last_cutover.cut_index}",
-            way_out,
+            remedy,
         )
 
 
 def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
-    """A new server that may lead and cannot be reached: it could go on beside the old ones."""
+    """An unreachable new server that may lead: it could keep serving beside the old ones."""
     new = world.node_facts | _new_machines(world, last_cutover)
     leading = {last_cutover.node, *(m.host.name for m in world.members if m.is_leader)}
     for node in world.nodes:
@@ -218,11 +213,11 @@ def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]
                 f"the new server {name} cannot be stopped",
                 f"its machine is {node.state.value} and does not answer over ssh at "
                 f"{node.spec.address}; it may serve, now or when it is switched on",
-                f"Bring {name} back, or remove its machine if it is lost.",
+                f"Recover {name}, or remove its machine if it is lost.",
             )
 
 
-# What prevents making it final
+# What blocks finalizing
 
 
 def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterator[Finding]:
@@ -237,7 +232,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
         yield Finding(
             f"server {member.server.id} ({member.server.name}) is {member.health.value}",
             member.problem or "it was not seen healthy",
-            "Repair it first: while the old generation is kept, there is a way back.",
+            "Repair it first: a rollback is possible only while the old generation is kept.",
         )
     if len(world.members) < size:
         yield Finding(
@@ -250,7 +245,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
         yield Finding(
             "the virtual IP is not on the leader's machine alone",
             f"{', '.join(world.vip_holders) or 'no machine'} holds it, {leader.host.name} leads",
-            "Look at the Raft hooks in oned.conf on these machines.",
+            "Check the Raft hooks in oned.conf on these machines.",
         )
     again = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
     if again:
@@ -261,7 +256,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
         )
 
 
-def _not_put_away(world: World, old: tuple[Node, ...]) -> Iterator[Finding]:
+def _not_stopped_and_masked(world: World, old: tuple[Node, ...]) -> Iterator[Finding]:
     for node in old:
         facts = world.node_facts.get(node.spec.name)
         if node.state is not NodeState.RUNNING:
@@ -278,8 +273,7 @@ def _not_put_away(world: World, old: tuple[Node, ...]) -> Iterator[Finding]:
 def _old_nodes(world: World, last_cutover: CutoverRecord) -> tuple[Node, ...]:
     """The platform's nodes at the old servers' addresses, by name, without members.
 
-    Once the old generation was given up, later nodes may have its addresses: they are left out if
-    their database has another schema.
+    After finalizing, later nodes may reuse these addresses: their schema distinguishes them.
     """
     places = last_cutover.addresses - {member.server.address for member in world.members}
     there = []
@@ -299,15 +293,15 @@ NOTHING = "nothing was written since the cut"
 
 
 def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
-    """Sentences about what was written since the cut and would be lost.
+    """Describe the writes since the cut, which would be lost.
 
-    A database that does not answer is no error here: it may be the reason for the rollback.
+    An unreachable database is not an error here: it may be the reason for the rollback.
     """
     last_cutover = world.last_cutover
     if last_cutover is None or last_cutover.cut_index is None:
         return (NOTHING,)
-    if _is_begun(last_cutover) and not _new_leads(world, last_cutover):
-        return ("the cut-over is being taken back already: this goes on with it",)
+    if _is_rolling_back(last_cutover) and not _has_new_leader(world, last_cutover):
+        return ("the cut-over is already being rolled back: this resumes the rollback",)
     try:
         since = standby.written_since(_new_leader(world, last_cutover), last_cutover.cut_index)
     except OnebatonError as error:
@@ -315,13 +309,13 @@ def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
     if not since.records:
         return (NOTHING,)
     count = f"at least {since.records}" if since.purged else str(since.records)
-    told = f"what was written since the cut is lost: {count} log records{_times(since)}"
-    told += "; the log does not go back to the cut" if since.purged else ""
+    summary = f"what was written since the cut is lost: {count} log records{_times(since)}"
+    summary += "; the log does not go back to the cut" if since.purged else ""
     changes = ", ".join(f"{table} {count}" for table, count in sorted(since.objects.items()))
     if not changes:
-        return (told,)
+        return (summary,)
     own = " (the probes of the rollout write documents too)" if _DOCUMENTS in changes else ""
-    return (told, f"changes lost, by table: {changes}{own}")
+    return (summary, f"changes lost, by table: {changes}{own}")
 
 
 def _times(since: WritesSinceCut) -> str:
@@ -331,25 +325,25 @@ def _times(since: WritesSinceCut) -> str:
     return f", from {first:%Y-%m-%d %H:%M:%S} to {last:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _is_begun(last_cutover: CutoverRecord) -> bool:
-    """Whether a rollback of the cut-over was begun."""
+def _is_rolling_back(last_cutover: CutoverRecord) -> bool:
     return last_cutover.phase is CutoverPhase.CUTTING and last_cutover.served_at is not None
 
 
-def _new_leads(world: World, last_cutover: CutoverRecord) -> bool:
-    """Whether a new server leads: if a rollback was killed early, they go on serving."""
+def _has_new_leader(world: World, last_cutover: CutoverRecord) -> bool:
+    """Whether a new server leads: they keep serving if a rollback was killed early."""
     return world.leader is not None and world.leader.server not in last_cutover.zone.servers
 
 
 def _new_leader(world: World, last_cutover: CutoverRecord) -> SshTarget:
-    """The machine of the new leader; if no server leads, the one with the newest log.
-
-    :raises UnavailableError: if there is none.
-    """
-    if world.leader is not None and _new_leads(world, last_cutover):
+    """The machine of the new leader; if no server leads, the one with the newest log."""
+    if world.leader is not None and _has_new_leader(world, last_cutover):
         return world.leader.host
     facts = _new_machines(world, last_cutover)
-    logs = {name: one.database for name, one in facts.items() if one is not None and one.database}
+    logs = {
+        name: seen_facts.database
+        for name, seen_facts in facts.items()
+        if seen_facts is not None and seen_facts.database
+    }
     ages = {name: (log.term, log.last_index) for name, log in logs.items()}
     newest = max(ages, key=lambda name: ages[name], default=last_cutover.node)
     for node in world.nodes:
@@ -357,20 +351,18 @@ def _new_leader(world: World, last_cutover: CutoverRecord) -> SshTarget:
             return node.host
     raise UnavailableError(
         f"{last_cutover.node} is gone",
-        resolution="Bring its machine back: only it tells what was written since the cut.",
+        resolution="Recover its machine: only it has the writes since the cut.",
     )
 
 
 def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
-    """Virtual machines that changed since the cut, a sentence each.
+    """Describe the VMs that changed since the cut; none if the new generation is not serving.
 
-    The old generation does not know of it: it could start a machine that moved a second time.
-
-    :returns: nothing if the new generation has not served, or the rollback was begun already.
+    The old generation is unaware of these changes: it could start a moved VM a second time.
     """
     last_cutover = world.last_cutover
     if last_cutover is None or not (
-        last_cutover.phase is CutoverPhase.SERVED or _new_leads(world, last_cutover)
+        last_cutover.phase is CutoverPhase.SERVED or _has_new_leader(world, last_cutover)
     ):
         return ()
     leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)
@@ -401,24 +393,22 @@ def _state_of(machine: VirtualMachine) -> str:
 
 
 def machines_that_stay(world: World) -> tuple[str, ...]:
-    """Old servers on machines that onebaton did not make, a sentence each."""
+    """Describe the old servers on machines that onebaton did not create."""
     silent = "and does not answer: opennebula.service must stay stopped and masked there"
     return tuple(
-        f"{server.name} ({server.address}) is no node of this cluster: it stays as it is, "
+        f"{server.name} ({server.address}) is not a node of this cluster: it stays as it is, "
         + (silent if server.name in world.unseen else "stopped and masked")
         for server in (world.last_cutover.zone.servers if world.last_cutover is not None else ())
         if node_at(server.address, world.nodes) is None
     )
 
 
-# Taking back, by a rollback or after a cut-over that failed
+# Rolling back, on request or after a failed cut-over
 
-#: The old servers with their machines.
 OldServers = Mapping[Server, SshTarget]
-#: Errors that mean that a machine does not answer.
-UNSEEN = (UnavailableError, DeadlineError)
-#: Seconds between two looks at a zone that does not serve.
-LOOK_S = 0.1
+#: Errors of an unreachable machine.
+UNREACHABLE = (UnavailableError, DeadlineError)
+POLL_S = 0.1
 
 
 def old_servers(last_cutover: CutoverRecord, world: World) -> OldServers:
@@ -428,11 +418,11 @@ def old_servers(last_cutover: CutoverRecord, world: World) -> OldServers:
 def stop_for_good(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
     """Stop and mask ``oned`` on these machines, and check that it is stopped.
 
-    It is ended by SIGKILL, because a candidate ignores SIGTERM (docs/opennebula.md, "Elections"),
-    and a server that will not serve again has nothing to finish.
+    SIGKILL is used, because a candidate ignores SIGTERM (docs/opennebula.md, "Elections"), and a
+    server that will not serve again has nothing to finish.
 
     :raises StepFailedError: if one of them still runs or holds the virtual IP.
-    :raises UnavailableError: if one of them cannot be reached: it may still serve.
+    :raises UnavailableError: if one of them is unreachable: it may still serve.
     """
     # cut_off_leader itself checks that oned and the virtual IP are gone. The facts are only a
     # second check, because they need MariaDB, which may be what has failed.
@@ -445,7 +435,7 @@ def stop_for_good(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
 def arm_auto_restart(
     ctx: StepContext, old: Sequence[SshTarget], new: SshTarget, *, after_s: float
 ) -> None:
-    """Have the old servers start again by themselves if this run dies before a new one may lead."""
+    """Make the old servers restart by themselves if this run dies before a new one may lead."""
     on_all(old, ctx.standby.cancel_auto_restart)
     host_keys = ctx.standby.open_decision(new)
 
@@ -462,19 +452,14 @@ def arm_auto_restart(
 
 
 def bring_back(ctx: StepContext, old: OldServers, leader_id: int) -> None:
-    """Start the old generation on its unchanged databases, and wait until it serves.
-
-    :param leader_id: id of the server that led.
-    :raises StepFailedError: if no majority of it can be started.
-    :raises DeadlineError: if it does not serve in time.
-    """
+    """Start the old generation on its unchanged databases, and wait until it serves."""
     started = _start(ctx, old)
     _end_warm_up(ctx, list(started), leader_id)
     leader = ctx.wait_for(
         "the old generation to elect a leader",
         lambda: _find_leader(ctx, list(old)),
         timeout_s=ctx.timeouts.election_s,
-        interval_s=LOOK_S,
+        interval_s=POLL_S,
     )
     wait_first_write(ctx)
     on_each(list(started.values()), ctx.standby.cancel_auto_restart)
@@ -482,19 +467,16 @@ def bring_back(ctx: StepContext, old: OldServers, leader_id: int) -> None:
         wait_one_vip_holder(ctx, old[leader])
     else:
         # Its machine could not be reached to stop or start it: it has been running all the time.
-        ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be looked into")
+        ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be inspected")
 
 
 def wait_first_write(ctx: StepContext) -> None:
-    """Wait until a write goes through the virtual IP, with short pauses, as the zone is down."""
+    """Wait until a write through the virtual IP succeeds, polling fast: the zone is down."""
     wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint, interval_s=0.05)
 
 
 def forget(ctx: StepContext, new: Sequence[SshTarget]) -> None:
-    """Remove the new nodes' databases, then the cut-over's record.
-
-    A node that cannot be reached keeps its database, and a warning says so.
-    """
+    """Remove the new nodes' databases, then the cut-over's record; warn of unreachable nodes."""
     for host, answer in on_each(new, ctx.standby.discard).items():
         if isinstance(answer, OnebatonError):
             ctx.reporter.warn(f"{host.name} keeps its copy of the zone: {answer.message}")
@@ -511,8 +493,8 @@ def _start(ctx: StepContext, old: OldServers) -> OldServers:
     started = {server: host for server, host in old.items() if host not in problems}
     if len(started) < majority(len(old)):
         raise StepFailedError(
-            f"the old generation cannot be brought back: {len(started)} of {len(old)} of its "
-            "servers run, and the zone is down",
+            f"the old generation cannot be restored: {len(started)} of {len(old)} of its servers "
+            "run, and the zone is down",
             details=[f"{host.name}: {message}" for host, message in problems.items()],
             resolution="Their databases are untouched. Start opennebula.service on these "
             "machines (systemctl unmask opennebula && systemctl start opennebula), or run the same "
@@ -526,14 +508,16 @@ def _start(ctx: StepContext, old: OldServers) -> OldServers:
 def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
     """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
 
-    So it stands for election one election timeout later, before the others do
-    (docs/opennebula.md, "Elections").
+    It becomes a candidate one election timeout later, before the others (docs/opennebula.md,
+    "Elections").
     """
-    said = _raft_statuses(ctx, started)
-    if not said or any(status.state is RaftState.LEADER for status in said.values()):
+    statuses = _raft_statuses(ctx, started)
+    if not statuses or any(status.state is RaftState.LEADER for status in statuses.values()):
         return
-    newest = max(said, key=lambda s: (said[s].log_term, said[s].log_index, s.id == leader_id))
-    highest = max(status.term for status in said.values())
+    newest = max(
+        statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
+    )
+    highest = max(status.term for status in statuses.values())
     try:
         ctx.api.heartbeat(newest.endpoint, highest + 1)
     except OnebatonError as error:
@@ -542,33 +526,28 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
 
 def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
     """The one server that leads; otherwise the state of each server, in words."""
-    said = _raft_statuses(ctx, servers)
-    leaders = [server for server, status in said.items() if status.state is RaftState.LEADER]
+    statuses = _raft_statuses(ctx, servers)
+    leaders = [server for server, status in statuses.items() if status.state is RaftState.LEADER]
     if len(leaders) == 1:
         return leaders[0]
     states = (
-        f"{server.name} {said[server].state.name.lower() if server in said else 'does not answer'}"
+        f"{server.name} {statuses[server].state.name.lower() if server in statuses else 'does not answer'}"
         for server in servers
     )
     return Pending(", ".join(states))
 
 
 def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
-    said = {}
+    statuses = {}
     for server in servers:
         with suppress(UnavailableError):
-            said[server] = ctx.api.raft_status(server.endpoint)
-    return said
+            statuses[server] = ctx.api.raft_status(server.endpoint)
+    return statuses
 
 
 @dataclass(frozen=True, slots=True)
 class RollBack(Step):
-    """Take a cut-over back: stop the new servers for good, and start the old generation again.
-
-    What was written since the cut is lost. The command has shown before what that is.
-
-    :param stop: names of the new machines.
-    """
+    """Stop the new machines ``stop`` permanently and restart the old ones, losing newer writes."""
 
     restarts_zone = True
     stop: tuple[str, ...]
@@ -579,31 +558,31 @@ class RollBack(Step):
         return "reinstate:" + ",".join(str(server.id) for server in self.servers)
 
     def __str__(self) -> str:
-        return f"bring the old generation back: {_named(self.servers)}"
+        return f"restore the old generation: {_named(self.servers)}"
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """Not needed without a record; refused once the cut-over is final."""
         record = ctx.cutover_note.load()
         if record is not None and record.phase is CutoverPhase.FINAL:
-            raise RefusedError("the cut-over is final: the old generation was given up")
+            raise RefusedError("the cut-over is final: the old generation was discarded")
         return record is not None
 
     def apply(self, ctx: StepContext, world: World) -> None:
         """Stop the new servers, start the old ones, and forget the cut-over.
 
-        The record is changed first: if this run is killed and repeated, the next one then looks at
-        the old generation and not at the new one.
+        The record is changed first, so that a run that resumes this one observes the old
+        generation.
         """
         record = ctx.cutover_note.load()
         if record is None:
             return
-        running = self._reached(ctx, world, record)
+        running = self._reachable(ctx, world, record)
         served_at = record.served_at or ctx.clock.now()
         ctx.cutover_note.save(replace(record, phase=CutoverPhase.CUTTING, served_at=served_at))
         stop_for_good(ctx, running)
         ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
         bring_back(ctx, old_servers(record, world), record.leader_id)
-        # Clients went on writing after the operator saw the list of losses, so it is shown again.
+        # Clients kept writing after the operator saw the list of losses, so it is shown again.
         for line in (*lost_writes(world, ctx.standby), *changed_machines(world, ctx.standby)):
             ctx.reporter.warn(line)
         forget(ctx, running)
@@ -617,25 +596,20 @@ class RollBack(Step):
         )
         wait_one_vip_holder(ctx, leader.host)
 
-    def _reached(
+    def _reachable(
         self, ctx: StepContext, world: World, record: CutoverRecord
     ) -> tuple[SshTarget, ...]:
-        """The new machines that can be reached.
-
-        :raises RefusedError: if the others might go on serving the new zone.
-        """
+        """The reachable new machines; RefusedError if the others might keep serving."""
         new = tuple(host_named(world, name) for name in self.stop)
         leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
         answers = on_each(new, ctx.frontends.facts)
-        lost = [host for host, answer in answers.items() if isinstance(answer, UNSEEN)]
+        lost = [host for host, answer in answers.items() if isinstance(answer, UNREACHABLE)]
         if any(host.name in leading for host in lost) or len(lost) >= majority(len(new)):
             names = ", ".join(host.name for host in lost)
             raise RefusedError(
                 f"{names} cannot be reached and may serve the new zone: nothing was changed",
-                details=[
-                    "two generations that lead at the same time could not be brought together"
-                ],
-                resolution=f"Bring {names} back, or remove its machine on the platform if it is "
+                details=["the writes of two generations that lead at once could not be merged"],
+                resolution=f"Recover {names}, or remove its machine on the platform if it is "
                 "lost; then run the same command.",
             )
         for host in lost:
@@ -648,7 +622,7 @@ class RollBack(Step):
 
 @dataclass(frozen=True, slots=True)
 class Finalize(Step):
-    """Make a cut-over final: the old generation cannot be brought back any more."""
+    """Make a cut-over final: the old generation cannot be restored afterwards."""
 
     servers: tuple[Server, ...]
 
@@ -657,7 +631,7 @@ class Finalize(Step):
         return "give-up:" + ",".join(str(server.id) for server in self.servers)
 
     def __str__(self) -> str:
-        return f"give the old generation up: {_named(self.servers)}"
+        return f"discard the old generation: {_named(self.servers)}"
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """Not needed if the cut-over is final; refused before the new generation has served."""
@@ -665,15 +639,11 @@ class Finalize(Step):
         if record is None:
             raise RefusedError("there was no cut-over")
         if record.phase is CutoverPhase.CUTTING:
-            raise RefusedError("the cut-over is not complete: finish it, or take it back")
+            raise RefusedError("the cut-over is not complete: finish it, or roll it back")
         return record.phase is not CutoverPhase.FINAL
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Test a write through the virtual IP, stop the old servers again, and change the record.
-
-        :raises OnebatonError: if the write fails, or an old server that can be reached does not
-            stop.
-        """
+        """Test a write through the virtual IP, stop the old servers again, and change the record."""
         old = [machine_of(server, world.nodes) for server in self.servers]
         write_once(ctx, ctx.vip_endpoint)
         answers = on_each(old, ctx.frontends.facts)

@@ -1,7 +1,7 @@
 """Plan a cut-over: gates that have to be open before it, and rules that choose its steps.
 
-A cut-over changes the database schema, so old and new servers cannot be in one zone. The new nodes
-are made, seeded and, for the held stand-by, migrated ahead while the old generation serves. One
+A cut-over changes the database schema, so old and new servers cannot share a zone. The new nodes
+are created, seeded and, for the held stand-by, migrated ahead while the old generation serves. One
 step, ``CutOver``, stops the old generation and lets one new node lead a zone of its own. The other
 new nodes join it by the rules of a roll.
 
@@ -10,11 +10,11 @@ new nodes join it by the rules of a roll.
 1. At most one generation leads. A held stand-by is outside of the zone and can win no election.
 2. The old servers are *seen* stopped and masked before the new node is given its real server list.
 3. Nothing of the old generation is destroyed, retired or changed before the cut-over is made
-   final; until then it can be brought back.
+   final; until then it can be restored.
 4. The new node leads only with every record that the old zone acknowledged. A copy that lacks any
-   never joins: its node is seeded anew from the new zone.
-5. While a cut-over is under way nothing else is done, whatever the members' health: the step
-   itself finishes the cut-over or takes it back.
+   never joins: its node is reseeded from the new zone.
+5. While a cut-over is in progress nothing else is done, whatever the members' health: the step
+   itself finishes the cut-over or rolls it back.
 6. The database schema decides, and a rehearsal of this image with it; version numbers never do.
 """
 
@@ -45,7 +45,6 @@ def duration(seconds: float) -> str:
 
 
 def one_schema(situation: Situation) -> Iterator[Finding]:
-    """All members have the same schema."""
     for member in situation.world.members:
         if member.facts is None or not situation.counts(member):
             continue
@@ -53,21 +52,20 @@ def one_schema(situation: Situation) -> Iterator[Finding]:
             yield schema_unknown(member)
         elif member.facts.schema != situation.schema:
             yield Finding(
-                f"the database of {member.server.name} has another schema than the leader's",
+                f"the database schema of {member.server.name} differs from the leader's",
                 f"{member.facts.schema}, and the zone's is {situation.schema}",
-                "One of both cannot have been read rightly: run `onedb version -v` on both.",
+                "One of them was misread: run `onedb version -v` on both.",
             )
 
 
-def catalogue_right(situation: Situation) -> Iterator[Finding]:
+def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
     """No server of the wanted image is in the zone: it could not run on the zone's schema."""
     if situation.new:
         yield Finding(
             "servers of the wanted image run in the zone, on another schema than it requires",
             f"{', '.join(m.server.name for m in situation.new)}: {situation.schema}, and the "
             f"catalogue says {situation.desired.image.schema}",
-            "What the catalogue says of the image is wrong: bake it again "
-            "(`onebaton bake --force`).",
+            "The image's catalogue entry is wrong: bake it again (`onebaton bake --force`).",
         )
 
 
@@ -80,7 +78,7 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             "the zone's database is newer than the wanted image",
             f"its schema is {schema}, the image requires {required}",
-            "OpenNebula knows no way back: bake a release of this schema or later.",
+            "OpenNebula cannot downgrade: bake a release of this schema or later.",
         )
 
 
@@ -105,16 +103,16 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
         )
     if found.verdict != "cut-over":
         yield Finding(
-            "the image's own onedb says that there is nothing to migrate",
+            "the image's own onedb reports nothing to migrate",
             f"{found.kept_as}: {found.verdict}; the catalogue says {image.schema}, the zone's "
             f"schema is {situation.schema}",
-            "What the catalogue says of the image is wrong: bake it again "
-            "(`onebaton bake --force`), then rehearse again.",
+            "The image's catalogue entry is wrong: bake it again (`onebaton bake --force`), then "
+            "rehearse again.",
         )
     if cut.rehearsal_age_s > cut.rehearsal_max_age_s:
         yield Finding(
             "the rehearsal is too old",
-            f"{found.kept_as}: {duration(cut.rehearsal_age_s)} ago, allowed are "
+            f"{found.kept_as}: {duration(cut.rehearsal_age_s)} ago, the limit is "
             f"{duration(cut.rehearsal_max_age_s)}",
             again,
         )
@@ -134,40 +132,40 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
             yield Finding(
                 f"the migration loses rows of {table}",
                 f"{rows} in the rehearsal",
-                "Save what is needed of them by other means; to go on without them: "
+                "Save the rows that you need by other means; to continue without them: "
                 f"--accept-loss {table}.",
             )
 
 
-def way_possible(situation: Situation) -> Iterator[Finding]:
+def standby_proven(situation: Situation) -> Iterator[Finding]:
     """The held stand-by is only used if the rehearsal proved that changed rows can follow."""
     cut = situation.desired.cut
     if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
             "a copy migrated ahead was not proven equal to one migrated whole",
             "; ".join(cut.rehearsal.doubts) or f"not tried in {cut.rehearsal.kept_as}",
-            "Choose the plain way (`--cut plain`), or let the rehearsal decide (`--cut auto`).",
+            "Use the offline migration (`--cut plain`), or let the rehearsal decide (`--cut "
+            "auto`).",
         )
 
 
-def short_enough(situation: Situation) -> Iterator[Finding]:
-    """The time without writes stays within what is allowed."""
+def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     cut, found = situation.desired.cut, situation.desired.cut.rehearsal
     outage_s = found.outage_s(situation.way) if found is not None else None
     allowed_s = allowed_outage_s(cut.max_outage_s, situation.way)
     if found is None or outage_s is None or outage_s <= allowed_s:
         return
-    way_out = "Raise rollout.max_outage_s if that time can be borne."
+    remedy = "Raise rollout.max_outage_s if that downtime is acceptable."
     if allowed_s < cut.max_outage_s:
-        way_out = "Choose the plain way (`--cut plain`) if its time can be borne."
+        remedy = "Use the offline migration (`--cut plain`) if its downtime is acceptable."
     held_s = found.outage_s("stand-by")
     held_allowed_s = allowed_outage_s(cut.max_outage_s, "stand-by")
     if found.ahead_proven and held_s is not None and held_s <= held_allowed_s:
-        way_out = f"The held stand-by takes {held_s:.1f} s: `--cut stand-by`."
+        remedy = f"The held stand-by takes {held_s:.1f} s: `--cut stand-by`."
     yield Finding(
-        "the zone would be without writes for longer than is allowed",
+        "the write downtime would exceed its limit",
         f"{outage_s:.1f} s {WAYS[situation.way]}, and {allowed_s:g} s are allowed",
-        way_out,
+        remedy,
     )
 
 
@@ -180,27 +178,27 @@ def copies_in_window(situation: Situation) -> Iterator[Finding]:
     if all(situation.is_prepared(spec) for spec in situation.targets):
         return
     rate = situation.world.records_per_second
-    # The plain way's forecast is mostly the migration of the whole database.
+    # The offline migration's estimate is mostly the migration of the whole database.
     taken_s = situation.seed_s + (found.outage_s("plain") or 0.0)
     if rate * situation.seed_s < budget <= rate * taken_s:
         yield Finding(
             "the leader may delete records that the copies still need while they are migrated",
             f"{rate:.1f} records/s for {taken_s:.0f} s are {rate * taken_s:.0f}, and "
             f"LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
-            "Prepare when there is less to write, raise LOG_RETENTION, or choose the plain way "
-            "(`--cut plain`).",
+            "Prepare at a time with fewer writes, raise LOG_RETENTION, or use the offline "
+            "migration (`--cut plain`).",
         )
 
 
 CUT_GATES: tuple[Gate, ...] = (
     nothing_kept,
     one_schema,
-    catalogue_right,
+    catalogue_consistent,
     not_newer,
     rehearsed,
     losses_accepted,
-    way_possible,
-    short_enough,
+    standby_proven,
+    downtime_within_limit,
     copies_in_window,
 )
 
@@ -216,26 +214,25 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
         return
     if last_cutover.served_at is not None:
         yield Finding(
-            "the last cut-over is being taken back",
-            f"its new server {last_cutover.node} served, and has to be stopped for good",
+            "the last cut-over is being rolled back",
+            f"its new server {last_cutover.node} served, and has to be stopped permanently",
             "Finish that first: `onebaton rollback`.",
         )
     if last_cutover.image_digest != image.digest:
         yield Finding(
-            "a cut-over to another image is under way",
+            "a cut-over to another image is in progress",
             f"to {last_cutover.image_digest} on {last_cutover.node}, and "
             f"{image.short} ({image.digest}) is wanted",
-            "Go on with that image (set image.version to what it was), or take the cut-over "
-            "back: `onebaton rollback`.",
+            "Resume with that image (restore image.version), or roll back: `onebaton rollback`.",
         )
     elif all(
         spec.name != last_cutover.node or situation.node_of(spec) is None
         for spec in situation.targets
     ):
         yield Finding(
-            f"the node that a cut-over was begun to is gone: {last_cutover.node}",
+            f"the target node of the interrupted cut-over is gone: {last_cutover.node}",
             "the platform has no such node of the wanted image",
-            "Take the cut-over back: `onebaton rollback`.",
+            "Roll the cut-over back: `onebaton rollback`.",
         )
 
 
@@ -243,33 +240,31 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
 
 
 def finish_cut(situation: Situation) -> Choice | None:
-    """Finish a cut-over that was begun before anything else."""
     last_cutover = situation.world.last_cutover
     if last_cutover is None or not situation.cutting:
         return None
     way: CutWay = "plain" if last_cutover.way == "plain" else "stand-by"
     return (
         CutOver(last_cutover.node, way, _completed(situation, last_cutover.node)),
-        "an earlier run began it: it is finished, or taken back if that is impossible",
+        "an earlier run began it: it is finished, or rolled back if that is impossible",
     )
 
 
 def provision_all(situation: Situation) -> Choice | None:
-    """Make all new nodes before the cut, so that the new zone soon has more than one server."""
+    """Create all new nodes before the cut, so that the new zone soon has more than one server."""
     return provision(
         situation, situation.targets, f"runs {situation.desired.image.version}, outside of the zone"
     )
 
 
 def seed_all(situation: Situation) -> Choice | None:
-    """Seed all new nodes, or just one for the plain way: the others' schema would be too old."""
+    """Seed all new nodes; for the offline migration only one, as the others' schema would be old."""
     return seed(
         situation, situation.targets if situation.way == "stand-by" else (_first(situation),)
     )
 
 
 def prepare(situation: Situation) -> Choice | None:
-    """Migrate copies while the old generation serves."""
     if situation.way == "plain":
         return None
     targets = tuple(spec.name for spec in situation.targets if not situation.is_prepared(spec))
@@ -294,7 +289,6 @@ def hold(situation: Situation) -> Choice | None:
 
 
 def cut(situation: Situation) -> Choice | None:
-    """Cut over once everything is prepared."""
     first = _first(situation)
     others = _completed(situation, first.name) if situation.way == "stand-by" else ()
     return (

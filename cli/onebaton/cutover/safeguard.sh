@@ -1,13 +1,12 @@
 # shellcheck shell=bash
-# On an old server: set up a unit that starts it again if the cut-over is given up, even after a
-# restart of the machine. Reads the new node's ssh host keys from standard input, and prints
-# "answered" if that node can be asked.
+# On an old server: install a unit that restarts oned if the cut-over is aborted, even after a
+# reboot. Reads the new node's ssh host keys from stdin; prints "answered" if it is reachable.
 : "${return_script:?}"
 source decision.sh
 source ask_new_node.sh
 
 umask 022
-# The script of a run that gave up may still be at work, and would remove the files of this one.
+# The script of an aborted run may still be running, and would remove the files of this one.
 exec 9> /run/onebaton-safeguard.lock
 flock 9
 relieve
@@ -17,7 +16,7 @@ sed 's/^/new-node /' > /var/lib/onebaton-cut/host-keys
 file=/etc/systemd/system/onebaton-return.service
 cat > $file.$$ <<'UNIT'
 [Unit]
-Description=Start this OpenNebula server again if the cut-over to the next release was given up
+Description=Start this OpenNebula server again if the cut-over to the next release was aborted
 ConditionPathExists=/var/lib/onebaton/return
 StartLimitIntervalSec=0
 

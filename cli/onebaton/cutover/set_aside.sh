@@ -1,16 +1,15 @@
 # shellcheck shell=bash
-# Move the seeded tables into the warm database, once for each seed. It is safe to repeat: without a
-# stage file the configured database holds the seed, or the tables that were not moved yet; with one
-# it holds the migrated copy.
+# Move the seeded tables into the warm database, once for each seed; idempotent. Without a stage
+# file the configured database holds (the rest of) the seed; with one it holds the migrated copy.
 #
-# Ends with 83 if there is no complete seed, with 84 if the node was released and may hold writes of
+# Exits with 83 if there is no complete seed, with 84 if the node was released and may hold writes of
 # its own, and with 97 if oned runs.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source ../node/unit.sh
 source databases.sh
 
 stage=/var/lib/onebaton/ahead
-# Digest of the seed.json whose seed was moved; after another seed, everything begins anew.
+# Digest of the seed.json whose seed was moved; after another seed, everything starts over.
 aside=/var/lib/onebaton/ahead.seed
 
 if oned_runs; then exit 97; fi

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Remove what was only needed until the cut-over; a released oned goes on running. Ends with 87 and
-# changes nothing if oned is still held.
+# Remove what only the cut-over needed; a released oned keeps running. Exits with 87, unchanged, if
+# oned is still held.
 : "${user:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source held.sh
 source databases.sh

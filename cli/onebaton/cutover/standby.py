@@ -2,8 +2,8 @@
 
 The next release runs on its migrated copy before the cut-over, but cannot lead or reach the zone.
 At the cut it only needs the last records and its real server list (docs/opennebula.md, "The held
-stand-by"). :mod:`~onebaton.cutover.premigration` keeps the copy current, ``held.sh`` says what
-keeps ``oned`` harmless, and ``decision.sh`` which generation serves if the run that cuts over dies.
+stand-by"). :mod:`~onebaton.cutover.premigration` keeps the copy current, ``held.sh`` isolates
+``oned``, and ``decision.sh`` decides which generation serves if the run dies.
 """
 
 import base64
@@ -17,7 +17,7 @@ from pathlib import PurePosixPath
 
 from onebaton import shell
 from onebaton.cutover.migrator import Migrator
-from onebaton.cutover.new_nodes import AGAIN, LONG_TIMEOUT_S, SHORT_TIMEOUT_S, NewNodes, body_of
+from onebaton.cutover.new_nodes import LONG_TIMEOUT_S, RESUME, SHORT_TIMEOUT_S, NewNodes, body_of
 from onebaton.cutover.premigration import ZONES, Premigration, count_rows, require_rows_kept
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
@@ -41,16 +41,15 @@ from onebaton.zone.api import FailedCallError, OneZone
 STAGE_FILE = "/var/lib/onebaton/ahead"
 #: For one request to the held ``oned``.
 ASK_TIMEOUT_S = 5.0
-#: Folders in which ``oned`` looks for the commands of Raft's hooks.
-HOOK_FOLDERS = ("/var/lib/one/remotes/hooks", "/var/lib/one/remotes")
+#: Directories in which ``oned`` searches for the commands of Raft's hooks.
+HOOK_DIRECTORIES = ("/var/lib/one/remotes/hooks", "/var/lib/one/remotes")
 
 _CHANGE = re.compile(
     rb"\s*(?:INSERT\s+(?:IGNORE\s+)?INTO|REPLACE\s+INTO|UPDATE|DELETE\s+FROM)\s+`?(\w+)",
     re.IGNORECASE,
 )
-#: The table of the highest ids so far; it holds no objects.
+#: The table of the highest ids; it holds no objects.
 _COUNTERS = "pool_control"
-#: Shell functions that decide which generation serves.
 _DECISION = shell.script("cutover/decision.sh")
 
 
@@ -75,7 +74,7 @@ class SshStandBy:
         self._session = session
         self._warn = warn
         self._accepted = accepted
-        #: Statements that write the real server list, made before :meth:`unfence` locked its table.
+        #: Statements that write the real server list, built before :meth:`unfence` locks its table.
         self._real_lists: dict[SshTarget, str] = {}
         #: Whether a node's last batch changed the zone's row, so that such a statement may be old.
         self._is_zone_changed: dict[SshTarget, bool] = {}
@@ -105,13 +104,13 @@ class SshStandBy:
     def follow(
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
-        with self._both(source, host, timeout_s) as (asked, copy):
+        with self._both(source, host, timeout_s) as (session, copy):
             records = raft_log.ship(
-                asked, copy.session, warn=self._warn, up_to=up_to, timeout_s=copy.left_s
+                session, copy.session, warn=self._warn, up_to=up_to, timeout_s=copy.left_s
             )
             rows, migrator_s = copy.bring(self._migrators.pop(host, None))
             reached = raft_log.position(copy.session)
-            self._require_level(host, copy.session, reached)
+            self._require_in_sync(host, copy.session, reached)
             if up_to is None:
                 # In a cut-over there is no time for it: the next call does it.
                 copy.make_ready()
@@ -121,17 +120,17 @@ class SshStandBy:
     @contextmanager
     def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:
         with ExitStack() as primed:
-            with self._both(source, host, timeout_s) as (asked, copy):
+            with self._both(source, host, timeout_s) as (session, copy):
                 migrator = primed.enter_context(copy.start_migrator())
                 migrator.wait_loaded()
-                raft_log.ship(asked, copy.session, warn=self._warn, timeout_s=copy.left_s)
+                raft_log.ship(session, copy.session, warn=self._warn, timeout_s=copy.left_s)
             self._migrators[host] = migrator
             primed.callback(self._migrators.pop, host, None)
             yield
 
     def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
-        with self._both(source, host, LONG_TIMEOUT_S) as (asked, copy):
-            return copy.differing_rows(asked)
+        with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
+            return copy.differing_rows(session)
 
     def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
         return raft_log.of_one(self._nodes.open_database(host, self._names.warm))
@@ -145,14 +144,13 @@ class SshStandBy:
     def _both(
         self, source: SshTarget, host: SshTarget, timeout_s: float
     ) -> Iterator[tuple[Session, Premigration]]:
-        """Connect to a source's database and to a copy."""
         with (
-            self._nodes.own(source).session(timeout_s=timeout_s) as asked,
+            self._nodes.own(source).session(timeout_s=timeout_s) as session,
             self._copy(host, timeout_s) as copy,
         ):
-            yield asked, copy
+            yield session, copy
 
-    def _require_level(self, host: SshTarget, session: Session, reached: LogPosition) -> None:
+    def _require_in_sync(self, host: SshTarget, session: Session, reached: LogPosition) -> None:
         names = self._names
         rows = session.rows(
             f"USE `{names.migrated}`;{raft_log.POSITION_SQL};\nUSE `{names.warm}`",
@@ -161,25 +159,24 @@ class SshStandBy:
         migrated = raft_log.position_of(rows[0])
         if migrated != reached:
             raise StepFailedError(
-                f"the migrated copy on {host.name} is at another log position than the warm one",
+                f"the log positions of the migrated and the warm copy on {host.name} differ",
                 details=[
                     f"{name}: record {at.last_index} (applied {at.last_applied}, term {at.term})"
                     for name, at in (("migrated", migrated), ("warm", reached))
                 ],
-                resolution="Run the same command again. If it ends here again, cut over the plain "
-                "way (--cut plain).",
+                resolution="Run the same command again. If it fails here again, use the offline "
+                "migration (--cut plain).",
             )
 
     # The stage, and the node's own database
 
     def stage(self, host: SshTarget) -> PremigrationStage | None:
         """The node's stage; ``None`` if nothing was begun there."""
-        look = f"cat {STAGE_FILE} 2>/dev/null || true"
-        text = self._nodes.run(host, look, "reading the stage").strip()
+        command = f"cat {STAGE_FILE} 2>/dev/null || true"
+        text = self._nodes.run(host, command, "reading the stage").strip()
         return PremigrationStage(text) if text else None
 
     def set_stage(self, host: SshTarget, stage: PremigrationStage) -> None:
-        """Write the node's stage durably."""
         text = f"{shell.script('cutover/databases.sh')}put {STAGE_FILE} <<< {stage.value}"
         self._nodes.run(host, text, "writing the stage")
 
@@ -197,7 +194,7 @@ class SshStandBy:
     ) -> OnedbRun:
         run = self._nodes.upgrade(host, self._names.migrated, way="once", timeout_s=timeout_s)
         if source is not None:
-            before, after = (self._count_rows(one) for one in (source, host))
+            before, after = (self._count_rows(node) for node in (source, host))
             require_rows_kept(before, after, self._accepted, host)
         return run
 
@@ -248,17 +245,17 @@ class SshStandBy:
         stage = self.stage(host)
         if stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
             problem = (
-                f"oned on {host.name} was let go already and is not held again"
+                f"oned on {host.name} was already released and cannot be held again"
                 if stage is PremigrationStage.RELEASED
                 else f"{host.name} has no migrated copy to hold oned on"
             )
-            raise RefusedError(problem, resolution=AGAIN)
+            raise RefusedError(problem, resolution=RESUME)
         nodes = self._nodes
-        look = shell.script(
+        command = shell.script(
             "cutover/hold_look.sh", vips=nodes.vips, port=nodes.port, database=nodes.database.name
         )
-        said = nodes.run(host, look, "looking at what is held")
-        seen = dict(line.split("=", 1) for line in said.splitlines() if "=" in line)
+        output = nodes.run(host, command, "reading the state of the stand-by")
+        seen = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         token = _token(server, election_timeout_ms, seen["at_start"])
         conf = base64.b64decode(seen["config"]).decode("utf-8", "replace")
         hooks = hooks_in(conf, host, server.id, election_timeout_ms)
@@ -267,7 +264,7 @@ class SshStandBy:
             text = shell.script(
                 "cutover/hold_prepare.sh", token=token, hooks="\n".join(hooks), vips=nodes.vips
             )
-            nodes.run(host, text, "making oned harmless")
+            nodes.run(host, text, "isolating oned")
         nodes.fence(host, "onebaton_held", outside=outside)
         # Two more servers that never answer: with this list it can win no election.
         self._write_list(host, object_xml.held(server), enabled=False)
@@ -283,24 +280,24 @@ class SshStandBy:
         return not runs
 
     def held_status(self, host: SshTarget) -> RaftStatus | None:
-        door = SshRpcTransport(self._nodes, host)
+        transport = SshRpcTransport(self._nodes, host)
         try:
-            return OneZone(self._session(), post=door.post).raft_status(door.endpoint)
+            return OneZone(self._session(), post=transport.post).raft_status(transport.endpoint)
         except UnavailableError:
-            if not door.reached:
+            if not transport.reached:
                 raise
             return None
 
     def heartbeat(self, host: SshTarget, term: int) -> None:
-        door = SshRpcTransport(self._nodes, host)
-        OneZone(self._session(), post=door.post).heartbeat(door.endpoint, term)
+        transport = SshRpcTransport(self._nodes, host)
+        OneZone(self._session(), post=transport.post).heartbeat(transport.endpoint, term)
 
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         own = self._nodes.own(host)
         self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
         text = shell.script("cutover/loosen.sh", server=server.known_as, database=own.name)
-        self._nodes.run(host, text, "taking the fence away")
+        self._nodes.run(host, text, "removing the fence")
 
     def release(self, host: SshTarget, *, server: Server) -> None:
         own = self._nodes.own(host)
@@ -344,20 +341,20 @@ class SshStandBy:
             ssh_port=ssh_port,
             return_script=return_script,
         )
-        said = self._nodes.run(old, text, "preparing its return", stdin=host_keys)
-        return said.strip() == "answered"
+        output = self._nodes.run(old, text, "arming the automatic restart", stdin=host_keys)
+        return output.strip() == "answered"
 
     def cancel_auto_restart(self, old: SshTarget) -> None:
-        self._nodes.run(old, f"{_DECISION}relieve", "taking its return back")
+        self._nodes.run(old, f"{_DECISION}relieve", "cancelling the automatic restart")
 
     def give_up(self, host: SshTarget) -> None:
-        self._nodes.run(host, f"{_DECISION}give_up", "giving the cut-over up")
+        self._nodes.run(host, f"{_DECISION}give_up", "aborting the cut-over")
 
     def is_given_up(self, host: SshTarget) -> bool:
-        look = "cat /var/lib/onebaton-cut/decision 2>/dev/null || true"
-        return self._nodes.run(host, look, "looking at what was decided").strip() == "given-up"
+        command = "cat /var/lib/onebaton-cut/decision 2>/dev/null || true"
+        return self._nodes.run(host, command, "reading the decision").strip() == "given-up"
 
-    # The end
+    # Cleaning up
 
     def mark_complete(self, host: SshTarget) -> None:
         text = f"rm -f {STAGE_FILE}; sync {PurePosixPath(STAGE_FILE).parent}"
@@ -368,7 +365,7 @@ class SshStandBy:
         text = shell.script(
             "cutover/settle.sh", user=user, warm=names.warm, notes=names.notes, batch=names.batch
         )
-        what = "taking away what only the cut-over needed"
+        what = "removing the cut-over's temporary databases"
         self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)
 
     def discard(self, host: SshTarget) -> None:
@@ -382,7 +379,7 @@ class SshStandBy:
             notes=names.notes,
             batch=names.batch,
         )
-        what = "taking away all that the cut-over brought"
+        what = "discarding the copy"
         self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)
 
 
@@ -408,7 +405,6 @@ def _table_of(sqlcmd: str) -> str:
 class SshRpcTransport:
     """Sends requests to a node's API from the node itself (``OneZone`` takes its ``post``).
 
-    :ivar endpoint: names the API in messages.
     :ivar reached: whether ssh reached the node, even if ``oned`` did not answer.
     """
 
@@ -419,24 +415,17 @@ class SshRpcTransport:
         self.reached = False
 
     def post(self, endpoint: str, body: bytes) -> bytes:  # noqa: ARG002 - one node
-        """Send a request's body, and return the answer's.
-
-        :raises UnavailableError: if the node cannot be reached.
-        """
         try:
             answer = self._nodes.ask(self._host, body, timeout_s=ASK_TIMEOUT_S)
         except DeadlineError:
             self.reached = True
-            raise FailedCallError(f"no whole answer within {ASK_TIMEOUT_S:g} s") from None
+            raise FailedCallError(f"no complete response within {ASK_TIMEOUT_S:g} s") from None
         self.reached = True
         return body_of(answer)
 
 
 def is_held(seen: Mapping[str, str], token: str) -> bool:
-    """Whether ``oned`` is held with this token, and all that keeps it harmless is in place.
-
-    :param seen: what ``hold_look.sh`` printed.
-    """
+    """Whether the output of ``hold_look.sh`` shows ``oned`` held with ``token`` and isolated."""
     return (
         seen["ActiveState"] == "active"
         and not seen["UnitFileState"].startswith("enabled")
@@ -451,22 +440,18 @@ def is_held(seen: Mapping[str, str], token: str) -> bool:
 def hooks_in(
     conf: str, host: SshTarget, server_id: int, election_timeout_ms: int
 ) -> tuple[str, ...]:
-    """Paths at which ``oned`` may find the commands of Raft's hooks.
-
-    :param conf: sections of its ``oned.conf``.
-    :raises StepFailedError: if its server id or election timeout is not the expected one.
-    """
+    """Possible paths of Raft's hooks; fails if ``conf`` has another id or election timeout."""
     settings = oned_conf.settings(conf, file="oned.conf")
     desired = (str(server_id), str(election_timeout_ms))
     found = (settings.get("FEDERATION/SERVER_ID"), settings.get("RAFT/ELECTION_TIMEOUT_MS"))
     if found != desired:
         raise StepFailedError(
-            f"oned.conf of {host.name} is not the one to be held",
+            f"oned.conf of {host.name} does not have the stand-by's settings",
             details=[
                 f"SERVER_ID {found[0]} instead of {desired[0]}",
                 f"ELECTION_TIMEOUT_MS {found[1]} instead of {desired[1]}",
             ],
-            resolution=AGAIN,
+            resolution=RESUME,
         )
     # oned uses the first hook of each name; this includes them all.
     commands = [
@@ -475,12 +460,14 @@ def hooks_in(
         if statement.name in ("RAFT_LEADER_HOOK", "RAFT_FOLLOWER_HOOK")
         and (command := statement.attribute("COMMAND"))
     ]
-    # For an absolute command PurePosixPath ignores the folder.
-    paths = (str(PurePosixPath(folder, one)) for one in commands for folder in HOOK_FOLDERS)
+    # For an absolute command PurePosixPath ignores the directory.
+    paths = (
+        str(PurePosixPath(directory, name)) for name in commands for directory in HOOK_DIRECTORIES
+    )
     return tuple(dict.fromkeys(paths))
 
 
 def _token(server: Server, election_timeout_ms: int, at_start: str) -> str:
     """One word that identifies a held ``oned`` and what it read at its start (``hold_look.sh``)."""
-    told = [server.id, server.name, server.endpoint, election_timeout_ms, at_start]
-    return base64.b64encode(json.dumps(told).encode()).decode()
+    identity = [server.id, server.name, server.endpoint, election_timeout_ms, at_start]
+    return base64.b64encode(json.dumps(identity).encode()).decode()

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Note that a rehearsal runs on this node, before it changes anything. Ends with 97 if oned runs.
+# Note that a rehearsal runs on this node, before it changes anything. Exits with 97 if oned runs.
 : "${copy:?}"
 source ../node/unit.sh
 

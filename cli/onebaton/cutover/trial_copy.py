@@ -1,10 +1,9 @@
 """A rehearsal on a new node over ssh: the next release runs on copies of the zone's database.
 
-``onedb`` and ``oned`` are tried on a copy that is migrated whole. A second copy shows whether one
-can be migrated ahead of a cut-over and kept current in batches (:mod:`premigration`). It is first
-migrated without a sample of its rows. Batches then bring over the sample, some rows that did not
-change, and all that changed meanwhile. The result must equal the first copy, table by table. It
-does not if the migrator uses one row to write another one.
+``onedb`` and ``oned`` are tested on a copy that is migrated whole. A second copy shows whether
+batches can keep a copy current (:mod:`premigration`). It is first migrated without a sample of its
+rows. Batches then transfer the sample, some unchanged rows, and all changed ones. The result must
+equal the first copy, table by table; it differs if the migrator uses one row to write another.
 """
 
 import base64
@@ -27,22 +26,22 @@ from onebaton.zone.api import FailedCallError, decode, encode
 #: For dropping large databases, and for reading a whole pool.
 LONG_TIMEOUT_S = 1800.0
 
-#: How many rows of a table are left out at first. As many others are brought over unchanged.
+#: Rows of a table that are left out at first. As many others are transferred unchanged.
 SAMPLE = 200
 #: Rows of a table in the last batch, whose time is measured: about as many as in a cut-over.
 LAST_SAMPLE = 5
 #: Smallest distance between two rows of a sample, in the order of the key.
-APART = 4
+SPACING = 4
 #: Tables of which no row is left out.
 NO_SAMPLE = (
-    # Without the highest id of a pool, a migrator may begin to count anew.
+    # Without the highest id of a pool, a migrator may restart counting.
     "pool_control",
     # Raft's state belongs to each server alone, and each setting exists once.
     "system_attributes",
     # Without its zone no release starts or migrates.
     "zone_pool",
-    # Its last records say how far the copy is, and its first one differs between servers. Batches
-    # bring over what is written meanwhile anyway.
+    # Its last records give the copy's position, and its first one differs between servers. Batches
+    # transfer new records anyway.
     "logdb",
 )
 
@@ -81,7 +80,7 @@ class PremigrationProof:
     """Whether a copy migrated ahead equals one that is migrated whole at the same log index.
 
     :param differing: tables that differ, in order, each with the difference; empty if equal.
-    :param rows: number of rows that batches brought over, by table, with deleted ones.
+    :param rows: number of transferred rows by table, including deleted ones.
     :param seconds: duration of the last batch, which is as small as in a cut-over.
     """
 
@@ -91,10 +90,7 @@ class PremigrationProof:
 
 
 class Migrations:
-    """Runs the next release on copies of a new node's seeded database.
-
-    Every call may be repeated after a crash.
-    """
+    """Runs the next release on copies of a node's seeded database; every call is idempotent."""
 
     def __init__(self, nodes: NewNodes) -> None:
         self._nodes = nodes
@@ -103,7 +99,7 @@ class Migrations:
         self._names = proof_names(self._warm)
 
     def clear(self, host: SshTarget) -> bool:
-        """Remove what a rehearsal left, but not the seeded database; say whether there was any."""
+        """Remove a rehearsal's leftovers, except the seeded database; True if there were any."""
         names = self._names
         text = shell.script(
             "cutover/trial_clear.sh",
@@ -112,23 +108,25 @@ class Migrations:
             warm=names.warm,
             copies=f"{self._copy} {names.migrated} {names.notes} {names.batch}",
         )
-        what = "clearing away a rehearsal"
+        what = "cleaning up a rehearsal"
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
 
     def database_bytes(self, host: SshTarget) -> int:
         """Size of a machine's OpenNebula database on its disk; 0 if there is none."""
         text = shell.script("cutover/database_size.sh", database=self._warm)
-        said = self._nodes.run(host, text, "measuring the database")
-        return max(int(size) for size in said.split())
+        output = self._nodes.run(host, text, "measuring the database")
+        return max(int(size) for size in output.split())
 
     def ask_version(self, host: SshTarget) -> tuple[int, list[str]]:
         """Exit status and output of ``onedb version`` for the seeded database."""
-        said = self._nodes.run(host, shell.script("cutover/ask_version.sh"), "asking onedb version")
-        status, *lines = said.splitlines()
+        output = self._nodes.run(
+            host, shell.script("cutover/ask_version.sh"), "asking onedb version"
+        )
+        status, *lines = output.splitlines()
         return int(status), [line for line in lines if line]
 
     def copy(self, host: SshTarget, *, timeout_s: float) -> None:
-        """Make a new copy, to be migrated whole."""
+        """Create the copy that is migrated whole."""
         self._begin(host)
         self._nodes.copy_database(host, self._warm, self._copy, timeout_s=timeout_s)
 
@@ -139,8 +137,8 @@ class Migrations:
         """SHA-256 of each file in ``/var/lib/one/.one``, by its path there."""
         text = """cd /var/lib/one/.one 2>/dev/null || exit 0
 find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
-        said = self._nodes.run(host, text, "listing secrets")
-        pairs = [line.split(maxsplit=1) for line in said.splitlines()]
+        output = self._nodes.run(host, text, "listing secrets")
+        pairs = [line.split(maxsplit=1) for line in output.splitlines()]
         return {name: digest for digest, name in pairs}
 
     def upgrade(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
@@ -153,13 +151,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         return self._nodes.onedb(host, "fsck --dry -v", self._copy, timeout_s=timeout_s)
 
     def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
-        """Start ``oned`` on the copy, alone and cut off from the network.
-
-        :param outside: an address to test the fence with: it must not be reached.
-        :returns: seconds from the start to its first answer.
-        :raises DeadlineError: if its API does not listen in time.
-        :raises StepFailedError: if the fence does not hold, or ``oned`` ends instead.
-        """
+        """Start ``oned`` on the copy, fenced off from ``outside``; return the seconds it took."""
         found = self._nodes.run(host, "base64 -w 0 /etc/one/oned.conf", "reading oned.conf")
         conf = on_the_copy(base64.b64decode(found).decode("utf-8", "surrogateescape"), self._copy)
         self._nodes.fence(host, "onebaton_rehearsal", outside=(outside,))
@@ -167,19 +159,13 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             "cutover/trial_start.sh", port=self._nodes.port, timeout_ms=f"{timeout_s * 1000:.0f}"
         )
         stdin = base64.b64encode(conf.encode("utf-8", "surrogateescape")) + b"\n"
-        said = self._nodes.start_fenced(host, text, stdin=stdin, timeout_s=timeout_s)
-        return int(said.strip().removeprefix("ms=")) / 1000
+        output = self._nodes.start_fenced(host, text, stdin=stdin, timeout_s=timeout_s)
+        return int(output.strip().removeprefix("ms=")) / 1000
 
     def read_pools(
         self, host: SshTarget, session: Secret, tables: Mapping[str, int]
     ) -> Mapping[str, int]:
-        """Read every pool that has a table, through the fenced ``oned``.
-
-        :param session: ``user:password``.
-        :param tables: the copy's tables, with their numbers of rows.
-        :returns: number of objects in the answer, by the pool's table.
-        :raises StepFailedError: if a pool cannot be read.
-        """
+        """Read each pool that has one of the ``tables``; return the number of objects by table."""
         answered = {
             table: self._pool(host, session, method, arguments)
             for table, (method, arguments) in POOLS.items()
@@ -198,12 +184,9 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         return answered
 
     def migrate_ahead(self, host: SshTarget, *, timeout_s: float) -> int:
-        """Make a second copy without a sample of the rows, and migrate it.
+        """Create and migrate a second copy without a sample of the rows; return the sample's size.
 
-        From now until :meth:`clear`, triggers note which rows of the seeded database change.
-
-        :returns: number of rows left out.
-        :raises StepFailedError: if the migrator fails.
+        Until :meth:`clear`, triggers record which rows of the seeded database change.
         """
         self._begin(host)
         with Premigration.open(self._nodes, host, self._names, timeout_s=timeout_s) as copy:
@@ -225,10 +208,8 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
     def prove_ahead(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         """Complete that copy in batches, and compare it with the one that was migrated whole.
 
-        The whole one has to be copied after :meth:`migrate_ahead`, and the zone's log must not have
-        been shipped since. A difference is an answer, not an error.
-
-        :raises StepFailedError: if the migrator fails, or nothing was migrated ahead.
+        The whole one must be copied after :meth:`migrate_ahead`, and the zone's log must not have
+        been shipped since. A difference is a result, not an error.
         """
         names = self._names
         rows = Counter[str]()
@@ -269,12 +250,12 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         except FailedCallError as failed:
             problem = failed.text
         except ElementTree.ParseError as error:
-            problem = f"its answer is no XML ({error})"
+            problem = f"its response is not XML ({error})"
         raise StepFailedError(
             f"reading one.{method} of the migrated copy on {host.name} failed",
             details=[problem.replace(session.reveal().partition(":")[2], "***")],
-            resolution="The next release cannot serve this database as it is: look for this "
-            "call in its issues, and do not cut over before.",
+            resolution="The next release cannot serve this database: search its issues for this "
+            "call before you cut over.",
         )
 
 
@@ -282,8 +263,8 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
     """Note at most ``limit`` rows, spread evenly over the table in the order of its key.
 
     The first row is left out, because OpenNebula may need it (the user oneadmin, the default
-    cluster). Each ``offset`` below :data:`APART` chooses other rows. Some rows are in no sample, so
-    that what the migrator made of them at first is compared as well.
+    cluster). Each ``offset`` below :data:`SPACING` selects other rows. Some rows are in no sample,
+    so that the result of the first migration is compared as well.
     """
     return sql(
         "cutover/note_sample.sql",
@@ -291,41 +272,34 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
         warm=warm,
         table=table.name,
         key=table.key,
-        apart=APART,
+        apart=SPACING,
         limit=limit,
         offset=offset,
     )
 
 
 def differences(ahead: Contents, whole: Contents) -> list[str]:
-    """Tables that differ, each with the difference."""
     found = []
     for name in sorted({*ahead.rows, *whole.rows} - set(VERSIONS)):
         if name not in ahead.rows or name not in whole.rows:
             found.append(f"{name}: only {'ahead' if name in ahead.rows else 'in the whole'}")
         elif ahead.shapes[name] != whole.shapes[name]:
-            found.append(f"{name}: other columns")
+            found.append(f"{name}: columns differ")
         elif ahead.rows[name] != whole.rows[name]:
             found.append(f"{name}: {ahead.rows[name]} rows instead of {whole.rows[name]}")
         elif ahead.sums[name] is None or ahead.sums[name] != whole.sums[name]:
-            found.append(f"{name}: other contents")
+            found.append(f"{name}: contents differ")
     return found
 
 
 def objects_in(pool: str) -> int:
-    """Number of objects in a pool's listing, without the quotas that users and groups have there.
-
-    :raises ElementTree.ParseError: if it is no XML.
-    """
+    """Number of objects in a pool's listing, without the quotas that users and groups have there."""
     root = ElementTree.fromstring(pool)  # noqa: S314 - of the node's own oned
     return len(root.findall(root.tag.removesuffix("_POOL")))
 
 
 def on_the_copy(conf: str, copy: str) -> str:
-    """Change an ``oned.conf`` to use the copy, and remove Raft's hooks, which move the virtual IP.
-
-    :raises ConfigSyntaxError: if it cannot be read.
-    """
+    """Change an ``oned.conf`` to use the copy, and remove Raft's hooks, which move the virtual IP."""
     text = oned_conf.set_attribute(conf, "DB", "DB_NAME", copy, file="oned.conf")
     hooks = [
         statement

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Let other servers call a waiting server. Ends with 99 unless it is ready, or admitted already.
-# The leader's term: the servers that it was told of in advance count as foreseen in this one.
+# Let other servers call a waiting server. Exits with 99 unless it is ready, or already admitted.
+# Servers that it learned of in advance count as foreseen in the leader's term.
 : "${term:?}"
 source waiting.sh
 

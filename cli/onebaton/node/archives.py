@@ -22,10 +22,7 @@ def read_archive(
     stdin: bytes = b"",
     timeout_s: float = TIMEOUT_S,
 ) -> bytes:
-    """What a script prints.
-
-    :raises StepFailedError: if it fails, or prints more than :data:`LIMIT_BYTES`.
-    """
+    """The output of a script; StepFailedError if it fails or exceeds :data:`LIMIT_BYTES`."""
     # By pipe() and not run(), whose errors show the output.
     packed = bytearray()
     with (
@@ -45,7 +42,7 @@ def read_archive(
 
 
 def _feed(pipe: Pipe, content: bytes) -> None:
-    """Write the script's input. If it has ended already, its status says why."""
+    """Write the script's input. If it has already exited, its status gives the reason."""
     try:
         with pipe.stdin as stream:
             stream.write(content)

@@ -33,10 +33,7 @@ def is_link_directory(path: str) -> bool:
 def read_paths(
     ssh: Ssh, sources: Sequence[SshTarget], paths: Iterable[str], desired: Callable[[str], bool]
 ) -> bytes:
-    """One archive of these paths from all machines. If several have a file, the first one counts.
-
-    :param desired: says whether a file below them belongs in it.
-    """
+    """One archive of the ``desired`` files below these paths; the first machine's copy wins."""
     stdin = "".join(f"{path}\n" for path in _with_rpm_places(paths)).encode()
     script = shell.script("node/pack_files.sh")
     archives = (
@@ -81,7 +78,6 @@ def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
 
 
 def write_carried(ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig) -> None:
-    """Put an archive of :func:`read_carried` in place."""
     units = fates.baked_names("unit")
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         directories = [f"/{member.name}" for member in tar if member.isdir()]

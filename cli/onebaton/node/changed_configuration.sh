@@ -6,7 +6,7 @@
 # Further files: "mounts" has a line of fstab(5) for each network file system below /var/lib/one;
 # "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine.
 #
-# A machine that onebaton made has the originals in an archive. On others, the packages have them.
+# A machine that onebaton created has the originals in an archive. On others, the packages have them.
 : "${vips:?}"
 source packages.sh
 source read_conf.sh
@@ -25,8 +25,8 @@ files() {
 links() { find -H "${folders[@]}" -type l -printf '%p\t%l\n' 2>/dev/null || true; }
 # Lines of the first file that are not in the second.
 only_in() { awk 'FILENAME == ARGV[1] { other[$0]; next } !($0 in other)' "$2" "$1"; }
-# Unpack the originals of the files in a list from their packages: those that are cached, or can
-# still be downloaded. Without a way to them this takes 40 s at most: the script is ended after 60.
+# Unpack the originals of the listed files from cached or downloadable packages. Without a
+# repository this takes 40 s at most: the script is killed after 60.
 unpack_originals() {
   local file name package places=(/var/cache/apt/archives /var/cache/dnf /var/cache/yum "$scratch")
   while read -r file; do

@@ -1,8 +1,8 @@
 """Carries over what an operator changed in OpenNebula's configuration files.
 
-A new node begins with the files of its image. So the files of a server are compared with their
-originals, and each change is made in the new image's files as well. One that does not fit there is
-reported, so that it is never lost unnoticed.
+A new node starts with the files of its image. A server's files are therefore compared with their
+originals, and each change is applied to the image's files. Conflicts are reported, so that no
+change is lost unnoticed.
 
 The files may hold passwords: they are never shown, and stay in memory.
 """
@@ -22,14 +22,14 @@ from onebaton.node import oned_conf
 
 #: The files of an image as they were baked, on each of its nodes (``85-configuration.sh``).
 OF_IMAGE = "/usr/share/onebaton/configuration.tar.gz"
-WAY_OUT = (
-    "Make the change in a script of image.scripts and bake again; or let it be lost, by "
-    "`--accept-loss` with the file's path."
+REMEDY = (
+    "Make the change in a script of image.scripts and bake again, or discard it: `--accept-loss` "
+    "with the file's path."
 )
 #: The path under which changed mounts are reported.
 MOUNTS = "/etc/fstab"
 #: The path that is reported if the changes on a machine cannot be read at all.
-_FOLDER = "/etc/one"
+_DIRECTORY = "/etc/one"
 #: Files in the grammar of ``oned.conf``.
 _ONED_CONF = "etc/one/oned.conf"
 _STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
@@ -42,10 +42,7 @@ _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A configuration file, with its owner's and its group's name.
-
-    :param link: it is a symbolic link, and the content is its target.
-    """
+    """A configuration file, or a symbolic ``link`` whose content is its target."""
 
     content: bytes
     mode: int = 0o640
@@ -61,7 +58,7 @@ class File:
         return replace(self, content=text.encode("utf-8", "surrogateescape"))
 
 
-#: Files by their path, which begins without a slash.
+#: Files by their path, without a leading slash.
 Files = Mapping[str, File]
 
 
@@ -70,11 +67,11 @@ class Edited:
     """What differs on a server, as ``changed_configuration.sh`` found it.
 
     :param present: changed and added files and links.
-    :param originals: changed and removed files as they were, as far as they could be found.
+    :param originals: the originals of changed and removed files, where they were found.
     :param digests: SHA-256 or MD5 of every changed and removed file as it was.
     :param mounts: a line of ``fstab(5)`` for each network file system below ``/var/lib/one``.
     :param version: of OpenNebula there; empty if it is not known.
-    :param migrated: files that ``onecfg`` has taken to the new release.
+    :param migrated: files that ``onecfg`` has migrated to the new release.
     """
 
     present: Files
@@ -87,12 +84,7 @@ class Edited:
 
 @dataclass(frozen=True, slots=True)
 class Inheritance:
-    """What new nodes take over from a server.
-
-    :param changes: everything that was changed there, also what does not fit.
-    :param files: to be written to each new node.
-    :param removed: paths of files to be removed there.
-    """
+    """A server's ``changes``, conflicts included, and the files to write and remove on new nodes."""
 
     changes: tuple[ConfigChange, ...]
     files: Files
@@ -103,17 +95,18 @@ def read_files(archive: bytes) -> dict[str, File]:
     """The files and symbolic links of a tar archive, packed or not."""
     files = {}
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        for one in tar:
-            if one.issym():
-                target = one.linkname.encode("utf-8", "surrogateescape")
-                files[one.name] = File(target, one.mode, one.uname, one.gname, link=True)
-            elif (content := tar.extractfile(one)) is not None:
-                files[one.name] = File(content.read(), one.mode, one.uname, one.gname)
+        for member in tar:
+            if member.issym():
+                target = member.linkname.encode("utf-8", "surrogateescape")
+                files[member.name] = File(
+                    target, member.mode, member.uname, member.gname, link=True
+                )
+            elif (content := tar.extractfile(member)) is not None:
+                files[member.name] = File(content.read(), member.mode, member.uname, member.gname)
     return files
 
 
 def pack_files(files: Files) -> bytes:
-    """A tar archive of these files."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as tar:
         for name, file in files.items():
@@ -127,7 +120,7 @@ def pack_files(files: Files) -> bytes:
 
 
 def read_edited(archive: bytes) -> Edited:
-    """Read the output of ``changed_configuration.sh``; LookupError or ValueError if it is none."""
+    """Parse the output of ``changed_configuration.sh``; LookupError or ValueError if malformed."""
     files = read_files(archive)
     pairs = (line.split("  ", 1) for line in files.pop(_DIGESTS).text.splitlines())
     # Backups of an earlier onebaton have no such files.
@@ -137,10 +130,10 @@ def read_edited(archive: bytes) -> Edited:
         # Each new node is given its own.
         files[_ONED_CONF] = conf.with_text(oned_conf.without(conf.text, "HOSTNAME"))
     return Edited(
-        present={name: one for name, one in files.items() if not name.startswith(_ORIGINAL)},
+        present={name: file for name, file in files.items() if not name.startswith(_ORIGINAL)},
         originals={
-            name.removeprefix(_ORIGINAL): one
-            for name, one in files.items()
+            name.removeprefix(_ORIGINAL): file
+            for name, file in files.items()
             if name.startswith(_ORIGINAL)
         },
         digests={name: digest for digest, name in pairs},
@@ -151,14 +144,11 @@ def read_edited(archive: bytes) -> Edited:
 
 def unread(error: OnebatonError) -> ConfigChange:
     """Stands for all changes on a machine where they could not be read."""
-    return ConfigChange(_FOLDER, "what was changed could not be read", error.message)
+    return ConfigChange(_DIRECTORY, "what was changed could not be read", error.message)
 
 
 def inherit(edited: Edited, fresh: Files) -> Inheritance:
-    """Make an operator's changes in the files of a new image.
-
-    :param fresh: all configuration files of the image.
-    """
+    """Apply an operator's changes to ``fresh``, the configuration files of a new image."""
     changes: list[ConfigChange] = []
     files: dict[str, File] = {}
     removed: list[str] = []
@@ -199,10 +189,10 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
 def _carry(
     name: str, original: File | None, present: File, new: File | None, is_migrated: bool
 ) -> tuple[str, str, File | None]:
-    """Make the changes of one file in the image's version of it.
+    """Apply the changes of one file to the image's version of it.
 
     :param is_migrated: ``present`` is a file of the new release, and can replace the image's.
-    :returns: what was changed, why that does not fit, and the file with all changes that do.
+    :returns: the change, its conflict, and the file with all changes that do not conflict.
     """
     if new is None:
         return "changed", "the image has no such file", None
@@ -217,10 +207,10 @@ def _carry(
             return "changed", "the image has other lines at the same places", None
         return "changed", "", present.with_text(text)
     merged = oned_conf.carry_over(original.text, present.text, new.text, file=name)
-    misfits = ", ".join(merged.misfits)
+    conflicts = ", ".join(merged.conflicts)
     return (
-        ", ".join((*merged.changed, *merged.misfits)),
-        f"the image has other values of {misfits}" if misfits else "",
+        ", ".join((*merged.changed, *merged.conflicts)),
+        f"the image has other values of {conflicts}" if conflicts else "",
         new.with_text(merged.text) if merged.changed else None,
     )
 
@@ -236,10 +226,7 @@ _Hunk = tuple[int, int, tuple[str, ...]]
 
 
 def merge_lines(original: str, one: str, other: str) -> str | None:
-    """Make the changes of both texts in the original.
-
-    :returns: ``None`` if both changed the same or neighbouring lines in different ways.
-    """
+    """Apply the changes of both texts; ``None`` if they conflict in the same or adjacent lines."""
     lines = original.splitlines(keepends=True)
     ours, theirs = _hunks(lines, one), _hunks(lines, other)
     for begin, end, _ in (found for found in ours if found not in theirs):

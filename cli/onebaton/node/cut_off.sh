@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Stop a server at once and for good. Clients that can wait for the next leader get no error.
+# Stop a server immediately and permanently. Clients that can wait for the next leader get no error.
 #
 # The unit is masked first, so that systemd does not start oned again (Restart=on-failure); the zone
 # is still served meanwhile. Then, except for connections from this machine itself:
@@ -15,7 +15,7 @@
 # The rules use TCP flags, because not every machine tracks connections: the last packet of a
 # request has PSH, a mere acknowledgement has not.
 : "${vips:?}" "${port:?}" "${grpc_port:?}"
-# Number of looks, in all and in the drain; pause between two looks.
+# Number of polls, in total and in the drain; pause between two polls.
 : "${looks:?}" "${looks_in_drain:?}" "${pause_s:?}"
 # The function of unit.sh that ends oned.
 : "${ending:?}"
@@ -69,7 +69,7 @@ for _ in $(seq $((looks_in_drain / 2))); do
   clients_connect || break
 done
 drop '& psh == psh' "$requests"
-# Ends when two looks in a row find nothing: between two records a follower has nothing to confirm.
+# Ends when two polls in a row find nothing: between two records a follower has nothing to confirm.
 quiet=0
 for try in $(seq "$looks"); do
   if clients_wait ||

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Give this machine the declared hosts, DNS, time servers and routes. It may be repeated, and runs at
-# each boot, because platforms write some of these files again then.
+# Apply the declared hosts, DNS, time servers and routes. Idempotent; runs at each boot, because
+# platforms rewrite some of these files then.
 : "${hosts?}" "${routes?}"  # a line each
 : "${nameservers?}" "${search?}" "${time_servers?}"  # separated by blanks
 umask 022

@@ -1,4 +1,4 @@
-"""Gives a node what ``inventory.declared`` says: names, DNS, time, routes, mounts and links."""
+"""Applies ``inventory.declared`` to a node: names, DNS, time, routes, mounts and links."""
 
 from collections.abc import Sequence
 
@@ -12,7 +12,7 @@ TIMEOUT_S = 60.0
 
 
 def apply_declared(ssh: Ssh, target: SshTarget, declared: DeclaredConfig) -> None:
-    """Apply all of it; this may be repeated. A mount may need a name, and a link a mount."""
+    """Idempotent. The order matters: a mount may need a name, and a link a mount."""
     lists = (declared.hosts, declared.routes, declared.nameservers, declared.search)
     if any(lists) or declared.time_servers:
         script = shell.script(
@@ -31,14 +31,14 @@ def apply_declared(ssh: Ssh, target: SshTarget, declared: DeclaredConfig) -> Non
             what="applying inventory.declared",
         )
     if declared.mounts:
-        mount(ssh, target, [one.fstab_line for one in declared.mounts])
+        mount(ssh, target, [entry.fstab_line for entry in declared.mounts])
     if declared.links:
         ssh.run(
             target,
             shell.script("node/link.sh"),
             stdin="".join(f"{link.path}\n{link.target}\n" for link in declared.links),
             timeout_s=TIMEOUT_S,
-            what="making the links of inventory.declared",
+            what="creating the links of inventory.declared",
         )
 
 

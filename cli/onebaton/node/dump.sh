@@ -16,8 +16,7 @@ dump() {
   HOME=/root "$program" --single-transaction --quick --hex-blob --no-tablespaces \
     --max-allowed-packet=1G --default-character-set=utf8mb4 "$database"
 }
-# MariaDB itself keeps its priority, so it is slowed down by reading slowly. Only coreutils are sure
-# to be installed.
+# MariaDB keeps its priority, so it is throttled by reading slowly. Only coreutils can be assumed.
 slowly() {
   { while
     moved=$(LC_ALL=C dd bs=64K count=4 iflag=fullblock 2>&1 >&3) || exit

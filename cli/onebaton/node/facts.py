@@ -41,7 +41,7 @@ T = TypeVar("T")
 
 
 def ask_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
-    """The answer of each machine by its name."""
+    """The result of each machine, by name."""
     return {
         host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
         if isinstance(answer, OnebatonError)
@@ -51,13 +51,13 @@ def ask_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[
 
 
 def understand(place: str, read: Callable[[], T]) -> T:
-    """The result of ``read``; StepFailedError if a machine's answer is incomplete or malformed."""
+    """The result of ``read``; StepFailedError if a machine's output is incomplete or malformed."""
     try:
         return read()
     except (LookupError, ValueError) as error:
         raise StepFailedError(
-            f"what {place} says of itself cannot be understood: {error}",
-            resolution=f"Log in to {place} and look for a start-up file of the shell that prints.",
+            f"the output of {place} cannot be parsed: {error}",
+            resolution=f"Log in to {place} and check for a shell startup file that prints.",
         ) from None
 
 
@@ -96,7 +96,6 @@ def facts_script(*, vips: str, database: str) -> str:
 
 
 def parse_facts(output: str) -> FrontEndFacts:
-    """Read the output of :func:`facts_script`."""
     values = _pairs(output)
     status, _, version = values["package"].partition(" ")
     conf = _settings(values["config"])
@@ -147,14 +146,13 @@ def _ahead(values: Mapping[str, str]) -> PremigratedCopy | None:
 
 @dataclass(frozen=True, slots=True)
 class Examiner:
-    """Reads from front-end machines what ``doctor`` checks. Changes nothing."""
+    """Collects what ``doctor`` checks on front-end machines; read-only."""
 
     ssh: Ssh
     config: ClusterConfig
     clock: Clock
 
     def examine(self, hosts: Sequence[SshTarget]) -> dict[str, Examination | Unknown]:
-        """Examine all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._examine)
 
     def _examine(self, host: SshTarget) -> Examination:
@@ -241,13 +239,12 @@ class NodeConfiguration:
 
 @dataclass(frozen=True, slots=True)
 class Configurations:
-    """Reads the configuration files of front-end machines. Changes nothing."""
+    """Reads the configuration files of front-end machines."""
 
     ssh: Ssh
     config: ClusterConfig
 
     def read(self, hosts: Sequence[SshTarget]) -> dict[str, NodeConfiguration | Unknown]:
-        """Read those of all machines at once; see :func:`ask_each`."""
         return ask_each(hosts, self._read)
 
     def _read(self, host: SshTarget) -> NodeConfiguration:
@@ -268,7 +265,6 @@ class Configurations:
 
 
 def parse_configured(output: str) -> NodeConfiguration:
-    """Read the output of :func:`files_script`."""
     lines = [line.split("\t", 2) for line in output.splitlines()]
     if lines[-1] != ["end"]:
         raise ValueError("its end is missing")

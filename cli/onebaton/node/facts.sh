@@ -1,10 +1,9 @@
 # shellcheck shell=bash
 # Print what a plan needs to know about a node, as key=value lines.
 #
-# This runs on every machine each time the zone is observed. To be fast, it starts few processes and
-# asks MariaDB once.
+# This runs on every machine at each observation, so it starts few processes and queries once.
 : "${vips:?}"
-# SQL for the folder of the data and one key=value a row; and for the log position of the warm
+# SQL for the data directory and one key=value a row; and for the log position of the warm
 # database, which only a stand-by has.
 : "${questions:?}" "${warm_database:?}" "${position:?}"
 source unit.sh

@@ -1,9 +1,9 @@
--- For facts.sh: the folder of MariaDB's data, then one key=value a row.
+-- For facts.sh: MariaDB's data directory, then one key=value a row.
 SELECT @@datadir;
 SELECT 'size=', COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables
 WHERE table_schema = :database;
 
--- A new node has no database, or half of one. That is no error: the rest is then not asked.
+-- A new node has no database, or half of one. That is not an error: the rest is skipped.
 SELECT COUNT(*) = 4 INTO @whole FROM information_schema.tables
 WHERE table_schema = :database
   AND table_name IN ('logdb', 'db_versioning', 'local_db_versioning', 'zone_pool');

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Stop a follower while its leader is cut off. Until it is killed it goes on confirming records, as
-# long as the leader may acknowledge writes.
+# Stop a follower, which confirms records as long as its cut-off leader may acknowledge writes.
 : "${vips:?}" "${after_s:?}"
 source unit.sh
 

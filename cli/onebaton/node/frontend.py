@@ -35,7 +35,7 @@ KNOWN_SERVERS = "/var/lib/onebaton/known-servers"
 FACTS_TIMEOUT_S = 20.0
 #: For shipping the records that were written since the seed: usually few, after a weekend many.
 SHIP_TIMEOUT_S = 3600.0
-#: Seconds that another server's machine is given to answer a connection.
+#: Timeout for a connection to another server's machine.
 KNOCK_S = 5
 
 
@@ -62,7 +62,9 @@ class SshFrontEnds(OnedService, FrontEnds):
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
         script = facts_script(vips=self._vips, database=self.config.database.name)
-        done = self.ssh.run(host, script, timeout_s=FACTS_TIMEOUT_S, what="looking at the machine")
+        done = self.ssh.run(
+            host, script, timeout_s=FACTS_TIMEOUT_S, what="reading the machine's facts"
+        )
         return understand(host.name, lambda: parse_facts(done.stdout))
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
@@ -87,20 +89,14 @@ class SshFrontEnds(OnedService, FrontEnds):
         return None if done.status == 0 else Pending("MariaDB does not answer")
 
     def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:
-        """Read what a backup needs besides the database.
-
-        :param others: machines that may have further carried files; theirs count first.
-        """
+        """Read what a backup needs besides the database; carried files of ``others`` come first."""
         carried_files = carried.read_carried(self.ssh, [*others, host], self.config.fates)
         return FrontEndFiles(read_secrets(self.ssh, host), self._copier.read(host), carried_files)
 
     def write_files(
         self, files: FrontEndFiles, target: SshTarget, *, accepted: Collection[str]
     ) -> None:
-        """Put secrets and other files in place that were read on another node.
-
-        :param accepted: as for :meth:`inherit_configuration`, which says what it raises.
-        """
+        """Install files read on another node; otherwise like :meth:`inherit_configuration`."""
         write_secrets(self.ssh, files.secrets, self._vips.split(), target)
         self._apply_inventory(files.carried, target)
         self._copier.write(files.configuration, [target], accepted)

@@ -1,8 +1,8 @@
-"""What hypervisors have: OpenNebula's drivers, and virtual machines.
+"""OpenNebula's drivers and virtual machines on the hypervisors.
 
-Front-ends reach them over ssh. The drivers are OpenNebula's own scripts. It copies them by itself
-only when it begins to monitor a host, so that after a rollout most hosts still have those of the
-release before (docs/opennebula.md, "Hypervisors").
+Front-ends reach hypervisors over ssh. OpenNebula copies its drivers only when it begins to monitor
+a host, so after a rollout most hosts still have the previous release's (docs/opennebula.md,
+"Hypervisors").
 """
 
 from collections import defaultdict
@@ -16,7 +16,7 @@ from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Hypervisors
 
-LOOK_TIMEOUT_S = 30.0
+QUERY_TIMEOUT_S = 30.0
 #: For the answer of one hypervisor, and of all.
 ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S = 15, 600.0
 #: LCM_STATE of an active virtual machine that runs.
@@ -24,22 +24,16 @@ RUNNING = "3"
 
 
 def find_outdated(output: str, *, every: bool = False) -> tuple[Hypervisor, ...]:
-    """Read what ``hypervisors.sh`` prints, and choose those with other drivers than the leader's.
-
-    A release that is newer than the leader's counts too: after a rollback.
-    """
+    """Hosts whose drivers differ from the leader's: older, or newer after a rollback."""
     release, *rows = output.splitlines()
     hosts = (row.split("\t", 2) for row in rows)
     found = (Hypervisor(int(number), name, drivers) for number, drivers, name in hosts)
-    return tuple(one for one in found if every or one.drivers != release)
+    return tuple(host for host in found if every or host.drivers != release)
 
 
 @dataclass(frozen=True, slots=True)
 class SshHypervisors(Hypervisors):
-    """Asks the leader's database, and runs ``onehost`` there.
-
-    :param port: of ``oned``.
-    """
+    """Queries the leader's database, and runs ``onehost`` there against ``oned``'s ``port``."""
 
     ssh: Ssh
     database: str
@@ -47,27 +41,24 @@ class SshHypervisors(Hypervisors):
 
     def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:
         script = shell.script("node/hypervisors.sh", database=self.database)
-        what = "looking for hypervisors with other drivers"
-        done = self.ssh.run(leader, script, timeout_s=LOOK_TIMEOUT_S, what=what)
+        what = "listing hypervisors with outdated drivers"
+        done = self.ssh.run(leader, script, timeout_s=QUERY_TIMEOUT_S, what=what)
         return understand(leader.name, lambda: find_outdated(done.stdout, every=every))
 
     def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         script = shell.script(
             "node/sync_hypervisors.sh",
-            ids=",".join(str(one.id) for one in chosen),
+            ids=",".join(str(host.id) for host in chosen),
             port=self.port,
             timeout_s=f"{timeout_s:.0f}",
         )
         what = "updating the drivers of hypervisors"
-        done = self.ssh.run(leader, script, timeout_s=timeout_s + LOOK_TIMEOUT_S, what=what)
+        done = self.ssh.run(leader, script, timeout_s=timeout_s + QUERY_TIMEOUT_S, what=what)
         return done.stdout.strip() != "failed"
 
 
 def find_strays(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:
-    """Say which virtual machines are elsewhere than a front-end's database says, a sentence each.
-
-    Asks the hypervisors of libvirt. If one cannot be asked, a sentence says so; no error is raised.
-    """
+    """Describe the VMs that libvirt runs elsewhere than the database expects, and any errors."""
     script = shell.script(
         "node/running_machines.sh", database=database, patience_s=ANSWER_TIMEOUT_S
     )
@@ -81,10 +72,7 @@ def find_strays(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """A virtual machine in OpenNebula's database.
-
-    :param host: where it should run; empty if it should not.
-    """
+    """A virtual machine in the database; ``host`` is empty if it should not run."""
 
     name: str
     host: str
@@ -92,7 +80,7 @@ class Placement:
 
 
 def compare_places(output: str) -> Iterator[str]:
-    """Read what ``running_machines.sh`` prints; a sentence for each difference."""
+    """Describe each difference in the output of ``running_machines.sh``."""
     known: dict[str, Placement] = {}
     found: defaultdict[str, set[str]] = defaultdict(set)
     asked: set[str] = set()
@@ -109,17 +97,17 @@ def compare_places(output: str) -> Iterator[str]:
             case ["silent", host]:
                 silent.add(host)
     for host in sorted(silent):
-        yield f"{host} does not answer: nobody knows which virtual machines run there"
-    unasked = {one.host for one in known.values() if one.runs} - asked - silent
+        yield f"{host} does not answer: its virtual machines are unknown"
+    unasked = {vm.host for vm in known.values() if vm.runs} - asked - silent
     for host in sorted(unasked):
-        yield f"{host} was not asked: only KVM hypervisors that are not offline are"
+        yield f"{host} was not queried: only KVM hypervisors that are not offline are"
     for domain, machine in known.items():
         elsewhere = " and ".join(sorted(found[domain] - {machine.host}))
         if elsewhere:
             where = f"on {machine.host}" if machine.host else "nowhere"
-            yield f"{machine.name} runs on {elsewhere}; OpenNebula says {where}"
+            yield f"{machine.name} runs on {elsewhere}; OpenNebula expects it {where}"
         elif machine.runs and machine.host in asked and machine.host not in found[domain]:
-            yield f"{machine.name} does not run on {machine.host}, where OpenNebula says it does"
+            yield f"{machine.name} does not run on {machine.host}, where OpenNebula expects it"
     for domain in sorted(found.keys() - known.keys()):
         # OpenNebula names its virtual machines one-ID.
         if domain.startswith("one-"):

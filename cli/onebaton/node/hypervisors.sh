@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Print the release of this front-end's drivers; then, for each host that has drivers, its id, their
 # release, and its name. Left out are hosts that are offline (state 8), and clouds of other vendors,
-# which `onehost sync` passes over too.
+# which `onehost sync` skips too.
 : "${database:?}"
 source sql.sh
 

@@ -1,4 +1,4 @@
-"""Gives new nodes what an operator changed in OpenNebula's configuration on an old one."""
+"""Carries an operator's configuration changes over from an old node to new ones."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
@@ -36,8 +36,7 @@ class ConfigurationCopier:
         )
 
     def compare(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
-        """See ``FrontEnds.changed_configuration``."""
-        edited = self._understand(host.name, self.read(host))
+        edited = self._parse(host.name, self.read(host))
         fresh = understand(host.name, lambda: read_files(image))
         migrated = onecfg.list_migrated(edited, fresh)
         changes = configuration.inherit(edited, fresh).changes
@@ -46,7 +45,6 @@ class ConfigurationCopier:
     def copy(
         self, source: SshTarget, targets: Sequence[SshTarget], accepted: Collection[str]
     ) -> None:
-        """See ``FrontEnds.inherit_configuration``."""
         try:
             archive = self.read(source)
         except StepFailedError as error:
@@ -66,12 +64,9 @@ class ConfigurationCopier:
         accepted: Collection[str],
         source: SshTarget | None = None,
     ) -> None:
-        """Make the changes in an archive of :meth:`read` on the targets.
-
-        :param source: the machine that it is from; ``None`` for a backup.
-        """
+        """Apply an archive of :meth:`read` to the targets; ``source`` is ``None`` for a backup."""
         origin = source.name if source is not None else "the backup"
-        edited = self._understand(origin, archive)
+        edited = self._parse(origin, archive)
         self._mount(edited.mounts, targets, accepted)
         names = ", ".join(target.name for target in targets)
         script = f"cat {configuration.OF_IMAGE} 2>/dev/null || true"
@@ -86,11 +81,11 @@ class ConfigurationCopier:
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
         found = configuration.inherit(edited, fresh)
-        if lost := [one for one in found.changes if one.blocks(accepted)]:
+        if lost := [change for change in found.changes if change.blocks(accepted)]:
             raise RefusedError(
-                f"changed configuration files of {origin} do not fit the new image",
-                details=[f"{one}: {one.conflict}" for one in lost],
-                resolution=configuration.WAY_OUT,
+                f"changed configuration files of {origin} conflict with the new image",
+                details=[f"{change}: {change.conflict}" for change in lost],
+                resolution=configuration.REMEDY,
             )
         if not found.files and not found.removed:
             return
@@ -112,7 +107,7 @@ class ConfigurationCopier:
         target: SshTarget,
         accepted: Collection[str],
     ) -> Edited:
-        """Take the changes to the target's release, with its ``onecfg``."""
+        """Migrate the changes to the target's release, with its ``onecfg``."""
         migrated = onecfg.list_migrated(edited, fresh, accepted)
         if not migrated:
             return edited
@@ -142,7 +137,7 @@ class ConfigurationCopier:
                 mount(self.ssh, target, lines)
                 self.reporter.note(f"mounted on {target.name}: {', '.join(map(_place, lines))}")
 
-    def _understand(self, origin: str, archive: bytes) -> Edited:
+    def _parse(self, origin: str, archive: bytes) -> Edited:
         """Read an archive. Mounts that the inventory names are left to it."""
         edited, fates = understand(origin, lambda: read_edited(archive)), self.config.fates
         mounts = tuple(line for line in edited.mounts if fates.fate_of(_item(line)) is None)

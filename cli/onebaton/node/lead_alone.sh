@@ -7,7 +7,7 @@
 source unit.sh
 
 statements=$(cat)
-# The input is cut off if onebaton dies while it sends it.
+# The input is truncated if onebaton dies while sending it.
 [[ $statements == *COMMIT ]] || exit 1
 restart() {
   unmask_unit

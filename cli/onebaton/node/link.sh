@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Make symbolic links. Reads the path of each and its target, a line each.
+# Create symbolic links. Reads the path of each and its target, a line each.
 umask 022
 while IFS= read -r path && IFS= read -r target; do
   [ "$(readlink "$path")" != "$target" ] || continue
   owner=root
   [[ $path != /var/lib/one/* ]] || owner=oneadmin
   runuser -u $owner -- mkdir -p "${path%/*}/"
-  # The packages make empty directories for datastores. One with content is never replaced.
+  # The packages create empty directories for datastores. One with content is never replaced.
   if [ -d "$path" ] && [ ! -L "$path" ]; then
     find "$path" -xdev -mindepth 1 -maxdepth 1 -type d -empty -delete
     rmdir "$path"

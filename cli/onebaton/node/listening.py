@@ -1,6 +1,6 @@
 """The TCP ports on which a front-end listens (``listening.sh``)."""
 
-#: From here on, the kernel chooses ports: another machine has other ones.
+#: From this port on, the kernel assigns ports, so they differ between machines.
 FIRST_EPHEMERAL = 32768
 #: Units that every image has.
 _OF_IMAGE = ("ssh", "opennebula", "systemd-", "mariadb", "mysql")

@@ -18,7 +18,7 @@ listening() {
       elif [[ $rest =~ pid=([0-9]+) ]]; then
         unit=$(grep -oE '[^/]+\.service' "/proc/${BASH_REMATCH[1]}/cgroup" 2>/dev/null | tail -n 1) || unit=-
       fi
-      # A process that somebody started by hand, or by cron, stays in the unit of that service.
+      # A process that was started by hand, or by cron, stays in the unit of that service.
       if [[ $unit =~ ^(sshd?|crond?|user@.*)\.service$ && $rest != *'"sshd"'* ]]; then unit=-; fi
       printf '%s\t%s\t%s\n' "${address##*:}" "${address%:*}" "$unit"
     done < <(setpriv --reuid "$uid" --regid "$gid" --clear-groups ss -H -l -t -n -p -e)

@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 # Load a dump into a new database, and note where it came from. If that fails, no database is left.
 #
-# Exit status: 91 this is no dump of an OpenNebula database, 92 an earlier seed of this node has not
-# ended, 93 a request of curl failed, 94 a part is not what was sent, 95 the dump is incomplete, 97
-# oned runs here.
+# Exit status: 91 not a dump of an OpenNebula database, 92 an earlier seed is still running, 93 curl
+# failed, 94 a part is damaged, 95 the dump is incomplete, 97 oned runs here.
 : "${via:?}"     # pipe or parts: a packed dump; file: a plain one, character set unknown
 : "${packer:?}"  # zstd or gzip
 : "${database:?}" "${charset:?}" "${collation:?}" "${size_mib:?}"
@@ -13,8 +12,8 @@ source unit.sh
 source parts.sh
 
 oned_runs && exit 97
-# Until the database is whole, nothing may start oned on it, a boot neither. Every start by onebaton
-# enables the unit again. (It is not masked, because that says that a server was given up.)
+# Until the database is complete, nothing may start oned on it, not even a boot. Every start by
+# onebaton enables the unit again. (It is not masked, because that marks a retired server.)
 if [ "$(systemctl is-enabled "$unit" 2>/dev/null || true)" = enabled ]; then
   systemctl disable --quiet "$unit"
   sync -f "${own%/*}"

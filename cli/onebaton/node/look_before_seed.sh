@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Before a seed: print missing programs as "no NAME", and on the source its database's character
+# Before a seed: print missing tools as "no NAME", and on the source its database's character
 # set, collation and size. On a target, exit with 97 if oned runs.
 : "${source_database?}"  # empty on a target
 source sql.sh

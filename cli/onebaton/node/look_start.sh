@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Print the state of the unit as key=value, the number of sockets on the API's port, and whether oned
-# has given up its start.
+# Print as key=value the unit's state, the sockets on the API's port, and whether the start failed.
 : "${port:?}"
 source unit.sh
 

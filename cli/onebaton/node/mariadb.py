@@ -1,7 +1,7 @@
 """A node's MariaDB, through its command line client as root.
 
-Statements go to the client on standard input, so that no process list shows them. The message of an
-error may quote the statement: if that holds secrets, only the error's number and line are shown.
+Statements go to the client on standard input, so that no process list shows them. An error message
+may quote the statement: if that holds secrets, only the error's number and line are shown.
 """
 
 from __future__ import annotations
@@ -38,8 +38,7 @@ _PARAMETER = re.compile(r"`:(?P<name>\w+)`|:(?P<value>\w+)")
 
 Rows = list[tuple[str, ...]]
 
-#: Deadline for work on all tables: 300 s, and 1 s more for each MiB. Any disk is faster than that,
-#: so that this ends only work that hangs.
+#: Deadline for work on all tables: 300 s plus 1 s per MiB. Any disk is faster: only hangs reach it.
 WHOLE_S, SLOWEST_BYTES_S = 300.0, 1 << 20
 
 
@@ -52,7 +51,7 @@ class SqlError(StepFailedError):
         super().__init__(
             message,
             details=details,
-            resolution="Look at MariaDB's own log there (journalctl -u mariadb), then run the same "
+            resolution="Check MariaDB's log there (journalctl -u mariadb), then run the same "
             "command again.",
         )
         self.line = line
@@ -67,7 +66,7 @@ class ClientEndedError(SqlError):
 
 
 class Client(Protocol):
-    """Runs statements on one database; ``place`` says in messages where it is."""
+    """Runs statements on one database; ``place`` names its location in messages."""
 
     place: str
 
@@ -88,15 +87,13 @@ class Database(Client, Protocol):
     name: str
 
     def session(self, *, timeout_s: float) -> AbstractContextManager[Session]:
-        """One connection that is asked several times, e.g. inside one transaction."""
+        """One connection for several requests, e.g. inside one transaction."""
 
 
 class Session(Client):
-    """A running client that takes several requests: for a transaction, or to save time.
+    """A client, started with ``--unbuffered``, for several requests: a transaction, or for speed.
 
     Unlike :class:`NodeDatabase` it allows changes while ``oned`` runs. The first failure ends it.
-
-    :param pipe: the client, started with ``--unbuffered``.
     """
 
     _END = "-- end of answer --"
@@ -104,7 +101,7 @@ class Session(Client):
     def __init__(self, pipe: Pipe, place: str) -> None:
         self._pipe = pipe
         self.place = place
-        #: Lines sent so far; the client counts them in its messages.
+        #: Lines sent; the client counts them in its messages.
         self._lines = 0
 
     def rows(
@@ -169,10 +166,7 @@ class NodeDatabase(Database):
 
     @contextlib.contextmanager
     def write_session(self, *, timeout_s: float) -> Iterator[Session]:
-        """A session that may change the database, also beneath a waiting server.
-
-        :raises RefusedError: if any other ``oned`` runs there.
-        """
+        """A session that may change the database; refused if an ``oned`` runs that is not waiting."""
         script = shell.script("node/write_session.sh", database=self.name)
         with self._ssh.pipe(self._host, script, stdin=True, timeout_s=timeout_s) as pipe:
             try:
@@ -210,11 +204,7 @@ def whole_timeout_s(database: Database) -> float:
 
 
 def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
-    """The rows that the client printed in ``--batch`` form.
-
-    :param private: show the number of an error only, not the server's message.
-    :raises UnavailableError: if the server does not run.
-    """
+    """Parse the client's ``--batch`` output. If ``private``, errors show only their number."""
     if done.status == 0:
         return [
             tuple(_unescape(field) for field in line.split("\t"))
@@ -229,7 +219,7 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
         raise UnavailableError(
             f"{what}: MariaDB does not answer",
             details=[found.group()],
-            resolution="Look at `systemctl status mariadb` there.",
+            resolution="Check `systemctl status mariadb` there.",
         )
     shown = found.group() if private else done.stderr.strip()
     line = int(found["line"]) if found["line"] else None
@@ -237,7 +227,7 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
 
 
 def harmless(stderr: str) -> list[str]:
-    """What a failed script said, without messages of MariaDB's client, which may quote data."""
+    """The output of a failed script without messages of MariaDB's client, which may quote data."""
     found = _ERROR.search(stderr)
     if found is None:
         return _STATEMENT.split(stderr)[0].strip().splitlines()[-3:]
@@ -251,9 +241,6 @@ def sql(file: str, **parameters: object) -> str:
 
     ``:index`` stands for a value. Between backticks it stands for the name of a database, a table
     or a column, or for a tuple of such names. ``source other.sql`` includes a file.
-
-    :param file: path below the package, e.g. ``node/position.sql``.
-    :raises TypeError: if these are not exactly the parameters that the file names.
     """
 
     def fill(found: re.Match[str]) -> str:
@@ -297,13 +284,7 @@ def _unescape(field: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """Names of the databases on a node that is prepared for a cut-over.
-
-    :param warm: the zone's own schema, kept current by shipping the log.
-    :param migrated: its copy in the next schema.
-    :param notes: which rows of the warm one changed.
-    :param batch: changed rows on their way through the migrator.
-    """
+    """The databases on a node that is prepared for a cut-over; see ``cutover/premigration.py``."""
 
     warm: str
     migrated: str

@@ -20,11 +20,7 @@ _PATTERN = re.compile(r"(?://?(?:\*|[A-Za-z_][A-Za-z0-9_.-]*))+")
 
 @dataclass(frozen=True, slots=True)
 class Element:
-    """One element, and its place in the text.
-
-    :param path: names from the root on, such as ``/USER/TEMPLATE/EMAIL``.
-    :param text: its own text, entities resolved.
-    """
+    """An element with its path (``/USER/TEMPLATE/EMAIL``), position, and own unescaped text."""
 
     path: str
     start: int
@@ -51,12 +47,12 @@ def selector(pattern: str) -> Callable[[str], bool]:
         ("(?:/[^/]+)*/" if slashes == "//" else "/") + ("[^/]+" if name == "*" else re.escape(name))
         for slashes, name in re.findall(r"(//?)([^/]+)", pattern)
     ]
-    meant = re.compile("".join(parts))
-    return lambda path: meant.fullmatch(path) is not None
+    regex = re.compile("".join(parts))
+    return lambda path: regex.fullmatch(path) is not None
 
 
 def elements(body: bytes) -> tuple[Element, ...]:
-    """All elements, each after those within it; ValueError if this is no XML."""
+    """All elements, children first; ValueError if this is not XML."""
     found: list[Element] = []
     # Opening position, path, where the inside begins, own text.
     stack: list[tuple[int, str, int, list[str]]] = []
@@ -96,10 +92,12 @@ def edited(body: bytes, edits: Sequence[Edit]) -> bytes:
     parts: list[bytes] = []
     place = 0
     for element in sorted(elements(body), key=lambda element: element.start):
-        become = next((become for is_meant, become in edits if is_meant(element.path)), None)
-        if become is None or element.start < place:
+        replacement = next(
+            (replacement for is_selected, replacement in edits if is_selected(element.path)), None
+        )
+        if replacement is None or element.start < place:
             continue
-        new = become(element)
+        new = replacement(element)
         parts.append(body[place : element.start])
         if new is not None:
             name = element.name.encode("latin-1")
@@ -122,9 +120,8 @@ NOBODY = ("http://127.0.0.1:1/RPC2", "http://127.0.0.1:2/RPC2")
 
 
 def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -> str:
-    """The SQL that writes this server list into a node's database.
+    """The SQL that writes this server list, and enables the zone if ``enabled``.
 
-    :param enabled: also enable the zone; otherwise its state stays as it is.
     :raises StepFailedError: if the database does not hold exactly one zone.
     """
     oid, body = _read_row(database)
@@ -161,7 +158,7 @@ def _read_row(database: Database) -> tuple[int, bytes]:
         raise StepFailedError(
             f"the server list on {database.place} cannot be used",
             details=[f"zone_pool has {len(rows)} rows: {error}"],
-            resolution="A zone of its own has one row there; federations are not handled.",
+            resolution="A standalone zone has one row there; federations are not supported.",
         ) from None
     return int(oid), body
 

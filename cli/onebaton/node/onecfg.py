@@ -1,9 +1,9 @@
-"""Takes an operator's configuration changes to another release with the vendor's ``onecfg``.
+"""Migrates an operator's configuration changes to another release with the vendor's ``onecfg``.
 
 A line merge cannot follow a setting that was renamed, or moved to another file. So ``onecfg`` of
 the new image migrates two copies of the old configuration: as it was packaged, and as it was
 edited. The difference between the two results is the operator's change in terms of the new release.
-:func:`onebaton.node.configuration.inherit` makes it in the files of the image.
+:func:`onebaton.node.configuration.inherit` applies it to the files of the image.
 """
 
 import re
@@ -31,12 +31,12 @@ _SCHEDULER, _RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
 
 
 def version_of(image: Files) -> str:
-    """The release of an image; empty if its files do not say."""
+    """The release of an image; empty if unknown."""
     return "".join(image.get(_VERSION, File(b"")).text.split()[-1:])
 
 
 def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) -> frozenset[str]:
-    """The changed files that ``onecfg`` takes to an image; none if it has nothing to migrate."""
+    """The changed files that ``onecfg`` migrates to an image, if any."""
     is_upgrade = () < version_key(edited.version) < version_key(version_of(image))
     if not is_upgrade or FILE_LIST not in image:
         return frozenset()
@@ -51,17 +51,14 @@ def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) 
 
 
 def preview(change: ConfigChange, migrated: Collection[str]) -> ConfigChange:
-    """A change as a plan shows it. Whether it fits is known when ``onecfg`` has run on a node."""
+    """A change as a plan shows it. Conflicts are known only when ``onecfg`` has run on a node."""
     if change.path.removeprefix("/") not in migrated:
         return change
     return ConfigChange(change.path, f"{change.what} (through onecfg)")
 
 
 def make_copies(whole: Files, edited: Edited, migrated: Collection[str]) -> dict[str, File]:
-    """The input of ``onecfg.sh``.
-
-    :param whole: all configuration files of the old server.
-    """
+    """The input of ``onecfg.sh``; ``whole`` is all configuration files of the old server."""
     stock = {**whole, **edited.originals}
     own = {**stock, **{name: edited.present[name] for name in migrated}}
     return {
@@ -115,8 +112,8 @@ def rebase(
 
 
 def _move_policies(original: File, present: File, rank: File) -> File:
-    """Make the changes of ``sched.conf`` in ``rank.conf``, for the statements that it has."""
-    names = {one.name for one in oned_conf.parse(rank.text, file=_RANK)} - {"LOG"}
+    """Apply the changes of ``sched.conf`` to the statements that ``rank.conf`` has."""
+    names = {entry.name for entry in oned_conf.parse(rank.text, file=_RANK)} - {"LOG"}
 
     def shared(file: File) -> str:
         statements = oned_conf.parse(file.text, file=_SCHEDULER)

@@ -1,4 +1,4 @@
-"""Reads and changes ``oned.conf`` and ``monitord.conf``; what is not changed stays as it is.
+"""Reads and edits ``oned.conf`` and ``monitord.conf``, preserving all other text.
 
 Their grammar is in docs/opennebula.md, "Configuration files".
 """
@@ -81,7 +81,6 @@ class _Reader:
         self.place = 0
 
     def take(self, pattern: str) -> re.Match[str] | None:
-        """Move on past the next text if it matches."""
         found = re.compile(pattern).match(self.text, self.place)
         self.place = found.end() if found else self.place
         return found
@@ -100,7 +99,6 @@ class _Reader:
         return Value(found[1].replace('\\"', '"'), *found.span())
 
     def attributes(self) -> Iterator[tuple[str, Value]]:
-        """Read attributes up to the closing bracket."""
         closed = self.take(r"\]")
         while not closed:
             yield self.name(), self.value()
@@ -146,7 +144,7 @@ def settings(text: str, *, file: str) -> dict[str, str]:
     """Values that ``oned`` uses, by names such as ``PORT`` and ``RAFT/LOG_RETENTION``."""
     found: dict[str, str] = {}
     # Of several statements or attributes with one name it uses the first.
-    for name, counts in {one.name: one for one in reversed(parse(text, file=file))}.items():
+    for name, counts in {entry.name: entry for entry in reversed(parse(text, file=file))}.items():
         if counts.value is not None:
             found[name] = counts.value.text
         found |= {f"{name}/{key}": value.text for key, value in reversed(counts.attributes)}
@@ -164,7 +162,7 @@ def merge(packaged: str, managed: str) -> str:
         if statement.name not in MANAGED:
             raise ConfigSyntaxError(
                 f"the rendered part of oned.conf sets {statement.name}, which is not managed",
-                resolution=f"Let the template set nothing but {', '.join(MANAGED)}.",
+                resolution=f"Set only {', '.join(MANAGED)} in the template.",
             )
         desired[statement.name] = managed[statement.start : statement.end]
     statements = parse(packaged, file="oned.conf")
@@ -211,8 +209,7 @@ def without(text: str, name: str) -> str:
 def choose_hostname(present: str, address: str, config: ClusterConfig) -> str:
     """A node's ``HOSTNAME``, by which hypervisors log in to it: its address needs no DNS record.
 
-    :param present: what the image or the old servers set. It stays, unless it is the address of a
-        single machine.
+    :param present: the image's or old servers' value; kept unless it is one machine's address.
     """
     try:
         is_shared = IPv4Address(present) not in config.network.subnet
@@ -222,55 +219,52 @@ def choose_hostname(present: str, address: str, config: ClusterConfig) -> str:
 
 
 def with_hostname(text: str, address: str, config: ClusterConfig) -> str:
-    """An ``oned.conf`` with the result of :func:`choose_hostname`."""
     name = choose_hostname(settings(text, file="oned.conf").get("HOSTNAME", ""), address, config)
     return without(text, "HOSTNAME").rstrip("\n") + f"\n\nHOSTNAME = {quote(name)}\n"
 
 
 @dataclass(frozen=True, slots=True)
 class CarriedOver:
-    """A text with an operator's changes in it.
-
-    :param changed: names of the statements that were changed in it.
-    :param misfits: names of those that could not be, because the new file differs there too.
-    """
+    """A text with an operator's changes; in ``conflicts`` the new file differs too."""
 
     text: str
     changed: tuple[str, ...]
-    misfits: tuple[str, ...]
+    conflicts: tuple[str, ...]
 
 
-#: Name of a statement, and what tells it from others with the same name.
+#: Name of a statement, and what distinguishes it from others with the same name.
 _Key = tuple[str, str]
 #: Set by onebaton for each zone, like the statements in :data:`MANAGED`.
 _MANAGED_ATTRIBUTE = ("NETWORK", "MONITOR_ADDRESS")
 
 
 def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOver:
-    """Make the changes between two texts in a third one, statement by statement.
+    """Apply the changes between two texts to a third one, statement by statement.
 
     What onebaton owns is left out. Comments are not carried over.
     """
     texts = [parse(text, file=file) for text in (original, present, new)]
-    counts = [Counter(one.name for one in statements) for statements in texts]
+    counts = [Counter(entry.name for entry in statements) for statements in texts]
     repeated = {name for count in counts for name, number in count.items() if number > 1}
-    was, now, then = ({_key(one, repeated): one for one in statements} for statements in texts)
+    was, now, then = (
+        {_key(entry, repeated): entry for entry in statements} for statements in texts
+    )
     edits: list[tuple[int, int, str]] = []
     changed: dict[str, None] = {}
-    misfits: dict[str, None] = {}
+    conflicts: dict[str, None] = {}
     for key in dict.fromkeys((*now, *was)):
         before, after, there = was.get(key), now.get(key), then.get(key)
         if key[0] in MANAGED or _content(after) in (_content(before), _content(there)):
             continue
-        made: list[tuple[int, int, str]] | None = None
+        change: list[tuple[int, int, str]] | None = None
         if _content(before) == _content(there):
             statement = present[after.start : after.end] if after is not None else ""
             place = (there.start, there.end) if there is not None else _place_for(key[0], then, new)
-            made = [(*place, statement if there is not None else f"\n{statement}\n")]
+            change = [(*place, statement if there is not None else f"\n{statement}\n")]
         elif before is not None and after is not None and there is not None:
-            made = _attribute_edits(before, after, there)
-        (misfits if made is None else changed)[key[0]] = None
-        edits += made or []
+            change = _attribute_edits(before, after, there)
+        (conflicts if change is None else changed)[key[0]] = None
+        edits += change or []
     for start, end, text in sorted(edits, reverse=True):
         new = new[:start] + text + new[end:]
     packaged, _, fresh = (DEFAULTS | _unowned(statements) for statements in texts)
@@ -278,7 +272,7 @@ def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOv
         if value not in (packaged.get(setting), fresh.get(setting)):
             new = set_attribute(new, *_split(setting), value, file=file)
             changed[setting] = None
-    return CarriedOver(new, tuple(changed), tuple(misfits))
+    return CarriedOver(new, tuple(changed), tuple(conflicts))
 
 
 def _key(statement: Statement, repeated: Collection[str]) -> _Key:
@@ -293,7 +287,7 @@ def _key(statement: Statement, repeated: Collection[str]) -> _Key:
 
 
 def _content(statement: Statement | None) -> object:
-    """What a statement says, without the order of its attributes."""
+    """A statement's content, ignoring the order of its attributes."""
     if statement is None:
         return None
     return statement.value.text if statement.value is not None else _attributes(statement)
@@ -309,7 +303,7 @@ def _attributes(statement: Statement) -> dict[str, str]:
 
 def _place_for(name: str, there: Mapping[_Key, Statement], text: str) -> tuple[int, int]:
     """Where to add a statement: after the last one of its name, or at the end."""
-    ends = [one.end for one in there.values() if one.name == name]
+    ends = [entry.end for entry in there.values() if entry.name == name]
     place = max(ends, default=len(text))
     return place, place
 
@@ -317,10 +311,7 @@ def _place_for(name: str, there: Mapping[_Key, Statement], text: str) -> tuple[i
 def _attribute_edits(
     before: Statement, after: Statement, there: Statement
 ) -> list[tuple[int, int, str]] | None:
-    """Edits that set the changed attributes in another version of a statement.
-
-    :returns: ``None`` if that version differs in them too.
-    """
+    """Edits that set the changed attributes in ``there``; ``None`` if they differ there too."""
     old, desired, new = map(_attributes, (before, after, there))
     changed = {key for key in {*old, *desired} if old.get(key) != desired.get(key)}
     fits = all(key in desired and key in new and new[key] == old.get(key) for key in changed)

@@ -14,10 +14,10 @@ from onebaton.errors import OnebatonError
 from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
-#: Lines that are read of each machine if no time is given.
+#: Lines read from each machine if no time is given.
 LINES = 100
 #: With --follow, lines are collected for this many seconds, and then sorted.
-TOGETHER_S = 1.0
+SORT_WINDOW_S = 1.0
 READ_S = 300.0
 FOLLOW_S = 7 * 86400.0
 ERROR = "][E]: "
@@ -51,12 +51,7 @@ def read_logs(
     follow: bool = False,
     warn: Callable[[str], None],
 ) -> Iterator[LogLine]:
-    """Read the logs of all machines at once, by time.
-
-    :param lines: how many of each machine, if no time is given.
-    :param follow: go on with what is written from now on, without an end.
-    :param warn: is called with a sentence for each machine whose log cannot be read.
-    """
+    """Read the logs of all machines at once, sorted by time; ``warn`` of each unreadable one."""
     script = shell.script(
         "node/read_log.sh",
         since=int(since or 0),
@@ -65,7 +60,7 @@ def read_logs(
         follow="yes" if follow else "no",
     )
     #: ``None`` marks the end of one machine's log.
-    said: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
+    entries: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
 
     def listen(host: SshTarget) -> None:
         timeout_s = FOLLOW_S if follow else READ_S
@@ -74,12 +69,12 @@ def read_logs(
                 texts = (line.decode("utf-8", "replace").rstrip("\r\n") for line in pipe.stdout)
                 for entry in parse(host.name, texts):
                     if entry.at >= (since or 0) and (not errors or ERROR in entry.text):
-                        said.put(entry)
+                        entries.put(entry)
                 pipe.finish(timeout_s=READ_S, what="reading its log")
         except OnebatonError as error:
             warn(f"no log of {host.name}: {error.message}")
         finally:
-            said.put(None)
+            entries.put(None)
 
     for host in machines:
         # A daemon: ^C does not wait for a machine that does not answer.
@@ -87,10 +82,10 @@ def read_logs(
     left = len(machines)
     while left:
         batch: list[LogLine] = []
-        until = time.monotonic() + TOGETHER_S
+        until = time.monotonic() + SORT_WINDOW_S
         while left and (not follow or time.monotonic() < until):
             try:
-                entry = said.get(timeout=TOGETHER_S if follow else None)
+                entry = entries.get(timeout=SORT_WINDOW_S if follow else None)
             except queue.Empty:
                 break
             if entry is None:
@@ -101,10 +96,7 @@ def read_logs(
 
 
 def parse(machine: str, lines: Iterable[str]) -> Iterator[LogLine]:
-    """Entries of what ``read_log.sh`` prints, without secrets.
-
-    A line without a time belongs to the one before.
-    """
+    """Parse ``read_log.sh``'s output, hiding secrets. A line without a time takes the last one."""
     offset, at = "", 0.0
     for line in lines:
         if not offset:
@@ -123,7 +115,6 @@ def _seconds(moment: str) -> float:
 
 
 def hide_secrets(line: str) -> str:
-    """A line of the log without passwords and data."""
     for pattern, replacement in _SECRETS:
         line = pattern.sub(replacement, line)
     return line

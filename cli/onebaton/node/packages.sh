@@ -2,7 +2,7 @@
 # Functions that ask the machine's package manager, dpkg or rpm, about OpenNebula's packages.
 
 has_dpkg() { dpkg-query -W opennebula >/dev/null 2>&1; }
-# The program that makes the digests which the package manager has of its files.
+# The tool that computes the package manager's file digests.
 digest_program() { if has_dpkg; then echo md5sum; else echo sha256sum; fi; }
 
 opennebula_packages() {

@@ -17,18 +17,18 @@ read_request() {
   while IFS= read -r line <&4 && [ -n "$line" ]; do printf '%s\n' "$line"; done
 }
 
-# Ignores .curlrc, and gives up after a minute with less than 1 KiB/s.
+# Ignores .curlrc, and aborts after a minute with less than 1 KiB/s.
 transfer() {
   curl --disable --config - --globoff --silent --show-error --fail --connect-timeout 15 \
     --speed-limit 1024 --speed-time 60 --retry 4 --retry-connrefused "$@"
 }
 
-# encrypt -e, or -d to decrypt. Counter mode needs no padding, and -pbkdf2 salts each seed anew.
+# encrypt -e, or -d to decrypt. Counter mode needs no padding, and -pbkdf2 adds a salt per seed.
 encrypt() {
   openssl enc "$1" -aes-256-ctr -pbkdf2 -pass fd:5 5< <(printf '%s\n' "$key")
 }
 
-# send PART_BYTES: cut standard input and send the parts, in the folder $work.
+# send PART_BYTES: cut standard input and send the parts, in the directory $work.
 send() {
   local number=0 size sum request code
   while :; do

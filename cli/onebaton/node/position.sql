@@ -1,4 +1,4 @@
--- How far a database is in Raft's log, in one row.
+-- A database's position in Raft's log, in one row.
 --
 -- -1 is the index before the first record, so indexes are cast to signed numbers. oned writes "no
 -- index" as 18446744073709551615, the largest 64-bit number; such a row is no record. It is left out
@@ -7,7 +7,7 @@ SELECT COALESCE(last, -1) AS last_index,
        -- All records up to this one are applied.
        COALESCE(CAST(pending AS SIGNED) - 1, last, -1) AS last_applied,
        COALESCE((SELECT term FROM logdb WHERE log_index = bounds.last), 0) AS last_term,
-       -- The first record that was passed over, or 0. A server goes on after its newest applied
+       -- The first record that was skipped, or 0. A server resumes after its newest applied
        -- record, and never applies an earlier one.
        IF(pending < (SELECT MAX(log_index) FROM logdb
                      WHERE applied = 1 AND log_index < 18446744073709551615),

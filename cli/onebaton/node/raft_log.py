@@ -1,8 +1,8 @@
 """Raft's log in a database: reads its position, ships records, and compares tables.
 
-Each change in a zone is a record of this log. Records are stored and applied here as ``oned`` does
-it (docs/opennebula.md, "Raft's log"), with one exception: a record is passed over only if its
-statement is wrong, and not because of a full disk or a lock.
+Each change in a zone is a record of this log. Records are stored and applied as ``oned`` does it
+(docs/opennebula.md, "Raft's log"), with one exception: a record is skipped only if its statement is
+wrong, never because of a full disk or a lock.
 """
 # ruff: noqa: S608 - statements are put together from numbers and literals alone
 
@@ -92,15 +92,14 @@ def ship(
     They begin after the last record that the target has *applied*: a dump also holds records that
     are only logged, and those would be lost (docs/opennebula.md, "Joining").
 
-    :param warn: called for each record that is passed over because its statement is wrong. Only a
-        comparison of the tables can show whether the source passed it over as well.
+    :param warn: called for each record that is skipped because its statement is wrong. Only a
+        comparison of the tables can show whether the source skipped it too.
     :param up_to: index of the last record to ship; by default all that are applied.
     :param keep_list: leave the target's own server list as it is.
     :param timeout_s: for each batch.
     :returns: number of records shipped.
     :raises RefusedError: if the records in between are gone or belong to another history, or if
         ``oned`` runs on the target.
-    :raises StepFailedError: if a record cannot be replayed.
     """
     anchor, anchor_term = _anchor(target)
     shipped = 0
@@ -115,8 +114,8 @@ def ship(
             target, replay_script(records, encoding, keep_list=keep_list), records, timeout_s
         ):
             warn(
-                f"the statement of log record {index} fails on {target.place} (MariaDB's error "
-                f"{number}) and is passed over, as oned does"
+                f"the statement of log record {index} fails on {target.place} (MariaDB error "
+                f"{number}) and is skipped, as oned does"
             )
         shipped += len(records)
         anchor, anchor_term = records[-1].index, records[-1].term
@@ -127,11 +126,7 @@ def ship(
 def _read(
     source: Client, anchor: int, up_to: int | None, timeout_s: float
 ) -> tuple[int, str, list[Record]]:
-    """Read the next batch in one snapshot of the source.
-
-    :returns: index of the last record to ship, the database's character set, and the applied
-        records from the anchor on.
-    """
+    """Read in one snapshot: the last index to ship, the character set, and the next records."""
     statements = sql(
         "node/read_records.sql",
         first=max(anchor, FIRST_INDEX),
@@ -148,10 +143,10 @@ def _read(
     return int(applied), encoding, records
 
 
-def _seed_anew(place: str) -> str:
+def _reseed_remedy(place: str) -> str:
     return (
-        f"Run the same command again. If it ends here again, drop the database on {place} before: "
-        "then it is seeded anew."
+        f"Run the same command again. If it fails here again, first drop the database on {place} "
+        "to have it reseeded."
     )
 
 
@@ -168,7 +163,7 @@ def _after_anchor(
                 f"{source.place} begins at record {records[0].index}" if records
                 else f"{source.place} holds no applied record from there on"
             ],
-            resolution=_seed_anew(target.place),
+            resolution=_reseed_remedy(target.place),
         )  # fmt: skip
     if anchor > EMPTY_LOG_INDEX and records[0].term != anchor_term:
         raise RefusedError(
@@ -177,7 +172,7 @@ def _after_anchor(
                 f"record {anchor} is of term {records[0].term} on {source.place} and of "
                 f"term {anchor_term} on {target.place}"
             ],
-            resolution=_seed_anew(target.place),
+            resolution=_reseed_remedy(target.place),
         )
     for before, record in pairwise(records):
         if record.index != before.index + 1 or record.term < before.term:
@@ -187,13 +182,13 @@ def _after_anchor(
                     f"record {before.index} is of term {before.term}, the next is "
                     f"{record.index} of term {record.term}"
                 ],
-                resolution=_seed_anew(target.place),
+                resolution=_reseed_remedy(target.place),
             )
     return [record for record in records if record.index > anchor]
 
 
 def _replay(target: Client, script: str, records: Sequence[Record], timeout_s: float) -> Rows:
-    """Run and store records; returns index and error number of each that was passed over."""
+    """Run and store records; return index and error number of each skipped one."""
     what = f"replaying records {records[0].index} to {records[-1].index}"
     try:
         return target.change(script, what=what, timeout_s=timeout_s)
@@ -203,7 +198,7 @@ def _replay(target: Client, script: str, records: Sequence[Record], timeout_s: f
             f"{target.place} cannot replay record {failed}; the log up to "
             f"{records[0].index - 1} is in place",
             details=error.details,
-            resolution=_seed_anew(target.place),
+            resolution=_reseed_remedy(target.place),
         ) from None
 
 
@@ -219,7 +214,6 @@ def replay_script(records: Sequence[Record], encoding: str, *, keep_list: bool =
     MariaDB unpacks the stored SQL itself, so that no byte depends on the client's character set.
 
     :param encoding: the database's default character set, which ``oned`` uses too.
-    :param keep_list: see :func:`ship`; ``zone_pool`` has one row.
     """
     head = [
         f"SET NAMES {encoding};",
@@ -251,11 +245,11 @@ def _statement(record: Record) -> str:
         except ValueError as error:
             raise StepFailedError(
                 f"record {record.index} of the log is damaged: {error}",
-                resolution="Have the server that it was read from seeded anew: `onebaton park`, "
-                "drop its database, `onebaton unpark`.",
+                resolution="Reseed the server that it was read from: `onebaton park`, drop its "
+                "database, `onebaton unpark`.",
             ) from None
         run = sql("node/run_record.sql", index=record.index, size=struct.pack("<I", size))
-        # On one line, so that the line of an error tells which record failed.
+        # On one line, so that an error's line number identifies the record.
         run = f"{' '.join(run.split())}; "
     return f"BEGIN NOT ATOMIC SET @sqlcmd = {literal(record.sqlcmd)}; {run}{store} END $$"
 
@@ -275,7 +269,7 @@ def _anchor(database: Client) -> tuple[int, int]:
 
 
 # Comparing tables. Checksums and the log position are read in one consistent snapshot, so that they
-# belong together while writes go on (CHECKSUM TABLE uses it too; tried with MariaDB 10.11). But
+# belong together during writes (CHECKSUM TABLE uses it too; tried with MariaDB 10.11). But
 # oned runs a record's SQL before it marks the record as applied, and a snapshot may fall between.
 # So equal sums prove equal tables, while different sums prove a difference only in a *settled*
 # snapshot: one in which every record is marked.
@@ -296,7 +290,7 @@ OWN_ATTRIBUTE = "RAFT_STATE"
 PATIENCE_S = 5.0
 #: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
 #: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
-DOUBTS = 24
+MAX_MISMATCHES = 24
 #: Seconds between two snapshots.
 PAUSE_S = 0.002
 #: Checksums by table; ``None`` where MariaDB had none.
@@ -349,7 +343,7 @@ def of_one(database: Database) -> tuple[LogPosition, Sums]:
         deadline = time.monotonic() + PATIENCE_S
         while True:
             position = _snapshot(session)
-            if _settled(position) or time.monotonic() > deadline:
+            if _is_settled(position) or time.monotonic() > deadline:
                 return position, _sums(session)
             time.sleep(PAUSE_S)
 
@@ -357,19 +351,19 @@ def of_one(database: Database) -> tuple[LogPosition, Sums]:
 def of_two(
     one: Database, other: Database
 ) -> tuple[tuple[LogPosition, Sums], tuple[LogPosition, Sums]]:
-    """Checksums of two databases at the same log index, while writes go on.
+    """Checksums of two databases at the same log index, while writes continue.
 
-    The one that is behind is looked at again until it reaches the other's snapshot, because under
-    many writes a follower may lag all the time. A table that was equal once is not read again, and
-    keeps those sums. Different sums count if both snapshots are settled, if they differ at many
-    indexes, or if they differ at one index for longer than any record takes to be marked.
+    The database that is behind is polled until it reaches the other's snapshot, because under load
+    a follower may always lag. A table that was equal once is not read again, and keeps those sums.
+    Different sums count if both snapshots are settled, if they differ at many indexes, or if they
+    differ at one index for longer than any record takes to be marked.
 
     :returns: two different positions without sums, if the indexes were never the same.
     """
     timeout_s = whole_timeout_s(one)
     with one.session(timeout_s=timeout_s) as ours, other.session(timeout_s=timeout_s) as theirs:
         deadline = time.monotonic() + PATIENCE_S
-        doubts: dict[int, float] = {}
+        mismatches: dict[int, float] = {}
         our_sums: Sums = {}
         their_sums: Sums = {}
         equal: set[str] = set()
@@ -388,11 +382,11 @@ def of_two(
             their_sums |= _sums(theirs, but=equal)
             equal = {name for name, _ in our_sums.items() & their_sums.items()}
             results = (here, our_sums), (there, their_sums)
-            if our_sums == their_sums or (_settled(here) and _settled(there)):
+            if our_sums == their_sums or (_is_settled(here) and _is_settled(there)):
                 return results
             now = time.monotonic()
-            first = doubts.setdefault(here.last_applied, now)
-            if len(doubts) >= DOUBTS or now - first > PATIENCE_S:
+            first = mismatches.setdefault(here.last_applied, now)
+            if len(mismatches) >= MAX_MISMATCHES or now - first > PATIENCE_S:
                 return results
             # Reading the tables took a while: the next snapshots get the full time again.
             deadline = now + PATIENCE_S
@@ -404,7 +398,7 @@ def _snapshot(session: Session) -> LogPosition:
     return position_of(session.rows(sql("node/snapshot.sql"), what="reading the log position")[-1])
 
 
-def _settled(position: LogPosition) -> bool:
+def _is_settled(position: LogPosition) -> bool:
     """Every record is marked as applied."""
     return position.last_index == position.last_applied
 

@@ -1,11 +1,9 @@
-"""Finds out which addresses and ports a machine reaches."""
+"""Tests which addresses and ports a machine reaches."""
 
 from collections.abc import Iterable
 
 from onebaton import shell
-from onebaton.model import (
-    SshTarget,
-)
+from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
 
@@ -28,7 +26,7 @@ def find_answering(
         shell.script("node/knock.sh", patience_s=patience_s, own_address=announce),
         stdin="".join(f"{address} {port}\n" for address, port in places),
         timeout_s=timeout_s,
-        what="trying which places answer",
+        what="testing which ports are reachable",
     )
     found = (line.split() for line in done.stdout.splitlines())
     return [(address, int(port)) for address, port in found]

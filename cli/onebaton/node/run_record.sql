@@ -1,5 +1,5 @@
 -- Run the statement of the log record in @sqlcmd, as oned does (docs/opennebula.md, "Raft's log").
--- If the statement is wrong, it is passed over, and a row tells its index and the error's number.
+-- If the statement is wrong, it is skipped, and a row reports its index and the error's number.
 
 -- UNCOMPRESS wants the size in four bytes, low byte first, before the zlib stream.
 SET @sql = UNCOMPRESS(CONCAT(:size, FROM_BASE64(@sqlcmd)));

@@ -2,7 +2,7 @@
 
 # Print the SHA-256 and the name of each secret in /var/lib/one/.one that OpenNebula reads and that
 # all servers must share (docs/opennebula.md, "Secrets"). Backups of them do not count, nor does the
-# key that FireEdge makes wherever it runs.
+# key that FireEdge creates wherever it runs.
 secret_files() (
   cd /var/lib/one/.one 2>/dev/null || exit 0
   LC_ALL=C

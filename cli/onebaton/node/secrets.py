@@ -5,10 +5,7 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import (
-    Secret,
-    SshTarget,
-)
+from onebaton.model import Secret, SshTarget
 from onebaton.node.archives import read_archive
 from onebaton.node.service import SHORT_TIMEOUT_S
 from onebaton.node.ssh import Ssh
@@ -41,7 +38,7 @@ def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: SshTarge
         shell.script("node/unpack_secrets.sh", names=",".join([target.address, *vips])),
         stdin=packed,
         timeout_s=SECRETS_TIMEOUT_S,
-        what="putting secrets in place",
+        what="installing secrets",
     )
     return done.stdout.strip() or None
 
@@ -64,6 +61,6 @@ def copy_secrets(
             raise StepFailedError(
                 f"the secrets of {target.name} are not those of {source.name} after copying",
                 details=["SHA-256 over /var/lib/one/.one differs"],
-                resolution="Run the same command again. If it fails again, find out what "
-                "writes to that folder.",
+                resolution="Run the same command again. If it fails again, find out what writes "
+                "to that directory.",
             )

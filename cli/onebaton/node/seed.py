@@ -1,7 +1,6 @@
 """Seeding copies the database of one node into new databases on others, without locking tables.
 
-This is what both ways have in common: :mod:`~onebaton.node.seed_pipes` and
-:mod:`~onebaton.node.seed_s3`.
+This is the part that :mod:`~onebaton.node.seed_pipes` and :mod:`~onebaton.node.seed_s3` share.
 """
 
 from __future__ import annotations
@@ -11,14 +10,10 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import Literal, Protocol
 
 from onebaton import shell
-from onebaton.errors import (
-    DeadlineError,
-    OnebatonError,
-    StepFailedError,
-)
+from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model import SshTarget
 from onebaton.node.mariadb import harmless
 from onebaton.node.raft_log import POSITION_SQL
@@ -26,21 +21,17 @@ from onebaton.node.ssh import ONED_RUNS, Ssh
 from onebaton.parallel import on_all
 from onebaton.process import Pipe, ProgramError
 
-if TYPE_CHECKING:
-    pass
-
 #: Exit statuses of ``node/dump.sh`` and ``node/load.sh``.
-NOT_OURS, BUSY, NOT_PASSED, DAMAGED, CUT_SHORT = 91, 92, 93, 94, 95
+NOT_A_DUMP, BUSY, TRANSFER_FAILED, DAMAGED, TRUNCATED = 91, 92, 93, 94, 95
 _REASONS = {
-    NOT_OURS: "it is no dump of an OpenNebula database",
+    NOT_A_DUMP: "it is not a dump of an OpenNebula database",
     BUSY: "an earlier seed still runs there after 120 s",
     DAMAGED: "a part is not the one that was sent (SHA-256 differs): it was not used",
-    CUT_SHORT: "the dump broke off before its end mark ('-- Dump completed')",
+    TRUNCATED: "the dump is truncated: its end mark ('-- Dump completed') is missing",
     ONED_RUNS: "an oned runs there",
 }
 
-#: Seconds between two progress messages.
-TELL_S = 0.5
+PROGRESS_S = 0.5
 
 
 class Seeding(Protocol):
@@ -49,7 +40,7 @@ class Seeding(Protocol):
     ) -> None:
         """Copy the source's database into a new one on every target.
 
-        A target that fails is left without a database; the others are seeded all the same.
+        A target that fails is left without a database; the others are still seeded.
 
         :raises RefusedError: if ``oned`` runs on a target; nothing was touched then.
         :raises StepFailedError: if a target was not seeded, naming each.
@@ -59,11 +50,11 @@ class Seeding(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class SeedFacts:
-    """What the machines said before a seed changes anything.
+    """Facts read before a seed changes anything.
 
     :param charset: of the source; ``oned`` needs the same (docs/opennebula.md, "Schema").
     :param size: of the source's database, in bytes.
-    :param lacking: programs that a seed may need and that are not installed, by machine.
+    :param lacking: tools that a seed may need and that are missing, by machine.
     """
 
     charset: str
@@ -73,19 +64,15 @@ class SeedFacts:
 
     @property
     def packer(self) -> str:
-        """The program that packs the dump: gzip, if a machine has no zstd."""
+        """The compressor: gzip if a machine has no zstd."""
         return "gzip" if any("zstd" in names for names in self.lacking.values()) else "zstd"
 
 
-def look(
+def read_seed_facts(
     ssh: Ssh, database: str, source: SshTarget, targets: Sequence[SshTarget], *, source_ssh: Ssh
 ) -> SeedFacts:
-    """Ask the source for its database, and all machines for the programs that they lack.
-
-    :raises RefusedError: if ``oned`` runs on a target.
-    :raises StepFailedError: if the source has no such database.
-    """
-    found = {source: look_at(source_ssh, source, database)}
+    """Read the source's database settings, and the tools that each machine lacks."""
+    found = {source: read_prerequisites(source_ssh, source, database)}
     rows = [line.split("\t") for line in found[source] if "\t" in line]
     if not rows:
         raise StepFailedError(
@@ -93,7 +80,7 @@ def look(
             resolution="Set database.name to the name in its /etc/one/oned.conf.",
         )
     charset, collation, size = rows[0]
-    found |= on_all(targets, partial(look_at, ssh))
+    found |= on_all(targets, partial(read_prerequisites, ssh))
     lacking = {
         host.name: [line.removeprefix("no ") for line in lines if line.startswith("no ")]
         for host, lines in found.items()
@@ -101,10 +88,12 @@ def look(
     return SeedFacts(charset, collation, int(size), lacking)
 
 
-def look_at(ssh: Ssh, host: SshTarget, source_database: str = "") -> list[str]:
+def read_prerequisites(ssh: Ssh, host: SshTarget, source_database: str = "") -> list[str]:
     """The lines of ``look_before_seed.sh``; RefusedError if ``oned`` runs on a target."""
     script = shell.script("node/look_before_seed.sh", source_database=source_database)
-    return ssh.run(host, script, timeout_s=30, what="looking before a seed").stdout.splitlines()
+    return ssh.run(
+        host, script, timeout_s=30, what="checking the machine before a seed"
+    ).stdout.splitlines()
 
 
 def dump_script(
@@ -119,37 +108,37 @@ def dump_script(
 
 
 def load_script(
-    database: str, looked: SeedFacts, source: str, *, via: Literal["pipe", "parts", "file"]
+    database: str, facts: SeedFacts, source: str, *, via: Literal["pipe", "parts", "file"]
 ) -> str:
     """The script that loads a dump of the node named ``source`` into a new database."""
     return shell.script(
         "node/load.sh",
         via=via,
-        packer=looked.packer,
+        packer=facts.packer,
         database=database,
-        charset=looked.charset,
-        collation=looked.collation,
-        size_mib=looked.size >> 20,
+        charset=facts.charset,
+        collation=facts.collation,
+        size_mib=facts.size >> 20,
         origin=json.dumps(source),
         position=POSITION_SQL,
     )
 
 
 def reason(error: ProgramError) -> str:
-    """Why a script failed, without what MariaDB and its client say: that may quote data."""
-    status, said = error.completed.status, error.completed.stderr
-    if status == NOT_PASSED:
-        words = [line for line in said.splitlines() if "curl: " in line]
-        return f"the request to the object store failed: {(words or ['nothing was said'])[-1]}"
-    return _REASONS.get(status) or "; ".join(harmless(said)) or f"status {status}"
+    """Why a script failed, without the messages of MariaDB and its client, which may quote data."""
+    status, stderr = error.completed.status, error.completed.stderr
+    if status == TRANSFER_FAILED:
+        words = [line for line in stderr.splitlines() if "curl: " in line]
+        return f"the request to the object store failed: {(words or ['no output'])[-1]}"
+    return _REASONS.get(status) or "; ".join(harmless(stderr)) or f"status {status}"
 
 
-def end_of_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
-    """Wait for the end of a dump; returns a line that says why it is incomplete, or no line."""
+def wait_for_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
+    """Wait for the end of a dump; return the reason if it is incomplete."""
     try:
         dump.finish(timeout_s=timeout_s, what=f"dumping the database of {name}")
     except ProgramError as error:
-        if error.completed.status != CUT_SHORT:
+        if error.completed.status != TRUNCATED:
             return [f"{name}: {reason(error)}"]
     except DeadlineError:
         pass
@@ -158,7 +147,7 @@ def end_of_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
     return [f"{name}: no target was left to take the dump"]
 
 
-def end_of_target(name: str, pipe: Pipe, deadline: float) -> str | None:
+def wait_for_target(name: str, pipe: Pipe, deadline: float) -> str | None:
     """Wait until a target has loaded the dump; returns why it failed, or ``None``."""
     try:
         left_s = max(deadline - time.monotonic(), 1.0)
@@ -170,11 +159,13 @@ def end_of_target(name: str, pipe: Pipe, deadline: float) -> str | None:
     return None
 
 
-def too_late(what: str, timeout_s: float, sent: int, more: Sequence[str] = ()) -> DeadlineError:
+def timeout_error(
+    what: str, timeout_s: float, sent: int, more: Sequence[str] = ()
+) -> DeadlineError:
     return DeadlineError(
-        f"{what} did not end within {timeout_s:g} s",
+        f"{what} timed out after {timeout_s:g} s",
         details=[f"{mebibytes(sent)} of the packed dump were sent", *more],
-        resolution="Give rollout.timeouts.seed_s more seconds, then run it again.",
+        resolution="Raise rollout.timeouts.seed_s, then run the same command again.",
     )
 
 
@@ -184,12 +175,9 @@ def require_all_seeded(
     problems: Mapping[str, str],
     more: Sequence[str],
     *,
-    resolution: str = "Look at the disk and at MariaDB there, then run the same command again.",
+    resolution: str = "Check the disk and MariaDB there, then run the same command again.",
 ) -> None:
-    """Raise StepFailedError if a target was not seeded, with the result of each.
-
-    :param more: problems of the source: without a complete dump no target is seeded.
-    """
+    """Fail if a target was not seeded. With problems of the source (``more``), none was."""
     if not problems and not more:
         return
     failed = problems or [host.name for host in targets]

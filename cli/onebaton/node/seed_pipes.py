@@ -11,38 +11,33 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from onebaton import process
-from onebaton.errors import (
-    StepFailedError,
-)
+from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
+from onebaton.node.seed import (
+    PROGRESS_S,
+    SeedFacts,
+    Seeding,
+    dump_script,
+    load_script,
+    mebibytes,
+    read_prerequisites,
+    read_seed_facts,
+    require_all_seeded,
+    timeout_error,
+    wait_for_source,
+    wait_for_target,
+)
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.process import Pipe
 
-if TYPE_CHECKING:
-    pass
-from onebaton.node.seed import (
-    TELL_S,
-    SeedFacts,
-    Seeding,
-    dump_script,
-    end_of_source,
-    end_of_target,
-    load_script,
-    look,
-    look_at,
-    mebibytes,
-    require_all_seeded,
-    too_late,
-)
-
 CHUNK_BYTES = 256 * 1024
 #: At most this many chunks are queued for one target: 16 MiB.
 QUEUED_CHUNKS = 64
-#: A target that takes nothing for this long is given up, so that the others go on.
+#: A target that stalls for this long is dropped, so that the others continue.
 STALL_S = 60.0
 
 
@@ -50,7 +45,7 @@ STALL_S = 60.0
 class Target:
     """The script that loads the dump on one machine.
 
-    :ivar problem: why it was given up; empty if it ended by itself: its exit status says why.
+    :ivar problem: why it was dropped; empty if it exited by itself, with a status.
     """
 
     name: str
@@ -70,7 +65,7 @@ class Target:
             self.problem = self.problem or ""
 
     def offer(self, chunk: bytes | None, stall_s: float) -> None:
-        """Queue a chunk, or ``None`` as the end; give the target up if it takes nothing."""
+        """Queue a chunk, or ``None`` as the end; drop the target if it stalls."""
         deadline = time.monotonic() + stall_s
         while self.problem is None:
             try:
@@ -78,7 +73,7 @@ class Target:
                 self.chunks.put(chunk, timeout=0.2)
             except queue.Full:
                 if time.monotonic() > deadline:
-                    self.problem = f"took nothing for {stall_s:g} s"
+                    self.problem = f"stalled for {stall_s:g} s"
             else:
                 return
 
@@ -90,33 +85,33 @@ def copy_to_all(
     progress: Callable[[int], None],
     stall_s: float = STALL_S,
 ) -> int:
-    """Copy a program's output to all targets, as fast as the slowest takes it; returns its size.
+    """Copy a stream to all targets at the pace of the slowest; return its size in bytes.
 
-    Ends early when no target is left. Targets that were given up have a ``problem``.
-    ``progress`` is called with the number of bytes so far.
+    Ends early when no target is left. Dropped targets have a ``problem``.
     """
     writers = [threading.Thread(target=target.write_all, daemon=True) for target in targets]
     for writer in writers:
         writer.start()
     total = 0
-    told = 0.0
+    reported_at = 0.0
     while any(target.problem is None for target in targets):
-        # Unlike read() of the file, this returns what is there and waits for no whole chunk.
+        # Unlike the file's read(), this returns what is available without waiting for a whole
+        # chunk.
         chunk = os.read(source.stdout.fileno(), CHUNK_BYTES)
         if not chunk:
             break
         total += len(chunk)
         for target in targets:
             target.offer(chunk, stall_s)
-        if time.monotonic() - told > TELL_S:
-            told = time.monotonic()
+        if time.monotonic() - reported_at > PROGRESS_S:
+            reported_at = time.monotonic()
             progress(total)
     for target in targets:
         target.offer(None, stall_s)
     for writer, target in zip(writers, targets, strict=True):
         writer.join(stall_s)
         if writer.is_alive():
-            target.problem = target.problem or f"took nothing for {stall_s:g} s"
+            target.problem = target.problem or f"stalled for {stall_s:g} s"
     progress(total)
     return total
 
@@ -126,7 +121,7 @@ class SeedByPipes(Seeding):
     """Streams the dump over ssh through this machine's memory to all targets.
 
     :param source_ssh: for the source, if it is reached by other settings than the targets.
-    :param pace_mib_s: most MiB that are read from the source in a second.
+    :param pace_mib_s: rate limit for reading the source.
     """
 
     ssh: Ssh
@@ -140,10 +135,10 @@ class SeedByPipes(Seeding):
         if not targets:
             return
         source_ssh = self.source_ssh or self.ssh
-        looked = look(self.ssh, database, source, targets, source_ssh=source_ssh)
-        script = dump_script(database, looked.packer, pace_mib_s=self.pace_mib_s)
+        facts = read_seed_facts(self.ssh, database, source, targets, source_ssh=source_ssh)
+        script = dump_script(database, facts.packer, pace_mib_s=self.pace_mib_s)
         dump = source_ssh.pipe(source, script, stdin=False, timeout_s=timeout_s)
-        load = load_script(database, looked, source.name, via="pipe")
+        load = load_script(database, facts, source.name, via="pipe")
         self.fill(source.name, dump, targets, load, timeout_s=timeout_s)
 
     def load(
@@ -155,13 +150,8 @@ class SeedByPipes(Seeding):
         *,
         timeout_s: float,
     ) -> None:
-        """Load a dump that was kept into a new database on a target.
-
-        :param name: of the dump, for messages.
-        :param dumping: starts a program that prints it as plain SQL.
-        :raises StepFailedError: if it is no dump of an OpenNebula database, or incomplete.
-        """
-        look_at(self.ssh, target)
+        """Load the plain SQL that ``dumping`` prints into a new database; ``name`` is for messages."""
+        read_prerequisites(self.ssh, target)
         # The script corrects the character set once it sees the tables.
         unknown = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {})
         load = load_script(database, unknown, name, via="file")
@@ -176,16 +166,13 @@ class SeedByPipes(Seeding):
         *,
         timeout_s: float,
     ) -> None:
-        """Start the program that dumps, and copy its output to the script ``load`` on every target.
-
-        :raises StepFailedError: if either of them fails.
-        """
+        """Start the dump, and copy its output to the script ``load`` on every target."""
         deadline = time.monotonic() + timeout_s
         what = f"seeding {', '.join(host.name for host in targets)} from {source}"
 
         def progress(total: int) -> None:
             if time.monotonic() > deadline:
-                raise too_late(what, timeout_s, total)
+                raise timeout_error(what, timeout_s, total)
             self.reporter.progress(f"{what}: {mebibytes(total)} sent")
 
         with contextlib.ExitStack() as stack:
@@ -197,16 +184,16 @@ class SeedByPipes(Seeding):
             copy_to_all(dump, receivers, progress=progress)
             problems = {}
             for target in receivers:
-                problem = target.problem or end_of_target(target.name, target.pipe, deadline)
+                problem = target.problem or wait_for_target(target.name, target.pipe, deadline)
                 if problem is not None:
                     problems[target.name] = problem
             # If all targets loaded the dump, only the source's connection still has to close.
-            more = end_of_source(dump, source, timeout_s=2 if problems else 30)
+            more = wait_for_source(dump, source, timeout_s=2 if problems else 30)
         require_all_seeded(source, targets, problems, more)
 
 
 class Dump(Protocol):
-    """A copy of a zone's database that was kept; ``str`` names it in messages."""
+    """A stored copy of a zone's database; ``str`` names it in messages."""
 
     def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
         """Load it into a new database on a target."""
@@ -226,7 +213,7 @@ class DumpFile(Dump):
 
 
 def _unpack(dump: Path) -> AbstractContextManager[Pipe]:
-    """Start the program that prints a dump as plain SQL; its first bytes say how it is packed."""
+    """Start the tool that prints a dump as plain SQL; the first bytes identify its compression."""
     try:
         with dump.open("rb") as file:
             head = file.read(4)

@@ -17,11 +17,7 @@ from functools import partial
 from secrets import token_hex
 from typing import TYPE_CHECKING, Literal
 
-from onebaton.errors import (
-    OnebatonError,
-    RefusedError,
-    UnavailableError,
-)
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model import Secret, SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import map_limited
@@ -33,17 +29,17 @@ if TYPE_CHECKING:
 
     from onebaton.state.aws_session import S3Service
 from onebaton.node.seed import (
-    TELL_S,
+    PROGRESS_S,
     SeedFacts,
     Seeding,
     dump_script,
-    end_of_source,
-    end_of_target,
     load_script,
-    look,
     mebibytes,
+    read_seed_facts,
     require_all_seeded,
-    too_late,
+    timeout_error,
+    wait_for_source,
+    wait_for_target,
 )
 
 PART_BYTES = 64 * 1024 * 1024
@@ -52,22 +48,23 @@ PART_BYTES = 64 * 1024 * 1024
 LAST_PART_S = 15.0
 #: Links are valid for a week at most (AWS documentation of Signature Version 4).
 LONGEST_LINK_S = 7 * 86400
-#: Folder below the configured place, for seeds only.
-FOLDER = "seeds"
+#: Prefix below the configured location, for seeds only.
+SEED_PREFIX = "seeds"
 #: Objects removed at the same time, and listed at once.
 AT_ONCE, PAGE = 8, 1000
 #: The line by which the source's script offers a part: number, size in bytes, and SHA-256.
 _PART = re.compile(rb"part ((\d+) (\d+) [0-9a-f]{64}\n)")
-_WAY_OUT = (
-    "Check the disk, MariaDB and the way to the object store there (by `curl`, with the machine's "
-    "own certificates), then run the same command again. If the store answers 403, these keys lack "
-    "s3:PutObject or s3:GetObject; if 301, 307 or 400, set s3.region in cluster.yaml."
+_REMEDY = (
+    "Check the disk, MariaDB and the connection to the object store there (with `curl` and the "
+    "machine's own certificates), then run the same command again. If the store answers 403, the "
+    "credentials lack s3:PutObject or s3:GetObject; if 301, 307 or 400, set s3.region in "
+    "cluster.yaml."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class SignedRequest:
-    """A request that a machine without keys to the bucket can make.
+    """A request that a machine without credentials for the bucket can make.
 
     :param link: secret, because it works for everybody while it is valid: it goes to the node on
         standard input, and into no argument, log or message.
@@ -86,18 +83,16 @@ class SignedRequest:
 
 @dataclass(frozen=True, slots=True)
 class S3Passage:
-    """The folder of a bucket through which the parts of a seed pass.
+    """The prefix of a bucket through which the parts of a seed pass.
 
-    Only the run that holds the cluster's lock uses it: objects that it finds there were left by a
-    run that was killed.
+    Only the run that holds the cluster's lock uses it, so existing objects are from a killed run.
     """
 
     service: S3Service
 
     @property
     def place(self) -> str:
-        """``s3://bucket/prefix/seeds``."""
-        return f"{self.service.place}/{FOLDER}"
+        return f"{self.service.place}/{SEED_PREFIX}"
 
     def sending(self, name: str, *, valid_s: int) -> SignedRequest:
         """The request that uploads an object, which the store encrypts as configured."""
@@ -113,19 +108,18 @@ class S3Passage:
         return SignedRequest(self._sign("put_object", name, valid_s, params), tuple(headers))
 
     def fetching(self, name: str, *, valid_s: int) -> SignedRequest:
-        """The request that downloads an object."""
         return SignedRequest(self._sign("get_object", name, valid_s, {}))
 
     def clear(self) -> int:
         """Remove all objects with all their versions, and return how many there were."""
         removed = 0
         before: list[tuple[str, str]] = []
-        while found := self.service.call("list", f"{FOLDER}/", self._first_page):
+        while found := self.service.call("list", f"{SEED_PREFIX}/", self._first_page):
             if found == before:
                 raise UnavailableError(
-                    f"what is in {self.place} does not go away",
+                    f"the objects in {self.place} cannot be deleted",
                     details=[f"{found[0][0]} is still there after it was removed"],
-                    resolution="See what keeps it (a lock on objects, a rule of the bucket).",
+                    resolution="Check for an object lock or a bucket policy that retains them.",
                 )
             removed += len(map_limited(self._remove, found, at_once=AT_ONCE))
             before = found
@@ -138,18 +132,18 @@ class S3Passage:
         valid_s: int,
         more: dict[str, str],
     ) -> Secret:
-        key = f"{self.service.prefix}{FOLDER}/{name}"
+        key = f"{self.service.prefix}{SEED_PREFIX}/{name}"
         params = {"Bucket": self.service.bucket, "Key": key, **more}
 
         def sign(client: S3Client) -> str:
             return client.generate_presigned_url(method, Params=params, ExpiresIn=valid_s)
 
-        return Secret(self.service.call("sign a link to", f"{FOLDER}/{name}", sign))
+        return Secret(self.service.call("sign a link to", f"{SEED_PREFIX}/{name}", sign))
 
     def _first_page(self, client: S3Client) -> list[tuple[str, str]]:
         """Names and versions of the first objects, delete markers included."""
         answer = client.list_object_versions(
-            Bucket=self.service.bucket, Prefix=f"{self.service.prefix}{FOLDER}/", MaxKeys=PAGE
+            Bucket=self.service.bucket, Prefix=f"{self.service.prefix}{SEED_PREFIX}/", MaxKeys=PAGE
         )
         if "IsTruncated" not in answer:
             from botocore.parsers import ResponseParserError
@@ -174,7 +168,7 @@ class PartLoader:
 
     :ivar parts: the source's line for each part in the bucket, then whether the dump is complete.
     :ivar loaded: bytes.
-    :ivar problem: why no more could be sent to it; if it ended by itself, its status says why.
+    :ivar problem: why sending failed; if the script exited by itself, see its status.
     """
 
     name: str
@@ -192,31 +186,29 @@ class PartLoader:
         try:
             while isinstance(part := self.parts.get(), re.Match):
                 number = int(part[2])
-                _say(self.pipe, part[1] + fetching(number))
+                _send(self.pipe, part[1] + fetching(number))
                 if self.pipe.stdout.readline() != f"taken {number}\n".encode():
                     return
                 self.loaded += int(part[3])
             if part:
-                _say(self.pipe, b"end\n")
+                _send(self.pipe, b"end\n")
         except OnebatonError as error:
             self.problem = error.message
 
 
 @dataclass(frozen=True, slots=True)
 class SeedInParts(Seeding):
-    """Sends the dump through a bucket, for nodes that reach nothing but an object store.
+    """Sends the dump through a bucket.
 
     The source packs and encrypts its dump, cuts it into parts, and uploads each by ``curl`` with a
     link for this one object. Targets load a part as soon as it is there, and keep one at a time on
     their disks. The source does not wait for them, because its MariaDB ends a dump that is not read
     for 60 s (``net_write_timeout``).
 
-    The key is made for this seed, and goes to the nodes on the standard input of ssh. ``openssl
+    The key is generated per seed, and goes to the nodes on the standard input of ssh. ``openssl
     enc`` does not notice changed data. So the number, order and SHA-256 of the parts go through
     ssh, not through the store, and are compared before a part is used. Objects are removed after
     each seed, also after one that failed; those of killed runs before the next seed.
-
-    :param part_bytes: size of all parts but the last.
     """
 
     ssh: Ssh
@@ -227,20 +219,16 @@ class SeedInParts(Seeding):
     def seed(
         self, database: str, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float
     ) -> None:
-        """See :class:`Seeding`. Besides:
-
-        :raises RefusedError: if a machine lacks a program; nothing was touched then.
-        :raises UnavailableError: if the bucket cannot be used; nothing was touched then.
-        """
+        """Also fails, before any change, if a machine lacks a tool or the bucket is unusable."""
         if not targets:
             return
         deadline = time.monotonic() + timeout_s
-        looked = look(self.ssh, database, source, targets, source_ssh=self.ssh)
-        _require_programs(looked)
+        facts = read_seed_facts(self.ssh, database, source, targets, source_ssh=self.ssh)
+        _require_tools(facts)
         self.passage.clear()
         what = f"seeding {', '.join(host.name for host in targets)} from {source.name}"
-        dump = dump_script(database, looked.packer, part_bytes=self.part_bytes)
-        load = load_script(database, looked, source.name, via="parts")
+        dump = dump_script(database, facts.packer, part_bytes=self.part_bytes)
+        load = load_script(database, facts, source.name, via="parts")
         try:
             with contextlib.ExitStack() as stack:
 
@@ -248,19 +236,19 @@ class SeedInParts(Seeding):
                     pipe = self.ssh.pipe(host, script, stdin=True, timeout_s=timeout_s)
                     return stack.enter_context(pipe)
 
-                giver = start(source, dump)
-                takers = [PartLoader(host.name, start(host, load)) for host in targets]
-                total, more = self._pass(giver, takers, source.name, deadline, what)
+                dumper = start(source, dump)
+                loaders = [PartLoader(host.name, start(host, load)) for host in targets]
+                total, more = self._transfer(dumper, loaders, source.name, deadline, what)
                 problems = {}
-                for taker in takers:
-                    ended = end_of_target(taker.name, taker.pipe, deadline)
-                    if problem := taker.problem or ended:
-                        problems[taker.name] = problem
+                for loader in loaders:
+                    ended = wait_for_target(loader.name, loader.pipe, deadline)
+                    if problem := loader.problem or ended:
+                        problems[loader.name] = problem
         finally:
             self._clear_after()
         if (problems or more) and time.monotonic() > deadline:
-            raise too_late(what, timeout_s, total, more)
-        require_all_seeded(source.name, targets, problems, more, resolution=_WAY_OUT)
+            raise timeout_error(what, timeout_s, total, more)
+        require_all_seeded(source.name, targets, problems, more, resolution=_REMEDY)
 
     def _clear_after(self) -> None:
         try:
@@ -272,66 +260,67 @@ class SeedInParts(Seeding):
                 f"seed removes them: {error.message}"
             )
 
-    def _pass(
-        self, giver: Pipe, takers: Sequence[PartLoader], source: str, deadline: float, what: str
+    def _transfer(
+        self, dumper: Pipe, loaders: Sequence[PartLoader], source: str, deadline: float, what: str
     ) -> tuple[int, list[str]]:
         """Have all parts sent and loaded; returns the bytes sent, and problems of the source."""
         key = Secret(token_hex(32))
-        for pipe in (giver, *(taker.pipe for taker in takers)):
-            _say(pipe, f"{key.reveal()}\n".encode())
+        for pipe in (dumper, *(loader.pipe for loader in loaders)):
+            _send(pipe, f"{key.reveal()}\n".encode())
         run = token_hex(8)
 
-        def word(sign: Callable[..., SignedRequest], number: int) -> bytes:
+        def request(sign: Callable[..., SignedRequest], number: int) -> bytes:
             valid_s = min(max(math.ceil(deadline - time.monotonic()), 1), LONGEST_LINK_S)
             return sign(f"{run}/{number:06d}", valid_s=valid_s).for_curl()
 
-        fetching = partial(word, self.passage.fetching)
+        fetching = partial(request, self.passage.fetching)
         threads = [
-            threading.Thread(target=taker.load_all, args=(fetching,), daemon=True)
-            for taker in takers
+            threading.Thread(target=loader.load_all, args=(fetching,), daemon=True)
+            for loader in loaders
         ]
         for thread in threads:
             thread.start()
         total = 0
-        while part := _PART.fullmatch(giver.stdout.readline()):
-            if all(taker.has_ended for taker in takers):
+        while part := _PART.fullmatch(dumper.stdout.readline()):
+            if all(loader.has_ended for loader in loaders):
                 break
             number = int(part[2])
-            _say(giver, word(self.passage.sending, number))
-            if giver.stdout.readline() != f"sent {number}\n".encode():
+            _send(dumper, request(self.passage.sending, number))
+            if dumper.stdout.readline() != f"sent {number}\n".encode():
                 break
             total += int(part[3])
             self.reporter.progress(f"{what}: {mebibytes(total)} sent")
-            for taker in takers:
-                taker.parts.put(part)
-        more = end_of_source(giver, source, timeout_s=LAST_PART_S)
-        for taker in takers:
-            taker.parts.put(not more)
+            for loader in loaders:
+                loader.parts.put(part)
+        more = wait_for_source(dumper, source, timeout_s=LAST_PART_S)
+        for loader in loaders:
+            loader.parts.put(not more)
         for thread in threads:
             while thread.is_alive() and time.monotonic() < deadline:
-                thread.join(TELL_S)
-                loaded = min((one.loaded for one in takers if not one.has_ended), default=total)
+                thread.join(PROGRESS_S)
+                loaded = min(
+                    (loader.loaded for loader in loaders if not loader.has_ended), default=total
+                )
                 self.reporter.progress(f"{what}: {mebibytes(loaded)} of {mebibytes(total)} loaded")
         return total, more
 
 
-def _say(pipe: Pipe, text: bytes) -> None:
+def _send(pipe: Pipe, text: bytes) -> None:
     # If the script has ended, the caller sees it: its next line does not come.
     with contextlib.suppress(OSError, ValueError):
         pipe.stdin.write(text)
         pipe.stdin.flush()
 
 
-def _require_programs(looked: SeedFacts) -> None:
+def _require_tools(facts: SeedFacts) -> None:
     lacking = {
-        name: [program for program in programs if program != "zstd"]
-        for name, programs in looked.lacking.items()
+        name: [tool for tool in tools if tool != "zstd"] for name, tools in facts.lacking.items()
     }
-    details = [f"{name}: {', '.join(programs)}" for name, programs in lacking.items() if programs]
+    details = [f"{name}: {', '.join(tools)}" for name, tools in lacking.items() if tools]
     if details:
         raise RefusedError(
-            "a seed through S3 needs programs that are not on every machine",
+            "a seed through S3 needs tools that some machines lack",
             details=details,
             resolution="Install the packages of these names there, or set seed.via: ssh in "
-            "cluster.yaml. Images baked from now on have them.",
+            "cluster.yaml. Newly baked images have them.",
         )

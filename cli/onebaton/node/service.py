@@ -16,28 +16,28 @@ from onebaton.ports import Clock, Reporter
 from onebaton.waiting import Pending, wait_for
 
 SHORT_TIMEOUT_S = 30.0
-#: On an overloaded machine ``oned`` gives up if a driver loads too slowly.
+#: On an overloaded machine ``oned`` aborts its start if a driver loads too slowly.
 START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
 ADMIT_AFTER_S = 60
 #: This much of a stop's time is reserved for SIGKILL and cleaning up.
 LAST_RESORT_S = 30.0
-#: Seconds in which a server that is stopped for good answers requests in progress.
+#: Seconds in which a server that is stopped permanently answers requests in progress.
 DRAIN_S = 0.2
 #: Seconds after a leader's drain in which its followers still confirm records.
 AFTER_DRAIN_S = 0.15
-#: Exit statuses of scripts: ``oned`` did not answer in time; it ended instead of starting.
+#: Exit statuses of scripts: ``oned`` timed out; it exited during startup.
 TOO_SLOW, ENDED = 91, 92
 
-#: Prints the last lines of what ``oned`` said; they may hold secrets.
+#: Prints the last lines of ``oned``'s logs; they may hold secrets.
 LOG_SCRIPT = """journalctl -u opennebula.service -n 15 -o cat --no-pager 2>/dev/null || true
 tail -n 40 /var/log/one/oned.log 2>/dev/null || true
 """
 
 
-def explain_end(said: str) -> list[str]:
-    """The lines printed by :data:`LOG_SCRIPT` that say why ``oned`` ended, without secrets."""
-    lines = [line for line in said.splitlines() if line.strip()]
+def explain_end(output: str) -> list[str]:
+    """The lines of :data:`LOG_SCRIPT`'s output that explain why ``oned`` exited, without secrets."""
+    lines = [line for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if "[E]" in line or "Error" in line or "Cannot" in line]
     return [hide_secrets(line) for line in (errors or lines)[-8:]]
 
@@ -67,7 +67,7 @@ class OnedService:
             if seen is None:
                 return
             script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=1)
-            self._run_slow(host, script, "ending a start that failed")
+            self._run_slow(host, script, "cleaning up a failed start")
             if attempt == START_ATTEMPTS:
                 raise self._failed_start(host, seen)
 
@@ -77,7 +77,7 @@ class OnedService:
         self._run_slow(host, script, "starting opennebula.service")
 
         def poll() -> dict[str, str] | Pending | None:
-            seen = self._look(host)
+            seen = self._read_unit_state(host)
             if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
                 return None
             ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
@@ -92,7 +92,7 @@ class OnedService:
     ) -> None:
         database = self._db(host)
         lists = (future, object_xml.held(server)) if future else ()
-        statements = [object_xml.statement(database, one, enabled=False) for one in lists]
+        statements = [object_xml.statement(database, servers, enabled=False) for servers in lists]
         keeper = shell.script(
             "node/keep_waiting.sh",
             vips=self._vips,
@@ -133,7 +133,7 @@ class OnedService:
             meanwhile()
         if state in (WaitingState.READY.value, WaitingState.ADMITTED.value):
             return
-        seen = self._look(host)
+        seen = self._read_unit_state(host)
         # A member that has admitted itself is no waiting server any more.
         if state or seen["ActiveState"] != "active":
             self.cut_off_leader(host, drain_s=0.0)
@@ -157,29 +157,27 @@ class OnedService:
         stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
         self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
 
-    def _look(self, host: SshTarget) -> dict[str, str]:
-        """What ``look_start.sh`` prints."""
+    def _read_unit_state(self, host: SshTarget) -> dict[str, str]:
         script = shell.script("node/look_start.sh", port=self.config.zone.port)
-        printed = self._run(host, script, "looking at opennebula.service")
-        pairs = dict(line.split("=", 1) for line in printed.splitlines() if "=" in line)
+        output = self._run(host, script, "reading the state of opennebula.service")
+        pairs = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         # Older versions of systemd leave out empty values.
         return {"Job": "", "Result": "", **pairs}
 
     def _failed_start(self, host: SshTarget, seen: Mapping[str, str]) -> StepFailedError:
-        """Say why a start failed."""
-        said = self._run(host, LOG_SCRIPT, "reading oned.log")
+        output = self._run(host, LOG_SCRIPT, "reading oned.log")
         resolution = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
-        if "Cannot start oned, opening lock file" in said:
-            resolution = f"Another oned holds /var/lock/one/one on {host.name}: end it first."
-        elif "Database version mismatch" in said:
+        if "Cannot start oned, opening lock file" in output:
+            resolution = f"Another oned holds /var/lock/one/one on {host.name}: stop it first."
+        elif "Database version mismatch" in output:
             resolution = (
                 "The image needs another database schema than onebaton noted for it: bake it again "
                 "(`onebaton bake --force`), or add it again with the right --schema."
             )
         result = "" if seen["Result"] in ("", "success") else f" ({seen['Result']})"
         return StepFailedError(
-            f"oned on {host.name} ended instead of starting{result}",
-            details=explain_end(said),
+            f"oned on {host.name} exited during startup{result}",
+            details=explain_end(output),
             resolution=resolution,
         )
 
@@ -198,15 +196,15 @@ class OnedService:
         self._cut_off(host, drain_s, "end_at_once")
 
     def _cut_off(self, host: SshTarget, drain_s: float, ending: str) -> None:
-        look_s = 0.03  # one look for unanswered requests, with the pause after it
+        poll_s = 0.03  # one poll for unanswered requests, with the pause after it
         script = shell.script(
             "node/cut_off.sh",
             vips=self._vips,
             port=self.config.zone.port,
             grpc_port=GRPC_PORT,
-            looks=f"{drain_s * 5 / look_s:.0f}",
-            looks_in_drain=f"{drain_s / look_s:.0f}",
-            pause_s=look_s / 3,
+            looks=f"{drain_s * 5 / poll_s:.0f}",
+            looks_in_drain=f"{drain_s / poll_s:.0f}",
+            pause_s=poll_s / 3,
             ending=ending,
         )
         self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
@@ -233,7 +231,7 @@ class OnedService:
             raise StepFailedError(
                 f"{', '.join(failed)} did not stop",
                 details=details,
-                resolution="Log in there, end oned, take the virtual IP off, then run the same "
+                resolution="Log in there, stop oned, remove the virtual IP, then run the same "
                 "command again.",
             )
         raise UnavailableError(
@@ -252,6 +250,6 @@ class OnedService:
     def _run_slow(
         self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None
     ) -> None:
-        """Run a script that reloads systemd, which is slow on a machine where a start is."""
+        """Run a script that reloads systemd, which is slow while a unit is starting."""
         timeout_s = SHORT_TIMEOUT_S + self.config.rollout.timeouts.start_s
         self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what)

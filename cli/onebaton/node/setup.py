@@ -9,12 +9,7 @@ from secrets import token_hex
 from onebaton import shell
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import RefusedError
-from onebaton.model import (
-    HOOKS,
-    Secret,
-    Server,
-    SshTarget,
-)
+from onebaton.model import HOOKS, Secret, Server, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import NodeDatabase, literal
 from onebaton.node.service import SHORT_TIMEOUT_S
@@ -26,7 +21,7 @@ def create_database(host: SshTarget, database: NodeDatabase) -> None:
     tables = database.administer(
         f"SELECT COUNT(*) FROM information_schema.tables "  # noqa: S608 - a checked name
         f"WHERE table_schema = '{name}'",
-        what="looking for a database",
+        what="checking for a database",
     )
     if tables != [("0",)]:
         raise RefusedError(
@@ -72,7 +67,7 @@ def write_configuration(
         " ".join(server.known_as for server in sorted(servers)),
         config.zone.name,
     ]
-    _give_access(NodeDatabase(ssh, host, config.database.name), config.database.user, password)
+    _grant_access(NodeDatabase(ssh, host, config.database.name), config.database.user, password)
     lines = [base64.b64encode(text.encode("utf-8", "surrogateescape")) for text in contents]
     hook = oned_conf.hook_of(config, "leader")
     script = shell.script(
@@ -83,13 +78,13 @@ def write_configuration(
     run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
 
 
-def _give_access(database: NodeDatabase, name: str, password: Secret) -> None:
+def _grant_access(database: NodeDatabase, name: str, password: Secret) -> None:
     """Give the database's user this password, and access from this machine only."""
     user = f"{literal(name)}@'localhost'"
-    word = literal(password.reveal())
+    quoted = literal(password.reveal())
     database.administer(
-        f"CREATE USER IF NOT EXISTS {user} IDENTIFIED BY {word};\n"
-        f"ALTER USER {user} IDENTIFIED BY {word};\n"
+        f"CREATE USER IF NOT EXISTS {user} IDENTIFIED BY {quoted};\n"
+        f"ALTER USER {user} IDENTIFIED BY {quoted};\n"
         f"GRANT ALL PRIVILEGES ON `{database.name}`.* TO {user};\n",
         what="giving oned access to the database",
     )

@@ -1,5 +1,4 @@
--- Begin a new snapshot, and tell its position in the log. The session reads this snapshot from now
--- on, while writes go on.
+-- Begin a snapshot, which the session reads while writes continue, and select its log position.
 SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
 COMMIT;
 START TRANSACTION WITH CONSISTENT SNAPSHOT;

@@ -3,8 +3,8 @@
 : "${address:?}"
 source unit.sh
 
-# If the leader does not reach a new server within seconds, that starts an election. So neighbours
-# that still send to the machine that had this address before are told first.
+# A new server that the leader does not reach within seconds starts an election, so neighbours that
+# still send to the previous holder of this address are notified first.
 announce "$address"
 [ "$(systemctl show -p LoadState --value "$unit")" != not-found ] || exit 96
 unmask_unit

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Start oned as a waiting server (keep_waiting.sh), without waiting for its API. An oned that runs
-# already is ended first. Ends with 95 without nftables, and with 96 without the unit.
+# already is ended first. Exits with 95 without nftables, and with 96 without the unit.
 #
 # For a server that the zone does not list, standard input holds two statements, a line each. The
 # first writes the zone's future server list, which oned reads. The second replaces it afterwards by

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Functions for opennebula.service on a front-end. All can be repeated.
+# Idempotent functions for opennebula.service on a front-end.
 #
-# They may end the script, with a status that node/service.py and node/ssh.py know: 91 oned did not
-# answer in time, 92 it ended instead of answering, 98 oned or the virtual IP is still there.
+# They may exit with a status that node/service.py and node/ssh.py know: 91 oned timed out, 92 it
+# exited during startup, 98 oned or the virtual IP is still there.
 source waiting.sh
 
 unit=opennebula.service
@@ -38,7 +38,7 @@ unmask_unit() {
   systemctl unmask --quiet "$@" "$unit"
 }
 
-# Print the folder in /proc of each oned, also of one that systemd did not start.
+# Print the directory in /proc of each oned, also of one that systemd did not start.
 oned_processes() {
   local comm name
   for comm in /proc/[0-9]*/comm; do
@@ -67,7 +67,7 @@ kill_processes() {
   for try in $(seq 200); do
     oned_runs || break
     # systemd may not notice the end before TimeoutStopSec is over, if a hook was killed too (seen
-    # with control groups of version 1 in a container). A reload makes it look. It is repeated,
+    # with control groups of version 1 in a container). A reload makes it check. It is repeated,
     # because on a busy machine the killed processes may outlast the first one.
     if [ $((try % 20)) = 3 ]; then
       [ "$try" = 3 ] || send_sigkill
@@ -98,8 +98,8 @@ held_vips() {
 
 drop_vips() {
   held_vips | while read -r device address; do
-    # Clients still send to this machine for a while. If it forwards packets, it looks for the next
-    # holder, and after 3 s would tell clients that the address is unreachable: now after 10 s.
+    # Clients still send to this machine for a while. If it forwards packets, it searches for the
+    # next holder, and would report the address as unreachable after 3 s; this extends it to 10 s.
     ip ntable change name arp_cache dev "$device" mcast_probes 10 2>/dev/null || true
     ip address del "$address" dev "$device"
   done
@@ -107,8 +107,7 @@ drop_vips() {
 
 drop_lock() { oned_runs || rm -f /var/lock/one/one; }
 
-# Stop what the leader's hook (vip.sh) has started besides oned.
-# Those that are not installed are errors, and do not keep the others from being stopped.
+# Stop the services of the leader's hook (vip.sh). A missing one does not block stopping the others.
 stop_leader_services() {
   systemctl stop --no-block opennebula-{flow,gate,form,ks,hem}.service opennebula-showback.timer \
     2>/dev/null || true
@@ -135,7 +134,7 @@ end_at_once() {
   sync_mask
 }
 
-# The same in an outage, without waiting a second until systemd has cleaned up after oned.
+# The same during downtime, without waiting a second until systemd has cleaned up after oned.
 end_in_outage() {
   local try
   for try in $(seq 200); do
@@ -170,8 +169,8 @@ sync_mask() {
   if retired; then timeout 5 sync "$retirement" "${retirement%/*}" || true; fi
 }
 
-# announce ADDRESS: if this machine has the address, tell its neighbours, without waiting. Otherwise
-# they may send to the machine that had it before, for 15 s and more.
+# announce ADDRESS: if this machine has the address, notify its neighbours, without waiting.
+# Otherwise they may send to its previous holder for 15 s and more.
 announce() {
   local device
   read -r _ device _ < <(ip -o -4 address show to "$1" 2>/dev/null) || device=
@@ -186,7 +185,7 @@ learn_servers() {
   [ ! -e $known.next ] || mv -f $known.next $known
 }
 
-# Whether oned has given up the start that began when $start_mark was touched. If it is a candidate
+# Whether oned has aborted the start that began when $start_mark was touched. If it is a candidate
 # by then, it never ends, and systemd does not notice (docs/opennebula.md, "Starting a server").
 start_mark=/run/onebaton-start
 has_given_up() {
@@ -204,7 +203,7 @@ start_and_wait() {
   begin=$(date +%s%N)
   touch $start_mark
   systemctl start --no-block "$unit"
-  # Looks compete with the start on a busy machine, so systemd is asked only at every eighth.
+  # Polls compete with the start on a busy machine, so only every eighth queries systemd.
   while [ -z "$(ss -Hltn "sport = :$1")" ]; do
     sleep 0.25
     [ $((++look % 8)) = 0 ] || continue

@@ -32,7 +32,7 @@ for folder in .one .ssh .ssh-oneprovision; do
 done
 rmdir .onebaton-new
 secret_digest
-# On a stand-by keep files that only this node has: the migrator made them for the next release
+# On a stand-by keep files that only this node has: the migrator created them for the next release
 # (7.4: oneform_auth and oneks_auth).
 if [ -e /var/lib/onebaton/ahead ] && [ -d "$aside/.one" ]; then
   tar -C "$aside/.one" -c -f - . | tar -C .one -x --skip-old-files -f -

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A client that may change the database. Ends with 97 if oned runs, unless that is a waiting server
+# A client that may change the database. Exits with 97 if oned runs, unless that is a waiting server
 # that is not admitted; it cannot be admitted before the client has ended.
 : "${database:?}"
 source unit.sh
