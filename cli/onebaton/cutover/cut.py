@@ -123,7 +123,6 @@ class CutOver(Step):
         return f"cut over to {self.node} by offline migration: migrate during the downtime"
 
     def quorum_during(self, situation: Situation) -> Quorum:
-        """The zone stops for a moment; then it has one server."""
         return Quorum(1, 1)
 
     def world_after(self, situation: Situation) -> World:
@@ -146,7 +145,7 @@ class CutOver(Step):
         (server,) = servers_to_come(last_cutover.zone.servers, (alone,))
         # If an earlier run nearly finished the cut-over, the new server is a member already.
         there = situation.member_of(spec)
-        # Its machine may have failed after a run was killed in the outage; the step handles that.
+        # Its machine may have failed after a run was killed in the cut-over; the step handles that.
         unseen = replace(booted(situation), secret_digest=UNKNOWN_DIGEST)
         first = leading_alone(
             situation,
@@ -164,10 +163,7 @@ class CutOver(Step):
         )
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Refuse unless the old leader leads and the new node is ready to take its place.
-
-        An interrupted cut-over is always needed: it is finished or rolled back.
-        """
+        """An interrupted cut-over is always needed: it is finished or rolled back."""
         record = ctx.cutover_note.load()
         if record is not None and record.phase is CutoverPhase.SERVED:
             return False
@@ -202,7 +198,6 @@ class CutOver(Step):
             run.switch_over(record)
 
     def verify(self, ctx: StepContext, world: World) -> str:
-        """Wait until only the new server's machine holds the virtual IP."""
         wait_one_vip_holder(ctx, host_named(world, self.node))
         return "every record brought over"  # otherwise it would have been rolled back
 
@@ -244,7 +239,7 @@ class CutoverRun:
         """The old leader's machine, whose database holds every acknowledged write."""
         return self.old[self.leader]
 
-    # Before the outage
+    # Before the downtime
 
     def require_ready(self) -> None:
         require_leads(self.ctx, self.leader)
@@ -298,7 +293,7 @@ class CutoverRun:
     # The downtime
 
     def switch_over(self, record: CutoverRecord) -> None:
-        """Stop the old servers, transfer the last records and let the new server lead, or roll back."""
+        """Stop the old servers, transfer the last records, and let the new server lead."""
         facts = self._facts() if record.cut_index is not None else None
         # In an offline migration, a server that has led may be down: it counts as released.
         released = facts is not None and (
@@ -333,7 +328,6 @@ class CutoverRun:
             self.ctx.frontends.freeze(self.source, others, drain_s=DRAIN_S)
 
     def _transfer_records(self, record: CutoverRecord) -> CutoverRecord:
-        """Transfer and migrate the last records; return ``record`` with the last index."""
         with self._timed("last record known"):
             index = self._last_index()
             record = replace(record, cut_index=index)
@@ -346,7 +340,7 @@ class CutoverRun:
         return record
 
     def _last_index(self) -> int:
-        """Index of the last record that the old leader applied, and so of all acknowledged writes."""
+        """Index of the old leader's last applied record, which covers all acknowledged writes."""
         found = on_all(list(self.old.values()), self.ctx.frontends.log_position)
         ours = found[self.source]
         ahead = [
@@ -364,7 +358,6 @@ class CutoverRun:
         return ours.last_applied
 
     def _migrate_last_batch(self, record: CutoverRecord, index: int) -> None:
-        """Migrate the last batch, and compare its rows with the old leader's."""
         ctx, source = self.ctx, self.source
         with self._timed("last records migrated"), meanwhile(self._unfence) as unfenced:
             try:
@@ -394,7 +387,6 @@ class CutoverRun:
             )
 
     def _migrate_offline(self, record: CutoverRecord, index: int) -> None:
-        """Ship the last records, write the real server list, and migrate the whole database."""
         ctx = self.ctx
         if self._facts().schema == record.schema:  # otherwise a killed run has migrated it
             with self._timed("last records shipped"):
@@ -477,7 +469,6 @@ class CutoverRun:
             )
 
     def _serve(self, record: CutoverRecord) -> CutoverRecord:
-        """Wait for the first write through the virtual IP, and record that the new zone serves."""
         with self._timed("first write through the virtual IP"):
             wait_first_write(self.ctx)
         now = self.ctx.clock.now()
@@ -487,7 +478,6 @@ class CutoverRun:
         return served
 
     def _time_left(self, record: CutoverRecord) -> float:
-        """Seconds of downtime that remain allowed."""
         allowed_s = self.allowed_s
         passed_s = self.ctx.clock.now() - record.began_at
         if passed_s >= allowed_s:
@@ -554,7 +544,7 @@ class CutoverRun:
         elif self.way == "stand-by" and not (
             facts.oned_active and stage_of(facts) in RUNNING_STAGES
         ):
-            problem = f"no stand-by is held on {name} any more"
+            problem = f"no stand-by is held on {name}"
         return RefusedError(problem) if problem is not None else None
 
     def _facts(self) -> FrontEndFacts:
@@ -604,7 +594,7 @@ class CutoverRun:
         ) from error
 
     def _is_new_leader(self) -> bool:
-        """Ask on its machine: a firewall may block its API for this machine, but not for clients."""
+        """Asks on the node: a firewall may block its API for this machine, but not for clients."""
         own = self.ctx.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
@@ -673,7 +663,6 @@ def record_cutover(world: World, step: CutOver) -> CutoverRecord:
 
 
 def _served(situation: Situation, step: CutOver) -> CutoverRecord:
-    """The record as it will be when the new generation serves."""
     last_cutover, leader = record_cutover(situation.world, step), situation.leader
     if last_cutover.cut_index is None and leader is not None and leader.raft is not None:
         last_cutover = replace(last_cutover, cut_index=leader.raft.log_index)
@@ -713,11 +702,9 @@ class CutReport:
         self._reporter.expect(seconds)
 
     def before(self, step: Step) -> None:
-        """Record the step that runs next."""
         self._is_cutting = isinstance(step, CutOver)
 
     def seen(self, world: World) -> None:
-        """Record the world after a step."""
         self._is_cutting = False
         self._world = world
         if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:

@@ -55,14 +55,12 @@ class NewNodes:
         return done.stdout
 
     def own(self, host: SshTarget) -> NodeDatabase:
-        """The database with the configured name on a machine."""
         return self.open_database(host, self.database.name)
 
     def open_database(self, host: SshTarget, name: str) -> NodeDatabase:
         return NodeDatabase(self.ssh, host, name)
 
     def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
-        """Replace a database by a copy of another one on the same node."""
         text = script(
             "cutover/copy_database.sh", original=original, copy=copy, user=self.database.user
         )
@@ -188,7 +186,6 @@ def body_of(answer: str) -> bytes:
 
 
 def _failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
-    """The error for an exit status of this package's scripts."""
     name, stderr = host.name, done.stderr.strip()
     known: dict[int, OnebatonError] = {
         83: RefusedError(

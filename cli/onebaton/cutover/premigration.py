@@ -65,8 +65,6 @@ _NUMBER = re.compile(r"(?:tiny|small|medium|big)?int\b", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column; a generated one cannot be inserted."""
-
     name: str
     type: str
     nullable: bool
@@ -83,7 +81,6 @@ class Table:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Names of the columns that can be inserted."""
         return tuple(column.name for column in self.columns if not column.is_generated)
 
     @property
@@ -114,8 +111,8 @@ def tables_in(rows: Rows, database: str) -> Tables:
         elif table not in columns:
             pass  # a view
         elif kind == "c":
-            made = "GENERATED" in extra.upper()
-            columns[table].append(Column(name, what, nullable == "YES", made))
+            is_generated = "GENERATED" in extra.upper()
+            columns[table].append(Column(name, what, nullable == "YES", is_generated))
         else:
             keys[table].append(name)
             if what:
@@ -273,13 +270,11 @@ class Premigration:
         return max(self.deadline - time.monotonic(), 1.0)
 
     def note_changes(self) -> list[Table]:
-        """Begin to note which rows of the warm database change; return its :meth:`tables`."""
         tables = self.tables()
         self.session.rows(notes_sql(self.names, tables), what="noting what changes")
         return tables
 
     def duplicate(self) -> None:
-        """Replace the database that will be migrated by a copy of the warm one."""
         names, user = self.names, self.nodes.database.user
         self.nodes.copy_database(self.host, names.warm, names.migrated, timeout_s=self.left_s)
         self.session.rows(
@@ -303,14 +298,15 @@ class Premigration:
         warm, migrated, batch = read_tables(self.session, names.warm, names.migrated, names.batch)
         for name in sorted({*migrated, *batch} - {*VERSIONS}):
             self._require_same_shape(name, batch, migrated)
-        made = self._differing([name for name in batch if name not in warm])
-        if made:
-            raise self._conflict(f"derived from tables too large for a batch: {', '.join(made)}")
+        differing = self._differing([name for name in batch if name not in warm])
+        if differing:
+            raise self._conflict(
+                f"derived from tables too large for a batch: {', '.join(differing)}"
+            )
 
     # Called for each batch
 
     def make_ready(self) -> None:
-        """Create the next batch's database if it does not exist."""
         names = self.names
         exists, whole = self._progress()
         if exists:
@@ -359,9 +355,9 @@ class Premigration:
                 seconds = migrator.finish(timeout_s=self.left_s).seconds
         (result,) = read_tables(self.session, names.batch)
         concerned = [*opened, *(name for name in result if name not in warm)]
-        if made := self._follow_migrator(concerned, result, migrated):
+        if statements := self._follow_migrator(concerned, result, migrated):
             # CREATE and DROP commit implicitly; a repeated run skips what is done.
-            self.session.rows(";\n".join(made), what=what)
+            self.session.rows(";\n".join(statements), what=what)
         put = [*self._put_changed(changed, result), *self._put_new(warm, result)]
         self._commit([*put, *self._use_notes(tables, opened, used)], what)
         return {table.name: opened[table.name] for table in changed}, seconds
@@ -385,7 +381,6 @@ class Premigration:
         return self._notes(self.tables())[0]
 
     def tables(self) -> list[Table]:
-        """Tables of the warm database whose rows are transferred."""
         return _followed(read_tables(self.session, self.names.warm)[0])
 
     def _follow_migrator(
@@ -407,7 +402,6 @@ class Premigration:
         return statements
 
     def _put_changed(self, changed: Sequence[Table], result: Tables) -> list[str]:
-        """Statements that replace the changed rows in the migrated copy."""
         # Tables that the migrator dropped are left out.
         fitting = [replace(result[old.name], key=old.key) for old in changed if old.name in result]
         for table in fitting:
@@ -438,7 +432,6 @@ class Premigration:
         return statements
 
     def _put_new(self, warm: Tables, result: Tables) -> list[str]:
-        """Statements that transfer the tables that the migrator created, whole."""
         new = self._differing([name for name in result if name not in warm])
         tables = [replace(result[name], key=()) for name in new]
         return exchange_sql(self.names, tables, self.names.batch, self.names.migrated)
@@ -525,7 +518,7 @@ class Premigration:
         return f"DELETE FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS}"
 
     def _use_batch(self) -> None:
-        """Mark the batch's database as used: it passes the migrator once, and is then re-created."""
+        """Mark the batch's database as used: it is migrated only once, then re-created."""
         self.session.rows(self._not_ready_sql, what="using the batch's database")
 
     def _commit(self, statements: Sequence[str], what: str) -> None:
@@ -538,7 +531,6 @@ class Premigration:
 
     @contextmanager
     def _keeping_rows(self, database: str) -> Iterator[None]:
-        """Refuse a migration in this block that drops rows, unless that was accepted."""
         query = partial(self.session.rows, what="counting rows")
         before = count_rows(query, database) if self.accepted is not None else {}
         yield

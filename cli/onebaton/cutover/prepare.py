@@ -109,7 +109,6 @@ class Hold(Step):
         return with_facts(situation.world, (self.node,), held)
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Whether ``oned`` is not held there yet; refuse without a migrated copy."""
         facts = ctx.frontends.facts(host_named(world, self.node))
         stage = stage_of(facts)
         if stage not in COMPLETE_STAGES:
@@ -199,7 +198,6 @@ def start_followers(ctx: StepContext, leader: Server, hosts: Sequence[SshTarget]
     """
 
     def entry(host: SshTarget) -> Server:
-        """Like the leader's entry, at this machine's address."""
         grpc = leader.grpc.replace(leader.address, host.address)
         return Server(-1, host.name, ctx.endpoint(host.address), grpc, foreseen_in=0)
 

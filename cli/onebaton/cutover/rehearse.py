@@ -127,12 +127,12 @@ class Rehearsal:
             raise RefusedError(
                 f"servers of this image are in the zone already: "
                 f"{', '.join(member.server.name for member in situation.new)}",
-                resolution="There is no schema to change any more; see `onebaton plan`.",
+                resolution="The schema has already changed; see `onebaton plan`.",
             )
         return situation
 
     def _clear_leftovers(self, situation: Situation) -> bool:
-        """Clear earlier rehearsals, and a stand-by in the new node's place; True if there was any."""
+        """Clear earlier rehearsals, and a stand-by in the new node's place; True if any existed."""
         spec, is_cleared = situation.targets[0], False
         for node in situation.world.nodes:
             name, facts = node.spec.name, situation.world.node_facts.get(node.spec.name)
@@ -194,7 +194,6 @@ class Rehearsal:
         step.verify(self.ctx, world)
 
     def _require_room(self, source: SshTarget, host: SshTarget) -> None:
-        """Refuse if the node's disk is too small for the seed, the copies, and the new tables."""
         size = self.migrations.database_bytes(source)
         needed = DATABASES_AT_ONCE * size + SPARE_BYTES
         free = self.ctx.frontends.facts(host).disk_free_bytes
@@ -241,7 +240,6 @@ class Rehearsal:
         self._watch.since(begin, f"{what} ({records} records)")
 
     def _check_schema(self, source: Member, host: SshTarget, began_at: float) -> RehearsalView:
-        """Ask the next release's ``onedb`` whether the zone's schema has to change."""
         image, facts = self.desired.image, source.facts
         schema = facts.schema if facts is not None else None
         status, output = self.migrations.ask_version(host)
@@ -349,7 +347,6 @@ class Rehearsal:
         return None
 
     def _prove(self, host: SshTarget) -> PremigrationProof:
-        """Complete the copy migrated ahead, and compare it with the whole one."""
         begin = self.ctx.clock.monotonic()
         self.ctx.reporter.progress("transferring rows in batches, and comparing all tables")
         try:
@@ -364,7 +361,6 @@ class Rehearsal:
     def _with_proof(
         self, view: RehearsalView, proof: PremigrationProof, records_s: float
     ) -> RehearsalView:
-        """Add to the report whether a copy can be migrated ahead, and the estimated downtime."""
         view = replace(
             view,
             ahead_proven=not proof.differing,
@@ -431,7 +427,6 @@ def _collide(spec: NodeSpec, other: NodeSpec) -> bool:
 
 
 def _disproof(error: StepFailedError) -> PremigrationProof:
-    """The result if a copy could not be migrated ahead or kept current."""
     return PremigrationProof(("; ".join((error.message, *error.details[-2:])),), {}, 0.0)
 
 
@@ -441,7 +436,6 @@ def _disproof(error: StepFailedError) -> PremigrationProof:
 def compare(
     before: Contents, after: Contents, accepted: Collection[str] = ()
 ) -> tuple[TableRow, ...]:
-    """What the migration did to each table, by name."""
     rows = []
     for name in sorted({*before.rows, *after.rows}):
         old, new = before.rows.get(name), after.rows.get(name)
@@ -483,7 +477,6 @@ def pool_mismatches(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[
 
 
 def changed_files(before: Mapping[str, str], after: Mapping[str, str]) -> tuple[str, ...]:
-    """Files that were removed, added or changed, a line each, by digests before and after."""
     lines = [f"{name}: removed" for name in before.keys() - after.keys()]
     lines += [f"{name}: new" for name in after.keys() - before.keys()]
     lines += [f"{n}: changed" for n in before.keys() & after.keys() if before[n] != after[n]]

@@ -88,7 +88,7 @@ def choose_rollback(world: World) -> "RollBack":
 
 
 def plan_finalize(world: World, size: int) -> Plan:
-    """Plan to destroy the old generation, if any, once the new zone has ``size`` healthy servers."""
+    """Plan to destroy the old generation once the new zone has ``size`` healthy servers."""
     last_cutover = world.last_cutover
     if last_cutover is None:
         return Plan()
@@ -132,7 +132,6 @@ def _new_machines(world: World, last_cutover: CutoverRecord) -> dict[str, FrontE
 
 
 def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
-    """Old machines that are not as the cut-over left them."""
     serving = [
         name
         for name, facts in _new_machines(world, last_cutover).items()
@@ -484,7 +483,6 @@ def forget(ctx: StepContext, new: Sequence[SshTarget]) -> None:
 
 
 def _start(ctx: StepContext, old: OldServers) -> OldServers:
-    """Start all old servers at the same time; return those that run now."""
     answers = on_each(
         list(old.values()),
         lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
@@ -525,13 +523,12 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
 
 
 def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
-    """The one server that leads; otherwise the state of each server, in words."""
-    statuses = _raft_statuses(ctx, servers)
-    leaders = [server for server, status in statuses.items() if status.state is RaftState.LEADER]
+    seen = _raft_statuses(ctx, servers)
+    leaders = [server for server, status in seen.items() if status.state is RaftState.LEADER]
     if len(leaders) == 1:
         return leaders[0]
     states = (
-        f"{server.name} {statuses[server].state.name.lower() if server in statuses else 'does not answer'}"
+        f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
         for server in servers
     )
     return Pending(", ".join(states))
@@ -561,7 +558,6 @@ class RollBack(Step):
         return f"restore the old generation: {_named(self.servers)}"
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Not needed without a record; refused once the cut-over is final."""
         record = ctx.cutover_note.load()
         if record is not None and record.phase is CutoverPhase.FINAL:
             raise RefusedError("the cut-over is final: the old generation was discarded")
@@ -588,7 +584,6 @@ class RollBack(Step):
         forget(ctx, running)
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Wait until an old server leads and only its machine holds the virtual IP."""
         leader = ctx.wait_for(
             "the old generation to lead",
             lambda: ctx.observe().leader or Pending("no server leads"),
@@ -634,7 +629,6 @@ class Finalize(Step):
         return f"discard the old generation: {_named(self.servers)}"
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Not needed if the cut-over is final; refused before the new generation has served."""
         record = ctx.cutover_note.load()
         if record is None:
             raise RefusedError("there was no cut-over")
@@ -643,7 +637,6 @@ class Finalize(Step):
         return record.phase is not CutoverPhase.FINAL
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Test a write through the virtual IP, stop the old servers again, and change the record."""
         old = [machine_of(server, world.nodes) for server in self.servers]
         write_once(ctx, ctx.vip_endpoint)
         answers = on_each(old, ctx.frontends.facts)

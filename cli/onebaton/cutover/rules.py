@@ -9,7 +9,7 @@ new nodes join it by the rules of a roll.
 
 1. At most one generation leads. A held stand-by is outside of the zone and can win no election.
 2. The old servers are *seen* stopped and masked before the new node is given its real server list.
-3. Nothing of the old generation is destroyed, retired or changed before the cut-over is made
+3. Nothing of the old generation is destroyed, retired or changed before the cut-over is
    final; until then it can be restored.
 4. The new node leads only with every record that the old zone acknowledged. A copy that lacks any
    never joins: its node is reseeded from the new zone.
@@ -83,7 +83,6 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
 
 
 def rehearsed(situation: Situation) -> Iterator[Finding]:
-    """This change of the schema was rehearsed with this image, and not too long ago."""
     cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal
     again = f"Rehearse it: `onebaton rehearse --version {image.version}`."
@@ -126,7 +125,6 @@ def losses_accepted(situation: Situation) -> Iterator[Finding]:
 
 
 def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[Finding]:
-    """Tables that lost rows in a rehearsal and were not accepted by name."""
     for table, rows in sorted(found.losses.items()):
         if table not in accepted:
             yield Finding(
@@ -138,7 +136,6 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
 
 
 def standby_proven(situation: Situation) -> Iterator[Finding]:
-    """The held stand-by is only used if the rehearsal proved that changed rows can follow."""
     cut = situation.desired.cut
     if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
@@ -204,7 +201,6 @@ CUT_GATES: tuple[Gate, ...] = (
 
 
 def require_continuable(situation: Situation) -> None:
-    """Refuse unless the unfinished cut-over is to the wanted image, and its new node exists."""
     refuse_if_any(situation.desired.zone, [*_not_continuable(situation)], again="onebaton rollout")
 
 
@@ -258,7 +254,7 @@ def provision_all(situation: Situation) -> Choice | None:
 
 
 def seed_all(situation: Situation) -> Choice | None:
-    """Seed all new nodes; for the offline migration only one, as the others' schema would be old."""
+    """The offline migration seeds only one node: the others' schema would be too old."""
     return seed(
         situation, situation.targets if situation.way == "stand-by" else (_first(situation),)
     )
@@ -278,7 +274,6 @@ def prepare(situation: Situation) -> Choice | None:
 
 
 def hold(situation: Situation) -> Choice | None:
-    """Start the next release before the cut, fenced off from the zone."""
     first = _first(situation)
     if situation.way == "plain" or situation.is_held(first):
         return None
@@ -310,7 +305,6 @@ RUNBOOK: tuple[Rule, ...] = (
 
 
 def _first(situation: Situation) -> NodeSpec:
-    """The node to cut over to: the one that is held, or the first."""
     held = (spec for spec in situation.targets if situation.is_held(spec))
     return next(held, situation.targets[0])
 

@@ -54,10 +54,8 @@ _DECISION = shell.script("cutover/decision.sh")
 
 
 class SshStandBy:
-    """Stand-bys over ssh (implements the port ``StandBy``).
+    """Stand-bys over ssh (the port ``StandBy``). ``session`` returns ``user:password``.
 
-    :param session: returns ``user:password``.
-    :param warn: called for log records that could not be replayed.
     :param accepted: tables of which the migrator may drop rows.
     """
 
@@ -171,7 +169,6 @@ class SshStandBy:
     # The stage, and the node's own database
 
     def stage(self, host: SshTarget) -> PremigrationStage | None:
-        """The node's stage; ``None`` if nothing was begun there."""
         command = f"cat {STAGE_FILE} 2>/dev/null || true"
         text = self._nodes.run(host, command, "reading the stage").strip()
         return PremigrationStage(text) if text else None

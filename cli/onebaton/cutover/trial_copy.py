@@ -112,13 +112,11 @@ class Migrations:
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
 
     def database_bytes(self, host: SshTarget) -> int:
-        """Size of a machine's OpenNebula database on its disk; 0 if there is none."""
         text = shell.script("cutover/database_size.sh", database=self._warm)
         output = self._nodes.run(host, text, "measuring the database")
         return max(int(size) for size in output.split())
 
     def ask_version(self, host: SshTarget) -> tuple[int, list[str]]:
-        """Exit status and output of ``onedb version`` for the seeded database."""
         output = self._nodes.run(
             host, shell.script("cutover/ask_version.sh"), "asking onedb version"
         )
@@ -126,7 +124,6 @@ class Migrations:
         return int(status), [line for line in lines if line]
 
     def copy(self, host: SshTarget, *, timeout_s: float) -> None:
-        """Create the copy that is migrated whole."""
         self._begin(host)
         self._nodes.copy_database(host, self._warm, self._copy, timeout_s=timeout_s)
 
@@ -242,7 +239,6 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             copy.session.rows(";\n".join(statements), what="choosing a sample of rows")
 
     def _pool(self, host: SshTarget, session: Secret, method: str, arguments: Sequence[int]) -> int:
-        """Number of objects in the fenced ``oned``'s answer for a pool."""
         body = encode(f"one.{method}", (session.reveal(), *arguments))
         answer = self._nodes.ask(host, body, timeout_s=LONG_TIMEOUT_S)
         try:
@@ -293,13 +289,13 @@ def differences(ahead: Contents, whole: Contents) -> list[str]:
 
 
 def objects_in(pool: str) -> int:
-    """Number of objects in a pool's listing, without the quotas that users and groups have there."""
+    """Number of objects in a pool's listing, without the quotas of users and groups."""
     root = ElementTree.fromstring(pool)  # noqa: S314 - of the node's own oned
     return len(root.findall(root.tag.removesuffix("_POOL")))
 
 
 def on_the_copy(conf: str, copy: str) -> str:
-    """Change an ``oned.conf`` to use the copy, and remove Raft's hooks, which move the virtual IP."""
+    """An ``oned.conf`` that uses the copy, without Raft's hooks, which move the virtual IP."""
     text = oned_conf.set_attribute(conf, "DB", "DB_NAME", copy, file="oned.conf")
     hooks = [
         statement

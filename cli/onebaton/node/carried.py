@@ -44,7 +44,6 @@ def read_paths(
 
 
 def read_carried(ssh: Ssh, sources: Sequence[SshTarget], fates: InventoryConfig) -> bytes:
-    """The archive of the carried files; empty if there are none."""
     if not fates.carried or not sources:
         return b""
     return read_paths(ssh, sources, fates.carried, lambda path: fates.fate_of(path) == "carried")

@@ -35,7 +35,7 @@ _ONED_CONF = "etc/one/oned.conf"
 _STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.oned_conf.merge` begins with (``packaged_conf.sh``).
 _BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
-#: Read by the migrators of the next release, which does not have them any more.
+#: Read by the migrators of the next release, which does not ship them.
 FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
@@ -84,7 +84,7 @@ class Edited:
 
 @dataclass(frozen=True, slots=True)
 class Inheritance:
-    """A server's ``changes``, conflicts included, and the files to write and remove on new nodes."""
+    """A server's ``changes``, conflicts included, and the files to write and remove on nodes."""
 
     changes: tuple[ConfigChange, ...]
     files: Files
@@ -92,7 +92,6 @@ class Inheritance:
 
 
 def read_files(archive: bytes) -> dict[str, File]:
-    """The files and symbolic links of a tar archive, packed or not."""
     files = {}
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         for member in tar:

@@ -41,7 +41,6 @@ T = TypeVar("T")
 
 
 def ask_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
-    """The result of each machine, by name."""
     return {
         host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
         if isinstance(answer, OnebatonError)
@@ -66,7 +65,6 @@ def _pairs(output: str) -> dict[str, str]:
 
 
 def _settings(coded: str, file: str = "oned.conf") -> dict[str, str]:
-    """Settings in a part of a configuration file, which the machine sent in base64."""
     text = base64.b64decode(coded, validate=True).decode("utf-8", "replace")
     return oned_conf.settings(text, file=file)
 
@@ -239,8 +237,6 @@ class NodeConfiguration:
 
 @dataclass(frozen=True, slots=True)
 class Configurations:
-    """Reads the configuration files of front-end machines."""
-
     ssh: Ssh
     config: ClusterConfig
 

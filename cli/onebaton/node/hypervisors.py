@@ -80,7 +80,6 @@ class Placement:
 
 
 def compare_places(output: str) -> Iterator[str]:
-    """Describe each difference in the output of ``running_machines.sh``."""
     known: dict[str, Placement] = {}
     found: defaultdict[str, set[str]] = defaultdict(set)
     asked: set[str] = set()

@@ -21,14 +21,11 @@ ONECFG_TIMEOUT_S = 300.0
 
 @dataclass(frozen=True, slots=True)
 class ConfigurationCopier:
-    """Reads changed configuration files on one machine, and writes them on others."""
-
     ssh: Ssh
     config: ClusterConfig
     reporter: Reporter
 
     def read(self, host: SshTarget) -> bytes:
-        """The output of ``changed_configuration.sh``."""
         vips = " ".join(vip.address for vip in self.config.zone.vips)
         script = shell.script("node/changed_configuration.sh", vips=vips)
         return read_archive(
@@ -107,7 +104,6 @@ class ConfigurationCopier:
         target: SshTarget,
         accepted: Collection[str],
     ) -> Edited:
-        """Migrate the changes to the target's release, with its ``onecfg``."""
         migrated = onecfg.list_migrated(edited, fresh, accepted)
         if not migrated:
             return edited

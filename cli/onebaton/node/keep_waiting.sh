@@ -5,7 +5,7 @@
 #
 # starting  A transaction locks the row RAFT_STATE, and a firewall rejects all calls of Raft.
 # ready     oned has become a candidate in $term, and is blocked at that row before it asks for a
-#           vote. It has read its server list for good, and its term cannot rise.
+#           vote. It has read its server list for the last time, and its term cannot rise.
 # admitted  Other servers can call it. The leader's first call makes it a follower, and it reads its
 #           log again. Then the row is released, the firewall rules go, and the unit is enabled.
 #

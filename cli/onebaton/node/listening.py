@@ -12,5 +12,4 @@ def is_stable(port: int, unit: str) -> bool:
 
 
 def is_operators(port: int, unit: str) -> bool:
-    """Whether it is the port of a service that an operator added."""
     return is_stable(port, unit) and not unit.startswith(_OF_IMAGE) and port != 22

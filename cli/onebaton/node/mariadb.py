@@ -91,7 +91,7 @@ class Database(Client, Protocol):
 
 
 class Session(Client):
-    """A client, started with ``--unbuffered``, for several requests: a transaction, or for speed.
+    """A client (``--unbuffered``) that takes several requests, for a transaction or for speed.
 
     Unlike :class:`NodeDatabase` it allows changes while ``oned`` runs. The first failure ends it.
     """
@@ -166,7 +166,7 @@ class NodeDatabase(Database):
 
     @contextlib.contextmanager
     def write_session(self, *, timeout_s: float) -> Iterator[Session]:
-        """A session that may change the database; refused if an ``oned`` runs that is not waiting."""
+        """A session that may change the database; refused if a non-waiting ``oned`` runs."""
         script = shell.script("node/write_session.sh", database=self.name)
         with self._ssh.pipe(self._host, script, stdin=True, timeout_s=timeout_s) as pipe:
             try:
@@ -193,7 +193,6 @@ class NodeDatabase(Database):
 
 
 def whole_timeout_s(database: Database) -> float:
-    """Seconds allowed for reading all tables of a database, by its size."""
     rows = database.rows(
         "SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables "
         "WHERE table_schema = DATABASE()",
@@ -260,7 +259,6 @@ def parameters_of(file: str) -> set[str]:
 
 
 def identifiers(names: Sequence[str]) -> str:
-    """Names of databases, tables or columns for a statement: quoted, with commas between them."""
     return ", ".join(f"`{name.replace('`', '``')}`" for name in names)
 
 

@@ -130,7 +130,6 @@ def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -
 
 
 def read_zone(database: Database) -> Zone:
-    """The zone as a node's database has it; raises as :func:`statement` does."""
     oid, body = _read_row(database)
     texts: dict[str, str] = {}
     servers = []
@@ -164,7 +163,6 @@ def _read_row(database: Database) -> tuple[int, bytes]:
 
 
 def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> bytes:
-    """A zone's XML with this server list; ValueError if it is no zone."""
     own = {_POOL: f"<SERVER_POOL>{''.join(map(_member, servers))}</SERVER_POOL>".encode()}
     if enabled:
         own[_STATE] = b"<STATE>0</STATE>"

@@ -31,7 +31,6 @@ _SCHEDULER, _RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
 
 
 def version_of(image: Files) -> str:
-    """The release of an image; empty if unknown."""
     return "".join(image.get(_VERSION, File(b"")).text.split()[-1:])
 
 
@@ -112,7 +111,6 @@ def rebase(
 
 
 def _move_policies(original: File, present: File, rank: File) -> File:
-    """Apply the changes of ``sched.conf`` to the statements that ``rank.conf`` has."""
     names = {entry.name for entry in oned_conf.parse(rank.text, file=_RANK)} - {"LOG"}
 
     def shared(file: File) -> str:

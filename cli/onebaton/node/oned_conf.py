@@ -86,7 +86,6 @@ class _Reader:
         return found
 
     def name(self) -> str:
-        """Read ``NAME =``; returns the name in capitals."""
         found = self.take(_NAME)
         if found is None:
             raise self.error("NAME = is missing")
@@ -116,7 +115,6 @@ class _Reader:
 
 
 def parse(text: str, *, file: str) -> tuple[Statement, ...]:
-    """The statements in a file's text, in their order; ``file`` is its name for messages."""
     statements = []
     reader = _Reader(text, file)
     reader.take(_BLANK)
@@ -199,7 +197,6 @@ def _split(setting: str) -> tuple[str, str]:
 
 
 def without(text: str, name: str) -> str:
-    """An ``oned.conf`` without the statements of this name."""
     for statement in reversed(parse(text, file="oned.conf")):
         if statement.name == name:
             text = text[: statement.start] + text[statement.end :]
@@ -322,7 +319,6 @@ def _attribute_edits(
 
 
 def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str) -> str:
-    """A file's text with one attribute of the statement ``name`` set."""
     found = find(parse(text, file=file), name)
     if found is None:
         return text.rstrip("\n") + f"\n\n{name} = [\n    {attribute} = {quote(value)}\n]\n"
@@ -377,7 +373,6 @@ def hook_of(config: ClusterConfig, role: str) -> RaftHook:
 def render_managed(
     config: ClusterConfig, *, password: Secret, server_id: int, election_timeout_ms: int
 ) -> str:
-    """The managed statements of a server's ``oned.conf``, for :func:`merge`."""
     zone, oned = config.zone, config.oned
     leader, follower = hook_of(config, "leader"), hook_of(config, "follower")
     variables = {

@@ -57,7 +57,6 @@ def encode(statement: bytes) -> str:
 
 
 def decode(sqlcmd: str) -> bytes:
-    """The SQL of a record; ValueError if it is damaged."""
     if not sqlcmd:
         return b""
     try:
@@ -73,7 +72,6 @@ def position(database: Client) -> LogPosition:
 
 
 def position_of(row: Sequence[str]) -> LogPosition:
-    """The position in a row of :data:`POSITION_SQL`; ValueError if it is no such row."""
     last, applied, term, passed_over = (int(value) for value in row)
     return LogPosition(last, applied, term, passed_over or None)
 
@@ -399,7 +397,6 @@ def _snapshot(session: Session) -> LogPosition:
 
 
 def _is_settled(position: LogPosition) -> bool:
-    """Every record is marked as applied."""
     return position.last_index == position.last_applied
 
 

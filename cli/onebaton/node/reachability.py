@@ -18,7 +18,6 @@ def find_answering(
 ) -> list[tuple[str, int]]:
     """The addresses and ports that answer this machine; a refused connection is an answer.
 
-    :param patience_s: for each address and port.
     :param announce: an address of the machine, announced to its neighbours first.
     """
     done = ssh.run(

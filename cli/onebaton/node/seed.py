@@ -71,7 +71,6 @@ class SeedFacts:
 def read_seed_facts(
     ssh: Ssh, database: str, source: SshTarget, targets: Sequence[SshTarget], *, source_ssh: Ssh
 ) -> SeedFacts:
-    """Read the source's database settings, and the tools that each machine lacks."""
     found = {source: read_prerequisites(source_ssh, source, database)}
     rows = [line.split("\t") for line in found[source] if "\t" in line]
     if not rows:
@@ -99,7 +98,6 @@ def read_prerequisites(ssh: Ssh, host: SshTarget, source_database: str = "") -> 
 def dump_script(
     database: str, packer: str, *, part_bytes: int = 0, pace_mib_s: float | None = None
 ) -> str:
-    """The script that dumps a database, to its standard output or in parts to an object store."""
     # The script pauses after each quarter of a MiB.
     pause_s = f"{0.25 / pace_mib_s:.3f}" if pace_mib_s is not None else 0
     return shell.script(
@@ -110,7 +108,6 @@ def dump_script(
 def load_script(
     database: str, facts: SeedFacts, source: str, *, via: Literal["pipe", "parts", "file"]
 ) -> str:
-    """The script that loads a dump of the node named ``source`` into a new database."""
     return shell.script(
         "node/load.sh",
         via=via,

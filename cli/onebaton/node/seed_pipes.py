@@ -56,7 +56,6 @@ class Target:
     )
 
     def write_all(self) -> None:
-        """Write the queued chunks to the script, until ``None`` ends them."""
         try:
             while (chunk := self.chunks.get()) is not None:
                 self.pipe.stdin.write(chunk)
@@ -150,7 +149,6 @@ class SeedByPipes(Seeding):
         *,
         timeout_s: float,
     ) -> None:
-        """Load the plain SQL that ``dumping`` prints into a new database; ``name`` is for messages."""
         read_prerequisites(self.ssh, target)
         # The script corrects the character set once it sees the tables.
         unknown = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {})
@@ -166,7 +164,6 @@ class SeedByPipes(Seeding):
         *,
         timeout_s: float,
     ) -> None:
-        """Start the dump, and copy its output to the script ``load`` on every target."""
         deadline = time.monotonic() + timeout_s
         what = f"seeding {', '.join(host.name for host in targets)} from {source}"
 

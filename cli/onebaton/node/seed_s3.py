@@ -95,7 +95,6 @@ class S3Passage:
         return f"{self.service.place}/{SEED_PREFIX}"
 
     def sending(self, name: str, *, valid_s: int) -> SignedRequest:
-        """The request that uploads an object, which the store encrypts as configured."""
         config = self.service.config
         params: dict[str, str] = {}
         headers = []
@@ -182,7 +181,6 @@ class PartLoader:
         return self.pipe.process.poll() is not None
 
     def load_all(self, fetching: Callable[[int], bytes]) -> None:
-        """Have the script load each part as soon as it is in the bucket, by these requests."""
         try:
             while isinstance(part := self.parts.get(), re.Match):
                 number = int(part[2])

@@ -36,7 +36,7 @@ tail -n 40 /var/log/one/oned.log 2>/dev/null || true
 
 
 def explain_end(output: str) -> list[str]:
-    """The lines of :data:`LOG_SCRIPT`'s output that explain why ``oned`` exited, without secrets."""
+    """The lines of the logs that explain why ``oned`` exited, without secrets."""
     lines = [line for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if "[E]" in line or "Error" in line or "Cannot" in line]
     return [hide_secrets(line) for line in (errors or lines)[-8:]]
@@ -53,7 +53,6 @@ class OnedService:
 
     @property
     def _vips(self) -> str:
-        """All virtual IPs, as scripts take them."""
         return " ".join(vip.address for vip in self.config.zone.vips)
 
     def _db(self, host: SshTarget) -> NodeDatabase:
@@ -134,7 +133,7 @@ class OnedService:
         if state in (WaitingState.READY.value, WaitingState.ADMITTED.value):
             return
         seen = self._read_unit_state(host)
-        # A member that has admitted itself is no waiting server any more.
+        # A member that has admitted itself has stopped being a waiting server.
         if state or seen["ActiveState"] != "active":
             self.cut_off_leader(host, drain_s=0.0)
             raise self._failed_start(host, seen)

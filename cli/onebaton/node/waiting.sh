@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Functions for a waiting server: its oned runs, but takes no part in Raft until it is admitted.
-# keep_waiting.sh says how that works.
+# keep_waiting.sh explains how.
 #
 # The directory exists while a server waits. Its files: state (starting, ready or admitted), pid (of
 # keep_waiting.sh), outside (the zone does not list the server), lock (held while records are
