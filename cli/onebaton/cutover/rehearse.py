@@ -323,7 +323,7 @@ class Rehearsal:
             fsck_errors=int(errors[-1]) if errors else None,
             forecast=forecast,
             forecast_s=_sum(forecast),
-            notes=(*unused_acceptances(tables, accepted), *pool_mismatches(after.rows, pools)),
+            notes=(*unused_acceptances(tables, accepted), *unanswered(after.rows, pools)),
         )
         refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
@@ -467,7 +467,7 @@ def unused_acceptances(tables: Iterable[TableRow], accepted: Collection[str]) ->
     )
 
 
-def pool_mismatches(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[str, ...]:
+def unanswered(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[str, ...]:
     """Name the pools for which ``oned`` returns more or fewer objects than there are rows."""
     return tuple(
         f"{name} holds {rows[name]} rows, but the next oned returns {count} objects"

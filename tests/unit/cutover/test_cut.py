@@ -1,4 +1,4 @@
-"""What the report of a rollout says of a cut-over."""
+"""The cut-over in a rollout's report."""
 
 from dataclasses import replace
 
@@ -39,7 +39,7 @@ def taken(step: str, ended_at: float) -> StepRow:
     return StepRow(step, step, ended_at - 5.0, 5.0, "done")
 
 
-def test_a_roll_says_nothing_of_a_cut_over():
+def test_a_roll_reports_no_cut_over():
     assert (
         follow((90.0, world(3, last_cutover=None)), (120.0, world(3, last_cutover=None))).notes()
         == ()
@@ -69,7 +69,7 @@ def test_time_without_redundancy_ends_with_the_join_of_the_third_server():
     assert "onebaton finalize" in kept
 
 
-def test_where_the_outage_went_is_kept_and_what_other_steps_say_is_not():
+def test_only_the_timings_of_the_cut_are_kept():
     said = ListReporter()
     report = CutReport(VirtualClock(), said, world(3, last_cutover=None))
     report.seen(world(3, last_cutover=None))
@@ -86,33 +86,33 @@ def test_where_the_outage_went_is_kept_and_what_other_steps_say_is_not():
         "in the cut: warning: vm 7 is in flight",
         "in the cut: old servers stopped: 0.61 s",
     ]
-    # The operator is told all of it as it goes on.
+    # The operator sees all of it as it happens.
     assert {"seeded", "old servers stopped: 0.61 s", "joined"} <= set(said.notes)
 
 
-def test_three_of_which_one_is_down_bear_no_loss_yet():
+def test_three_servers_with_one_down_are_not_redundant():
     report = follow((104.0, world(2)), (115.0, world(3, down=1)), (130.0, world(3)))
     assert "time without redundancy: 28 s" in report.notes((taken("restart:z-b2", 130.0),))
 
 
-def test_a_run_that_goes_on_counts_from_the_first_write():
+def test_a_resumed_run_counts_from_the_first_write():
     report = follow((500.0, world(2)), (510.5, world(3)))
     assert "time without redundancy: 408 s" in report.notes((taken("join:z-b3", 510.0),))
 
 
-def test_what_an_earlier_run_brought_about_is_not_measured_again():
+def test_redundancy_from_an_earlier_run_is_not_measured_again():
     report = follow((900.0, world(3)), (910.0, world(3)))
     assert not any("redundancy" in note for note in report.notes())
 
 
 @pytest.mark.parametrize(("size", "said"), [(1, "1 server "), (2, "2 servers ")])
-def test_a_small_zone_has_none(size, said):
+def test_a_small_zone_has_no_redundancy(size, said):
     report = follow((104.0, world(1)), (110.0, world(size)))
     (note,) = (note for note in report.notes() if "redundancy" in note)
     assert said in note
 
 
 @pytest.mark.parametrize("phase", [CutoverPhase.CUTTING, CutoverPhase.FINAL])
-def test_what_is_not_served_or_is_final_has_no_way_back_to_tell_of(phase):
+def test_no_rollback_is_offered_before_serving_or_after_finalizing(phase):
     last_cutover = replace(PRIOR, phase=phase)
     assert follow((104.0, world(3, last_cutover=last_cutover))).notes() == ()

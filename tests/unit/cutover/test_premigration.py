@@ -51,14 +51,14 @@ def test_names_of_triggers_are_short_and_differ():
     assert all(len(name) <= 64 for name in names)
 
 
-def test_all_rows_go_before_any_comes():
+def test_all_deletes_precede_all_inserts():
     names = standby_names("one")
     tables = [_table("a", "x", "y", key=("x",)), _table("b", "x", key=("x",))]
     words = [statement.split()[0] for statement in exchange_sql(names, tables, "src", "one")]
     assert words == ["DELETE", "DELETE", "INSERT", "INSERT"]
 
 
-def test_a_servers_own_term_is_neither_taken_away_nor_brought():
+def test_a_servers_own_term_is_neither_deleted_nor_copied():
     names = standby_names("one")
     attributes = _table("system_attributes", "name", "body", key=("name",))
     statements = exchange_sql(names, [attributes], "src", "one")
@@ -66,7 +66,7 @@ def test_a_servers_own_term_is_neither_taken_away_nor_brought():
     assert all(f"<> '{OWN_ATTRIBUTE}'" in statement for statement in statements)
 
 
-def test_columns_that_are_made_are_not_inserted():
+def test_generated_columns_are_not_inserted():
     made = Table(
         "a", (Column("x", "int", False, False), Column("z", "int", True, True)), key=("x",)
     )
@@ -155,8 +155,8 @@ def test_differences_are_named_with_what_differs():
     assert trial_copy.differences(one, two) == [
         "more: 1 rows instead of 2",
         "new: only in the whole",
-        "other: other contents",
-        "unknown: other contents",
-        "version: other columns",
+        "other: contents differ",
+        "unknown: contents differ",
+        "version: columns differ",
     ]
-    assert trial_copy.differences(two, two) == ["unknown: other contents"]
+    assert trial_copy.differences(two, two) == ["unknown: contents differ"]

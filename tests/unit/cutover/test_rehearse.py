@@ -20,7 +20,7 @@ def contents(**tables: tuple[int, int | None]) -> Contents:
     )
 
 
-def test_tables_are_told_apart_by_what_the_migration_did_to_them():
+def test_tables_are_classified_by_what_the_migration_did_to_them():
     before = contents(
         same=(3, 7), touched=(3, 7), shorter=(40, 1), grown=(1, 1), dropped=(2, 2), empty=(0, 0)
     )
@@ -61,15 +61,15 @@ def test_each_loss_is_named_with_its_counts_unless_it_was_accepted():
     assert [*refuse_losses(view, {"vm_import", "document_pool"})] == []
 
 
-def test_a_loss_accepted_in_vain_is_said():
+def test_an_unused_acceptance_is_reported():
     before, after = contents(a=(1, 1), b=(2, 2)), contents(a=(1, 1), b=(1, 1))
-    assert rehearse.needless(rehearse.compare(before, after, {"b"}), {"b"}) == ()
+    assert rehearse.unused_acceptances(rehearse.compare(before, after, {"b"}), {"b"}) == ()
     wrong = {"b", "documents_pool"}
-    (note,) = rehearse.needless(rehearse.compare(before, after, wrong), wrong)
+    (note,) = rehearse.unused_acceptances(rehearse.compare(before, after, wrong), wrong)
     assert "documents_pool" in note
 
 
-def test_a_pool_that_answers_less_than_its_table_holds_is_said():
+def test_a_pool_that_returns_fewer_objects_than_rows_is_reported():
     assert rehearse.unanswered({"vm_pool": 5, "acl": 2, "logdb": 9}, {"vm_pool": 5, "acl": 2}) == ()
     (note,) = rehearse.unanswered({"vm_pool": 5}, {"vm_pool": 4})
     assert "5" in note
@@ -124,21 +124,21 @@ DOUBTED = found(False, "acl differs")
 
 
 @pytest.mark.parametrize(
-    ("wish", "view", "way", "said"),
+    ("wish", "view", "way", "reason"),
     [
         ("auto", PROVEN, "stand-by", "2.9 s"),
         ("auto", DOUBTED, "plain", "acl differs: 80.0 s"),
         ("stand-by", PROVEN, "stand-by", "equal"),
         ("stand-by", DOUBTED, None, "acl differs"),
-        ("plain", PROVEN, "plain", "asked for: 80.0 s"),
-        ("plain", DOUBTED, "plain", "asked for"),
+        ("plain", PROVEN, "plain", "requested: 80.0 s"),
+        ("plain", DOUBTED, "plain", "requested"),
         ("auto", found(False, ahead_s=None, plain_s=None), "plain", "no copy was migrated ahead"),
     ],
 )
-def test_the_way_follows_from_what_is_asked_for_and_what_was_proved(wish, view, way, said):
+def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reason):
     chosen, why = rehearse.choose_way(CutoverOptions(way=wish), view)
     assert chosen == way
-    assert said in why
+    assert reason in why
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ def test_the_way_follows_from_what_is_asked_for_and_what_was_proved(wish, view, 
         ("auto", DOUBTED, 90.0, "plain"),
     ],
 )
-def test_a_way_that_takes_longer_than_is_allowed_is_none(wish, view, allowed_s, way):
+def test_a_method_over_the_downtime_limit_is_not_chosen(wish, view, allowed_s, way):
     chosen, why = rehearse.choose_way(CutoverOptions(way=wish, max_outage_s=allowed_s), view)
     assert chosen == way
-    assert ("are allowed" in why) == (way is None)
+    assert (f"the limit is {allowed_s:g} s" in why) == (way is None)

@@ -74,7 +74,7 @@ def test_the_newest_counts():
         view(of=replace(NEXT, schema=Schema("7.0.0", "7.2.0"))),
     ],
 )
-def test_one_of_another_image_says_nothing(other):
+def test_a_rehearsal_of_another_image_is_ignored(other):
     assert newest_rehearsal(stored(r1=other), NEXT) is None
     # And hides no earlier one that does.
     assert newest_rehearsal(stored(r1=view(), r2=other), NEXT) is not None
@@ -93,13 +93,13 @@ def test_one_from_before_copies_were_migrated_ahead_proves_nothing():
 
 
 @pytest.mark.parametrize("content", [b"", b"{}", b'{"title": 1}'])
-def test_what_cannot_be_read_is_said_and_named(content):
+def test_an_unreadable_report_is_named(content):
     store = stored(r1=view())
     store.write(key_of("r2-7.0.2"), content)
     with pytest.raises(UnreadableError) as caught:
         newest_rehearsal(store, NEXT)
     assert key_of("r2-7.0.2") in caught.value.message
-    # One of another version is nobody's business here.
+    # One of another version is ignored.
     assert newest_rehearsal(store, image("6.10.5")) is None
 
 

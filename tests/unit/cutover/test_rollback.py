@@ -1,4 +1,4 @@
-"""What an operator is told before a cut-over is taken back or made final."""
+"""What an operator sees before a cut-over is rolled back or finalized."""
 
 from dataclasses import replace
 
@@ -45,7 +45,7 @@ def test_the_leader_is_asked_what_was_written_since_the_cut():
     assert log.asked == [("z-b2", 1000)]
 
 
-def test_where_nobody_leads_the_node_that_took_over_is_asked():
+def test_without_a_leader_the_node_that_took_over_is_asked():
     world = cut_over()
     members = tuple(replace(m, raft=None) for m in world.members)
     log = Log()
@@ -68,11 +68,11 @@ def test_a_rollback_that_was_begun_was_decided_on_already():
 
 
 def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
-    told = lost_writes(cut_over(), Log(UnavailableError("no route")))
-    assert told == ("what was written since the cut is unknown: no route",)
+    lines = lost_writes(cut_over(), Log(UnavailableError("no route")))
+    assert lines == ("what was written since the cut is unknown: no route",)
 
 
-def test_machines_that_cannot_be_compared_are_said_to_be_unknown():
+def test_machines_that_cannot_be_compared_are_reported_as_unknown():
     log = Log(UnavailableError("no route"))
     unknown = "which virtual machines changed is unknown: "
     assert changed_machines(cut_over(), log) == (f"{unknown}no route",)
@@ -104,10 +104,10 @@ def test_a_rollback_that_was_begun_needs_a_majority_of_the_old_servers():
         choose_rollback(replace(without("z-a3"), last_cutover=PRIOR))
 
 
-def test_a_log_that_was_purged_is_said_to_tell_only_a_part():
-    told = lost_writes(cut_over(), Log(replace(SOME, purged=True)))[0]
-    assert "at least 12 log records" in told
-    assert "does not go back to the cut" in told
+def test_a_purged_log_is_reported_as_incomplete():
+    lines = lost_writes(cut_over(), Log(replace(SOME, purged=True)))[0]
+    assert "at least 12 log records" in lines
+    assert "does not go back to the cut" in lines
 
 
 def test_what_will_be_lost_is_counted_by_table():
@@ -118,11 +118,11 @@ def test_what_will_be_lost_is_counted_by_table():
     assert second == "changes lost, by table: vm_pool 2"
 
 
-def test_nothing_is_said_to_be_lost_where_nothing_was_written():
+def test_no_loss_is_reported_without_writes():
     assert lost_writes(cut_over(), Log(WritesSinceCut(0, None, None, {}))) == (NOTHING,)
 
 
-def test_machines_of_somebody_else_are_said_to_stay():
+def test_foreign_machines_are_reported_to_stay():
     elsewhere = zone(desired(3), slot=None).observe().zone
     stay = machines_that_stay(cut_over(last_cutover=replace(PRIOR, zone=elsewhere)))
     assert len(stay) == 3

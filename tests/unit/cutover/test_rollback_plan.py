@@ -1,4 +1,4 @@
-"""Taking a cut-over back, and making it final: when, what, and when not."""
+"""Rolling a cut-over back, and finalizing it: when, what, and when not."""
 
 from dataclasses import replace
 
@@ -40,10 +40,10 @@ def refused_final(lab: Lab) -> list[str]:
     return list(refusal.value.details)
 
 
-# Back
+# Rollback
 
 
-def test_the_old_generation_is_brought_back():
+def test_the_old_generation_is_restored():
     lab = served()
     plan = plan_rollback(lab.observe())
     (action,) = plan.steps
@@ -67,34 +67,34 @@ def test_nodes_that_vanished_need_no_stopping():
     assert plan_rollback(lab.observe()).steps[0].stop == ("z-b1", "z-b2")
 
 
-def test_without_a_cut_over_there_is_nothing_to_take_back():
-    with pytest.raises(RefusedError, match="no cut-over of the zone 'OpenNebula' to take back"):
+def test_without_a_cut_over_there_is_nothing_to_roll_back():
+    with pytest.raises(RefusedError, match="no cut-over of the zone 'OpenNebula' to roll back"):
         plan_rollback(zone(desired(3)).observe())
 
 
-def test_after_it_is_final_there_is_no_way_back():
+def test_after_it_is_final_there_is_no_rollback():
     lab = served()
     lab.do(plan_finalize(lab.observe(), 3).steps[0])
-    with pytest.raises(RefusedError, match="there is no way back"):
+    with pytest.raises(RefusedError, match="no rollback is possible"):
         plan_rollback(lab.observe())
 
 
-def test_an_old_machine_that_cannot_be_looked_into_is_named():
+def test_an_old_machine_that_cannot_be_inspected_is_named():
     lab = served()
     lab.named("z-a2").ssh = False
     (found,) = refused_back(lab)
     assert found.startswith(
-        "the old server z-a2 cannot be brought back as it was: no answer over ssh at 10.0.0.12."
+        "the old server z-a2 cannot be restored: no answer over ssh at 10.0.0.12."
     )
     lab.named("z-a2").ssh, lab.named("z-a3").state = True, NodeState.STOPPED
     assert "its machine is stopped" in refused_back(lab)[0]
 
 
-def test_an_old_machine_of_somebody_else_that_cannot_be_looked_into():
+def test_a_foreign_old_machine_that_cannot_be_inspected():
     lab = served(slot=None)
     assert plan_rollback(lab.observe()).steps[0].stop == ("z-a1", "z-a2", "z-a3")
     lab.named("one-3").ssh = False
-    assert refused_back(lab)[0].startswith("the old server one-3 cannot be brought back")
+    assert refused_back(lab)[0].startswith("the old server one-3 cannot be restored")
 
 
 @pytest.mark.parametrize("unmasked", [{"oned": True}, {"masked": False}])
@@ -104,7 +104,7 @@ def test_an_old_server_that_could_have_served_beside_the_new_one(unmasked):
         setattr(lab.named("z-a2"), name, value)
     (found,) = refused_back(lab)
     assert found.startswith("the old server z-a2 ")
-    assert "and z-b1 serves: both generations may have taken writes" in found
+    assert "and z-b1 serves: both generations may have accepted writes" in found
 
 
 def test_old_databases_have_to_be_what_they_were():
@@ -132,7 +132,7 @@ def test_a_new_server_that_may_lead_and_is_switched_off():
     assert refused_back(lab)[0].startswith("the new server z-b1 cannot be stopped")
 
 
-def test_what_was_begun_goes_on_though_old_servers_run_again():
+def test_an_interrupted_rollback_resumes_though_old_servers_run_again():
     lab = served()
     steps = lab.steps(plan_rollback(lab.observe()).steps[0])
     for step in steps[:6]:  # noted, three stopped, two started
@@ -146,7 +146,7 @@ def test_what_was_begun_goes_on_though_old_servers_run_again():
 # Final
 
 
-def test_finalize_gives_up_and_destroys():
+def test_finalize_discards_and_destroys():
     lab = served()
     plan = plan_finalize(lab.observe(), 3)
     assert [type(a) for a in plan.steps] == [Finalize, Destroy]
@@ -158,21 +158,21 @@ def test_finalize_gives_up_and_destroys():
     assert plan_finalize(lab.observe(), 3) == Plan()
 
 
-def test_machines_of_somebody_else_are_not_destroyed():
+def test_foreign_machines_are_not_destroyed():
     lab = served(slot=None)
     assert [a.id for a in plan_finalize(lab.observe(), 3).steps] == ["give-up:0,1,2"]
 
 
-def test_without_a_cut_over_there_is_nothing_to_make_final():
+def test_without_a_cut_over_there_is_nothing_to_finalize():
     assert plan_finalize(zone(desired(3)).observe(), 3) == Plan()
 
 
-def test_a_cut_over_under_way_is_not_final():
+def test_a_cut_over_in_progress_is_not_final():
     lab = _until(zone(next_release(3)), before="cut-over")
     for step in lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[:4]:
         step()
     assert lab.last_cutover.phase is CutoverPhase.CUTTING
-    with pytest.raises(RefusedError, match="a cut-over is under way"):
+    with pytest.raises(RefusedError, match="a cut-over is in progress"):
         plan_finalize(lab.observe(), 3)
 
 
@@ -194,7 +194,7 @@ def test_the_new_zone_has_to_be_healthy():
 
 
 @pytest.mark.parametrize("how", [{"oned": True}, {"masked": False}, {"ssh": False}])
-def test_old_nodes_are_seen_put_away_before_they_are_destroyed(how):
+def test_old_nodes_are_seen_stopped_and_masked_before_they_are_destroyed(how):
     lab = served()
     for name, value in how.items():
         setattr(lab.named("z-a3"), name, value)
@@ -221,7 +221,7 @@ def test_images_on_an_old_nodes_own_disk():
 
 
 def test_nodes_that_came_to_the_old_places_later_are_not_destroyed():
-    """The slots are used in turn; the record of an old cut-over says nothing of them."""
+    """The slots are used in turn; the record of an old cut-over does not apply to them."""
     lab = served()
     for action in plan_finalize(lab.observe(), 3).steps:
         lab.do(action)

@@ -72,8 +72,8 @@ def test_a_cut_over_of_three_with_the_held_stand_by():
     assert_cut_over(lab)
 
 
-def test_a_cut_over_of_three_the_plain_way():
-    """One copy is brought along; the others would be of the old schema, and are made afterwards."""
+def test_a_cut_over_of_three_by_offline_migration():
+    """One copy is migrated; the others would have the old schema, and are seeded afterwards."""
     lab = zone(next_release(3, way="plain"))
     expected = [
         "provision:z-b1,z-b2,z-b3",
@@ -105,14 +105,14 @@ def test_the_size_may_change_on_the_way():
     assert_cut_over(lab)
 
 
-def test_what_the_rehearsal_did_not_prove_is_cut_over_the_plain_way():
+def test_what_the_rehearsal_did_not_prove_is_migrated_offline():
     lab = zone(next_release(3, ahead_proven=False))
     plan = plan_of(lab)
     assert [a.way for a in plan.steps if isinstance(a, CutOver)] == ["plain"]
     assert not [step for step in ids(plan) if step.startswith(("prepare", "hold"))]
 
 
-def test_a_zone_of_somebody_else_is_cut_over_and_kept():
+def test_a_foreign_zone_is_cut_over_and_kept():
     lab = zone(next_release(3), slot=None, first_id=4)
     done = carry_out(lab)
     assert done[0] == "provision:z-a1,z-a2,z-a3"
@@ -164,7 +164,7 @@ def test_a_copy_that_was_not_finished_is_prepared_again():
     assert ids(plan_of(lab))[0] == "prepare:z-b1,z-b2,z-b3"
 
 
-def test_a_held_stand_by_outside_of_the_log_is_made_anew():
+def test_a_held_stand_by_outside_of_the_log_is_recreated():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.write(125_000)
@@ -178,21 +178,21 @@ def test_a_held_stand_by_outside_of_the_log_is_made_anew():
     assert_cut_over(lab)
 
 
-def test_a_stand_by_that_does_not_run_any_more_is_held_again():
+def test_a_stand_by_that_has_exited_is_held_again():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.named("z-b1").oned = False
     assert ids(plan_of(lab))[:2] == ["hold:z-b1", "cut-over:z-b1"]
 
 
-def test_a_held_node_that_vanished_is_made_anew_and_another_is_not_held_beside_it():
+def test_a_held_node_that_vanished_is_recreated_and_another_is_not_held_beside_it():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.named("z-b1").state = NodeState.VANISHED
     assert ids(plan_of(lab))[:4] == ["provision:z-b1", "seed:z-b1", "prepare:z-b1", "hold:z-b1"]
 
 
-def test_copies_migrated_ahead_are_of_no_use_for_the_plain_way():
+def test_copies_migrated_ahead_are_of_no_use_for_the_offline_migration():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.desired = next_release(3, way="plain")
@@ -218,7 +218,7 @@ def test_a_released_node_outside_of_a_cut_over_is_a_stray():
     assert "oned runs on z-b1, which is not in the zone" in refusal.value.details[0]
 
 
-def test_prepared_nodes_of_an_image_that_is_not_wanted_any_more_are_left_over():
+def test_prepared_nodes_of_an_image_that_is_unwanted_are_left_over():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.desired = desired(3, of=image("6.10.5"))
@@ -259,8 +259,8 @@ def test_only_a_whole_copy_joins_after_the_cut(left):
     assert_cut_over(lab)
 
 
-def test_a_node_that_was_let_lead_once_is_not_held_again():
-    """A cut-over was taken back by itself; the node was stopped, and its copy may be ahead."""
+def test_a_node_that_was_released_once_is_not_held_again():
+    """A cut-over was rolled back automatically; the node was stopped, and its copy may be ahead."""
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.named("z-b1").stage = PremigrationStage.RELEASED
@@ -278,7 +278,7 @@ def lab_plan_steps(cut, rest, like):
 
 
 def begun(lab: Lab, steps: int) -> Lab:
-    """The cut-over itself, broken off after so many of its steps."""
+    """The cut-over itself, interrupted after so many of its steps."""
     carry_out(lab, until="cut-over")
     for step in lab.steps(plan_of(lab).steps[0])[:steps]:
         step()
@@ -298,37 +298,37 @@ def test_a_cut_that_was_begun_is_the_one_thing_to_do(way, steps):
     assert_cut_over(lab)
 
 
-def test_a_begun_cut_goes_on_the_way_it_was_begun():
+def test_an_interrupted_cut_resumes_with_its_method():
     lab = begun(zone(next_release(3)), 3)
     lab.desired = next_release(3, way="plain")
     assert plan_of(lab).steps[0].way == "stand-by"
 
 
-def test_a_begun_cut_asks_for_no_rehearsal_and_no_health():
+def test_an_interrupted_cut_asks_for_no_rehearsal_and_no_health():
     lab = begun(zone(next_release(3)), 5)
     lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, rehearsal=None))
     lab.named("z-a3").ssh = False
     assert plan_of(lab).steps[0].id == "cut-over:z-b1"
 
 
-def test_a_begun_cut_to_another_image_is_refused():
+def test_an_interrupted_cut_to_another_image_is_refused():
     lab = begun(zone(next_release(3)), 3)
     lab.desired = desired(3, of=image("6.10.5"))
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
-    assert "a cut-over to another image is under way" in refusal.value.details[0]
+    assert "a cut-over to another image is in progress" in refusal.value.details[0]
     assert "`onebaton rollback`" in refusal.value.details[0]
 
 
-def test_a_begun_cut_whose_node_is_gone_is_refused():
+def test_an_interrupted_cut_whose_node_is_gone_is_refused():
     lab = begun(zone(next_release(3)), 3)
     del lab.machines[lab.named("z-b1").address]
     with pytest.raises(RefusedError, match="nothing more was done") as refusal:
         plan_of(lab)
-    assert "the node that a cut-over was begun to is gone: z-b1" in refusal.value.details[0]
+    assert "the target node of the interrupted cut-over is gone: z-b1" in refusal.value.details[0]
 
 
-def test_a_cut_that_is_being_taken_back_is_not_gone_on_with():
+def test_a_cut_that_is_being_rolled_back_is_not_resumed():
     lab = zone(next_release(3))
     carry_out(lab)
     back = plan_rollback(lab.observe()).steps[0]
@@ -336,10 +336,10 @@ def test_a_cut_that_is_being_taken_back_is_not_gone_on_with():
         step()
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
-    assert "the last cut-over is being taken back" in refusal.value.details[0]
+    assert "the last cut-over is being rolled back" in refusal.value.details[0]
 
 
-def test_after_it_was_taken_back_a_cut_over_begins_with_new_copies():
+def test_after_it_was_rolled_back_a_cut_over_begins_with_new_copies():
     lab = begun(zone(next_release(3)), 6)
     lab.do(plan_rollback(lab.observe()).steps[0])
     lab.write(5)
@@ -499,7 +499,7 @@ def test_from_any_point_of_a_cut_over_the_old_generation_comes_back(lab, actions
                 lab.survive()
     if lab.last_cutover is None:
         return
-    # Once broken off on the way back, and begun again.
+    # Interrupted once during the rollback, and resumed.
     for step in lab.steps(plan_rollback(lab.observe()).steps[0])[:again]:
         step()
         lab.survive()
@@ -516,7 +516,7 @@ def test_from_any_point_of_a_cut_over_the_old_generation_comes_back(lab, actions
 
 @relaxed
 @given(labs)
-def test_after_a_cut_over_is_final_the_old_generation_is_gone_and_a_roll_goes_on(lab):
+def test_after_a_cut_over_is_final_the_old_generation_is_gone_and_a_roll_works(lab):
     carry_out(lab)
     plan = plan_finalize(lab.observe(), lab.desired.size)
     while plan.steps:

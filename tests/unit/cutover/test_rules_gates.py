@@ -44,14 +44,14 @@ def test_a_rehearsal_of_another_change():
 
 def test_a_rehearsal_that_found_nothing_to_migrate():
     assert only_reason(lab_of(verdict="roll")).startswith(
-        "the image's own onedb says that there is nothing to migrate: rehearsals/1.json: roll;"
+        "the image's own onedb reports nothing to migrate: rehearsals/1.json: roll;"
     )
 
 
 def test_a_rehearsal_that_is_too_old():
     assert passes(lab_of(age_s=7 * 86400.0))
     assert only_reason(lab_of(age_s=8.4 * 86400)).startswith(
-        "the rehearsal is too old: rehearsals/1.json: 8 days ago, allowed are 7 days."
+        "the rehearsal is too old: rehearsals/1.json: 8 days ago, the limit is 7 days."
     )
 
 
@@ -83,10 +83,10 @@ def test_the_forecast_of_the_way_that_is_taken_counts():
         lab_of(max_outage_s=2.0)
     )
     found = only_reason(lab_of(way="plain", max_outage_s=3.0))
-    assert "14.9 s the plain way" in found
+    assert "14.9 s" in found
     assert found.endswith("The held stand-by takes 2.6 s: `--cut stand-by`.")
     found = only_reason(lab_of(ahead_proven=False, max_outage_s=3.0))
-    assert found.endswith("Raise rollout.max_outage_s if that time can be borne.")
+    assert found.endswith("Raise rollout.max_outage_s if that downtime is acceptable.")
 
 
 def test_a_database_that_is_newer_than_the_image_of_the_same_version():
@@ -129,7 +129,7 @@ def test_the_ordinary_gates_of_health_count():
     ]
 
 
-def test_a_server_put_away_by_somebody_is_not_taken_for_a_step_of_ours():
+def test_a_server_masked_by_an_operator_is_not_taken_for_a_step_of_ours():
     lab = zone(next_release(2, "one-by-one"), 3)
     lab.named("z-a2").is_stopped_and_masked()
     assert "server 1 (z-a2) is unhealthy" in only_reason(lab)
@@ -148,7 +148,7 @@ def test_members_of_several_schemas():
     found = reasons(lab)
     assert found[0].startswith("the database schema of z-a2 is unknown")
     assert found[1].startswith(
-        "the database of z-a3 has another schema than the leader's: 6.8.0, and the zone's is 6.10.0"
+        "the database schema of z-a3 differs from the leader's: 6.8.0, and the zone's is 6.10.0"
     )
 
 
@@ -160,7 +160,7 @@ def test_servers_of_the_wanted_image_on_the_old_schema():
     )
 
 
-def test_the_log_goes_on_while_copies_are_migrated():
+def test_the_log_grows_while_copies_are_migrated():
     """125,000 records may pass: enough for a seed, and not for an hour of migration."""
     lab = lab_of(forecast_s=3600.0, max_outage_s=7200.0)
     lab.records_per_second = 100.0
@@ -192,7 +192,7 @@ def test_the_same_schema_asks_for_no_rehearsal():
     assert passes(lab)
 
 
-def test_durations_are_told_in_the_largest_unit_that_fits():
+def test_durations_are_shown_in_the_largest_unit_that_fits():
     assert [duration(s) for s in (5, 90, 150, 3 * 3600, 36 * 3600, 86400 * 7)] == [
         "5 seconds",
         "90 seconds",

@@ -55,11 +55,11 @@ def test_a_node_that_holds_what_it_should():
     ],
     ids=str,
 )
-def test_a_single_thing_amiss_and_it_is_held_anew(change):
+def test_one_missing_safeguard_and_it_is_held_again(change):
     assert not standby.is_held({**SEEN, **change}, "token")
 
 
-def test_hooks_are_disarmed_wherever_they_may_be_looked_for():
+def test_hooks_are_disarmed_wherever_they_may_be_found():
     assert standby.hooks_in(CONF, NODE, 4, 1000) == (
         "/var/lib/one/remotes/hooks/raft/vip.sh",
         "/var/lib/one/remotes/raft/vip.sh",
@@ -76,13 +76,13 @@ def test_a_hook_named_twice_is_disarmed_twice():
 
 @pytest.mark.parametrize(("server_id", "timeout_ms"), [(3, 1000), (4, 5000)])
 def test_only_the_configuration_that_is_meant_is_held(server_id, timeout_ms):
-    with pytest.raises(StepFailedError, match=r"oned\.conf of n4 is not the one") as caught:
+    with pytest.raises(StepFailedError, match=r"oned\.conf of n4 does not have") as caught:
         standby.hooks_in(CONF, NODE, server_id, timeout_ms)
     assert any("instead of" in line for line in caught.value.details)
 
 
 def test_without_a_configuration_nothing_is_held():
-    with pytest.raises(StepFailedError, match="is not the one"):
+    with pytest.raises(StepFailedError, match="stand-by's settings"):
         standby.hooks_in("", NODE, 4, 1000)
 
 

@@ -53,7 +53,7 @@ def test_a_run_of_onedb_is_read_with_its_cost():
     assert run.lines == ("first", "  second")
 
 
-def test_a_run_that_was_over_before_anybody_looked_has_no_peak():
+def test_a_run_that_was_over_before_the_first_poll_has_no_peak():
     assert read_onedb("0\n3\n\n").peak_rss_bytes == 0
 
 

@@ -1,4 +1,4 @@
-"""What an operator changed in configuration files is made in the files of a new image as well."""
+"""What an operator changed in configuration files is applied to a new image's files."""
 
 import hashlib
 
@@ -39,7 +39,7 @@ def test_what_onebaton_sets_is_no_change():
         CONF.replace('BACKEND = "sqlite"', 'BACKEND = "mysql"') + "FEDERATION = [ SERVER_ID = 1 ]\n"
     )
     found = carried(present)
-    assert (found.text, found.changed, found.misfits) == (CONF, (), ())
+    assert (found.text, found.changed, found.conflicts) == (CONF, (), ())
 
 
 def test_statements_are_changed_added_and_removed_in_a_later_file():
@@ -50,7 +50,7 @@ def test_statements_are_changed_added_and_removed_in_a_later_file():
         .replace('MAC_PREFIX = "02:00"', 'MAC_PREFIX = "02:07"')
     )
     found = carried(present, new)
-    assert found.misfits == ()
+    assert found.conflicts == ()
     assert set(found.changed) == {"VM_MAD", "VM_RESTRICTED_ATTR", "MAC_PREFIX"}
     assert "-t 30 -r 0 kvm" in found.text
     assert "-t 15 -r 1 lxc" in found.text
@@ -68,9 +68,9 @@ def test_of_one_statement_each_may_change_another_attribute():
     assert 'AUTH_MAD = [ EXECUTABLE = "other", AUTHN = "ssh,ldap" ]' in found.text
 
 
-def test_two_changes_of_one_value_do_not_fit():
+def test_two_changes_of_one_value_conflict():
     found = carried(CONF.replace("ssh,x509", "ssh,ldap"), CONF.replace("ssh,x509", "ssh,saml"))
-    assert (found.changed, found.misfits) == ((), ("AUTH_MAD",))
+    assert (found.changed, found.conflicts) == ((), ("AUTH_MAD",))
     assert "ssh,saml" in found.text
 
 
@@ -138,7 +138,7 @@ def test_an_original_that_is_not_found_is_the_images_file_if_the_digests_are_equ
     assert "was not found" in change.conflict
 
 
-def test_a_file_that_only_migrators_read_comes_along_unsaid():
+def test_a_file_that_only_migrators_read_is_carried_over_silently():
     found = judged(present="x\n", name="etc/one/sunstone-views.yaml")
     assert found.changes == ()
     assert [*found.files] == ["etc/one/sunstone-views.yaml"]
@@ -165,7 +165,7 @@ def test_changes_that_cannot_be_read_block_until_they_may_be_lost():
     assert not change.blocks(("/etc/one",))
 
 
-def test_network_file_systems_come_along():
+def test_network_file_systems_are_carried_over():
     archive = {
         "digests": File(b""),
         "mounts": File(b"nas:/one /var/lib/one/datastores nfs defaults\n"),

@@ -1,4 +1,4 @@
-"""What a node prints of itself, and what is made of it."""
+"""What a node prints of itself, and how it is parsed."""
 
 import base64
 
@@ -67,7 +67,7 @@ def test_a_serving_node():
     assert facts.cluster == "cloud"
 
 
-def test_a_node_whose_log_passed_over_a_record():
+def test_a_node_whose_log_skipped_a_record():
     assert _parse(position="17 8 3 9").database == LogPosition(17, 8, 3, passed_over=9)
 
 
@@ -75,9 +75,7 @@ def test_a_node_whose_log_passed_over_a_record():
     ("load_state", "ended", "is_active"),
     [("masked", "yes", False), ("masked", None, True), ("loaded", "yes", True)],
 )
-def test_a_unit_that_is_stopping_is_active_unless_oned_has_ended_for_good(
-    load_state, ended, is_active
-):
+def test_a_unit_that_is_stopping_is_active_unless_oned_has_exited(load_state, ended, is_active):
     facts = _parse(ActiveState="deactivating", LoadState=load_state, ended=ended)
     assert facts.oned_active is is_active
 
@@ -176,5 +174,5 @@ def test_the_warm_database_is_asked_by_its_own_name():
     ],
 )
 def test_what_cannot_be_understood_is_not_guessed(changes):
-    with pytest.raises(StepFailedError, match="what n1 says of itself"):
+    with pytest.raises(StepFailedError, match="output of n1 cannot be parsed"):
         _parse(**changes)

@@ -63,7 +63,7 @@ def reader() -> Reader:
 
 
 class Machine:
-    """A folder that stands for a machine's root."""
+    """A directory that stands for a machine's root."""
 
     def __init__(self, root: Path) -> None:
         self._root = root

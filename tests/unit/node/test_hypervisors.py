@@ -14,7 +14,7 @@ def test_older_newer_and_unknown_drivers_are_outdated():
     assert find_outdated("7.0.2\n") == ()
 
 
-def test_virtual_machines_that_are_elsewhere_are_told():
+def test_virtual_machines_that_are_elsewhere_are_reported():
     printed = [
         *("asked\tkvm1", "asked\tkvm2", "silent\tkvm3"),
         *("known\t1\tone-1\tkvm1\t3", "runs\tone-1\tkvm1"),
@@ -28,10 +28,10 @@ def test_virtual_machines_that_are_elsewhere_are_told():
         *("runs\tone-9\tkvm2", "runs\tsomebody-elses\tkvm2"),
     ]
     assert list(compare_places("\n".join(printed))) == [
-        "kvm3 does not answer: nobody knows which virtual machines run there",
-        "lxc1 was not asked: only KVM hypervisors that are not offline are",
-        "virtual machine 2 runs on kvm2; OpenNebula says on kvm1",
-        "virtual machine 3 runs on kvm2; OpenNebula says nowhere",
-        "virtual machine 4 does not run on kvm2, where OpenNebula says it does",
+        "kvm3 does not answer: its virtual machines are unknown",
+        "lxc1 was not queried: only KVM hypervisors that are not offline are",
+        "virtual machine 2 runs on kvm2; OpenNebula expects it on kvm1",
+        "virtual machine 3 runs on kvm2; OpenNebula expects it nowhere",
+        "virtual machine 4 does not run on kvm2, where OpenNebula expects it",
         "one-9 runs on kvm2, a virtual machine that OpenNebula does not know",
     ]

@@ -1,4 +1,4 @@
-"""Seeds in parts: what the machines are told."""
+"""Seeds in parts: what is sent to the machines."""
 
 import shlex
 import time
@@ -22,14 +22,14 @@ LOOKED = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": ()})
 
 @pytest.fixture
 def keys(monkeypatch, tmp_path):
-    """Keys that open nothing: a link is signed without a word to anybody."""
+    """Dummy credentials: signing a link needs no network."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "AKIAONLYFORTESTS0000")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "s3cret-only-for-tests")
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "none"))
     monkeypatch.delenv("AWS_SESSION_TOKEN", raising=False)
 
 
-def test_curl_is_told_of_a_request_in_its_own_words():
+def test_a_request_is_written_in_curls_config_format():
     request = SignedRequest(Secret("https://s3.example.org/a?b=%22"), ('x-amz-a: "b\\c"',))
     assert request.for_curl().decode().split("\n") == [
         'url = "https://s3.example.org/a?b=%22"',
@@ -122,10 +122,10 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
     ("status", "said", "expected"),
     [
         (seed.DAMAGED, "zstd: /*stdin*\\: unexpected end", "SHA-256 differs"),
-        (seed.CUT_SHORT, "", "before its end mark"),
+        (seed.TRUNCATED, "", "truncated"),
         (seed.BUSY, "", "an earlier seed"),
         (
-            seed.NOT_PASSED,
+            seed.TRANSFER_FAILED,
             "curl: (22) The requested URL returned error: 403\nerror reading input file\nzstd: x\n",
             "failed: curl: (22) The requested URL returned error: 403",
         ),
@@ -133,7 +133,7 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
         (7, "", "status 7"),
     ],
 )
-def test_why_a_script_ended_is_told_in_words(status, said, expected):
+def test_a_scripts_exit_status_is_explained(status, said, expected):
     found = seed.reason(ProgramError(Completed(("ssh",), status, "", said)))
     assert expected in found
     assert "secret" not in found
@@ -159,7 +159,7 @@ exit 4"""
 
 
 @pytest.mark.parametrize(("status", "ends"), [(0, [3, 3, 7]), (1, [4, 4, 7])])
-def test_targets_take_all_parts_and_are_told_whether_they_are_all(keys, status, ends):
+def test_targets_take_all_parts_and_learn_whether_the_dump_is_complete(keys, status, ends):
     """One that ends early leaves the others alone."""
     passage = S3Passage(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
     way = SeedInParts(None, ListReporter(), passage)  # no machine is asked
@@ -169,7 +169,7 @@ def test_targets_take_all_parts_and_are_told_whether_they_are_all(keys, status, 
             for script in (GIVER.format(status=status), TAKER, TAKER, "exit 7")
         )
         takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
-        total, more = way._pass(giver, takers, "n9", time.monotonic() + 60, "seeding")
+        total, more = way._transfer(giver, takers, "n9", time.monotonic() + 60, "seeding")
         assert total == 3 * 1024
         assert more == ([f"n9: status {status}"] if status else [])
         for taker, end in zip(takers, ends, strict=True):
@@ -191,7 +191,10 @@ def test_the_source_waits_for_no_target(keys, tmp_path):
             for script in (giver, late, TAKER)
         )
         takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
-        assert way._pass(source, takers, "n9", time.monotonic() + 20, "seeding") == (3 * 1024, [])
+        assert way._transfer(source, takers, "n9", time.monotonic() + 20, "seeding") == (
+            3 * 1024,
+            [],
+        )
         assert [taker.pipe.process.wait(10) for taker in takers] == [3, 3]
         assert [taker.loaded for taker in takers] == [3 * 1024, 3 * 1024]
         assert [taker.problem for taker in takers] == [None, None]

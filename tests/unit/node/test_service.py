@@ -18,14 +18,14 @@ Sun Nov 22 14:56:36 2026 [Z0][ONE][I]: All modules finalized, exiting.
 """
 
 
-def test_errors_are_told_first_and_secrets_never():
+def test_errors_are_shown_first_and_secrets_never():
     told = explain_end(LOG)
     assert len(told) == 2
     assert "Giving up" in told[1]
     assert "hunter2" not in "".join(told)
 
 
-def test_without_errors_the_last_lines_are_told_without_secrets():
+def test_without_errors_the_last_lines_are_shown_without_secrets():
     told = explain_end("\n".join(line for line in LOG.splitlines() if "[E]" not in line))
     assert told[-1].endswith("exiting.")
     assert "DB_NAME=opennebula" in told[1]
@@ -33,7 +33,7 @@ def test_without_errors_the_last_lines_are_told_without_secrets():
     assert "hunter2" not in "".join(told)
 
 
-def test_a_password_with_the_signs_of_the_dump_is_not_told_either():
+def test_a_password_with_the_signs_of_the_dump_is_hidden_too():
     told = explain_end("DB=BACKEND=mysql,PASSWD=hun,ter]2,SERVER=localhost")
     assert told == ["DB=BACKEND=mysql,PASSWD=***,SERVER=localhost"]
 
