@@ -2,8 +2,8 @@
 # Move the seeded tables into the warm database, once for each seed; idempotent. Without a stage
 # file the configured database holds (the rest of) the seed; with one it holds the migrated copy.
 #
-# Exits with 83 if there is no complete seed, with 84 if the node was released and may hold writes of
-# its own, and with 97 if oned runs.
+# Exits with 83 if there is no complete seed, with 84 if the node was released and may hold its own
+# writes, and with 97 if oned runs.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source ../node/unit.sh
 source databases.sh

@@ -6,7 +6,7 @@
 # Further files: "mounts" has a line of fstab(5) for each network file system below /var/lib/one;
 # "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine.
 #
-# A machine that onebaton created has the originals in an archive. On others, the packages have them.
+# A machine that onebaton created has the originals in an archive. Elsewhere, packages have them.
 : "${vips:?}"
 source packages.sh
 source read_conf.sh

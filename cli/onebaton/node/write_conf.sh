@@ -2,7 +2,7 @@
 # Read oned.conf, monitord.conf, the database password, the zone's servers for the next start of
 # oned, and the cluster's name, each as a line of base64, and replace each file atomically.
 #
-# Exits with 94 if this machine could not run Raft's hook, by which the leader takes the virtual IPs.
+# Exits with 94 if this machine cannot run Raft's hook, by which the leader takes the virtual IPs.
 : "${hook:?}" "${interfaces:?}"
 umask 077
 if [ ! -e "$hook" ]; then echo "there is no $hook" >&2; exit 94; fi
