@@ -1,4 +1,4 @@
-"""Runs calls at the same time, and calls that have to end in time. All thread pools are here."""
+"""Concurrent calls, and calls with a timeout. All thread pools are here."""
 
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -19,10 +19,10 @@ Running = Future
 def call_each(
     calls: Mapping[K, Callable[[], T]], *, timeout_s: float | None = None
 ) -> dict[K, T | OnebatonError]:
-    """Make all calls at once; the result or the error of each, by its key.
+    """Run all calls concurrently; return each result or error by its key.
 
-    :param timeout_s: calls that take longer are left out of the result, and go on until their own
-        deadlines. Without it, all calls are waited for, even after ^C.
+    :param timeout_s: slower calls are omitted from the result, and run until their own deadlines.
+        Without a timeout, all calls are awaited, even after ^C.
     """
 
     def answer(call: Callable[[], T]) -> T | OnebatonError:
@@ -43,10 +43,7 @@ def call_each(
 def on_each(
     hosts: Sequence[SshTarget], work: Callable[[SshTarget], T]
 ) -> dict[SshTarget, T | OnebatonError]:
-    """Work on all machines at once, and wait for all; the result or the error of each.
-
-    There is no deadline here: the work needs its own.
-    """
+    """As :func:`call_each`, for each machine and without a timeout: ``work`` needs its own."""
     return call_each({host: partial(work, host) for host in hosts})
 
 
@@ -68,23 +65,19 @@ def map_limited(work: Callable[[K], T], items: Sequence[K], *, at_once: int) -> 
 
 @contextmanager
 def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
-    """Make a call while the block runs. The block's end waits for it, even if the block fails."""
+    """Run a call in the background. The block's end waits for it, even if the block fails."""
     with ThreadPoolExecutor(max_workers=1) as pool:
         yield pool.submit(call)
 
 
 def has_ended(call: Running[T], *, timeout_s: float) -> bool:
-    """Wait for a call at most so long; whether it has returned or raised."""
     return bool(wait([call], timeout_s).done)
 
 
 def within(timeout_s: float, call: Callable[[], T], *, name: str) -> T:
-    """What the call returns or raises.
+    """Run a call with a timeout.
 
-    A call that does not end in time goes on in its thread, called ``name``. That thread does not
-    keep the tool alive.
-
-    :raises TimeoutError: if it has not ended in time.
+    :raises TimeoutError: the call then continues in a daemon thread called ``name``.
     """
     future: Future[T] = Future()
 

@@ -1,8 +1,8 @@
-"""What the tool needs from the outside: one protocol for each thing it talks to.
+"""One protocol for each external system.
 
-Adapters implement these, and so does the simulated world of the tests; one contract suite holds
-both to the same behaviour. Every call has a deadline of its own. An outside system that does not
-answer raises :class:`~onebaton.errors.UnavailableError`, never a vendor's exception.
+The adapters and the simulation implement them; one contract suite tests both. Every call has its
+own deadline. A system that does not answer raises :class:`~onebaton.errors.UnavailableError`, never
+a vendor's exception.
 """
 
 from __future__ import annotations
@@ -38,12 +38,8 @@ from onebaton.model import (
 #: A database's position in Raft's log, and ``CHECKSUM TABLE`` of each of its tables there.
 Checksums = tuple[LogPosition, dict[str, int | None]]
 
-# Every run
-
 
 class Clock(Protocol):
-    """The time. The tests replace it by a simulated one."""
-
     def now(self) -> float:
         """Seconds since the epoch, UTC."""
 
@@ -54,21 +50,21 @@ class Clock(Protocol):
 
 
 class Reporter(Protocol):
-    """Tells the operator how a run goes, a line at a time."""
+    """Shows a run's progress to the operator, line by line."""
 
     def note(self, text: str) -> None: ...
 
     def progress(self, text: str) -> None:
-        """Say what the run waits for now; the next call replaces this line."""
+        """Show what the run is waiting for; the next call replaces this line."""
 
     def warn(self, text: str) -> None: ...
 
     def expect(self, seconds: float | None) -> None:
-        """Say how long all that is left should take; ``None`` if that is not known."""
+        """Show the estimated remaining time; ``None`` if unknown."""
 
 
 class Store(Protocol):
-    """Keys and bytes, in a folder or an object store. Every write is atomic."""
+    """Keys and bytes, in a directory or an object store. Every write is atomic."""
 
     def read(self, key: str) -> bytes | None: ...
 
@@ -76,13 +72,13 @@ class Store(Protocol):
         """Replace the content; durable when this returns."""
 
     def create(self, key: str, content: bytes) -> bool:
-        """Write only if there is nothing under this key; says whether it was written."""
+        """Write only if there is nothing under this key; return whether it was written."""
 
     def replace(self, key: str, expected: bytes, content: bytes) -> bool:
-        """Write only if the content still is ``expected``; says whether it was written."""
+        """Write only if the content still is ``expected``; return whether it was written."""
 
     def delete(self, key: str) -> None:
-        """Remove it; no error if there is none."""
+        """Remove the key, if it exists."""
 
     def keys(self, prefix: str) -> Iterator[str]:
         """All keys that start with ``prefix``, sorted."""
@@ -99,7 +95,7 @@ class Platform(Protocol):
         """Its name in the configuration, e.g. ``podman``."""
 
     def check(self) -> None:
-        """Raise ``UnavailableError`` if a program, module or right is missing."""
+        """Raise ``UnavailableError`` if a tool, module or permission is missing."""
 
     def nodes(self) -> tuple[Node, ...]:
         """All nodes of this cluster, ordered by name: as they are now, not as recorded."""
@@ -108,10 +104,7 @@ class Platform(Protocol):
         """What :meth:`apply` would do, a line for each change; empty if nothing."""
 
     def preview(self, desired: Sequence[NodeSpec]) -> Preview:
-        """The same, with the change to each resource in Terraform's state. Changes nothing.
-
-        :raises RefusedError: if it could not be applied.
-        """
+        """As :meth:`pending`, by Terraform resource; RefusedError if it could not be applied."""
 
     def recorded(self) -> StateIdentity | None:
         """The version of Terraform's state; ``None`` before the first node."""
@@ -119,32 +112,28 @@ class Platform(Protocol):
     def apply(self, desired: Sequence[NodeSpec]) -> None:
         """Make the cluster's nodes exactly ``desired``.
 
-        Missing nodes are created, and surplus ones destroyed. Nodes that vanished or have another
-        specification are replaced: the old machine goes first, because the new one gets its
-        address.
+        Missing nodes are created, surplus ones destroyed, and vanished or changed ones replaced.
+        The old machine is destroyed first, because the new one takes its address.
         """
 
     def host_key(self, machine: str) -> str:
         """A machine's public ssh host key as in ``known_hosts``, read without the network.
 
         :param machine: its ``Node.instance``.
-        :returns: empty if this platform has no such way: then the key that it shows first counts.
+        :returns: empty if the platform cannot read it; the key is then trusted on first use.
         :raises UnavailableError: if the key is not known, or not yet: the machine may still boot.
         """
 
     def image_present(self, image: Image) -> bool: ...
 
     def remove_image(self, image: Image) -> None:
-        """Remove an image and all that belongs to it; no error if it is not there.
-
-        :raises RefusedError: if something still uses it.
-        """
+        """Remove an image and its resources, if it exists; RefusedError if it is still in use."""
 
     def label_image(self, image: Image) -> None:
         """Label an image with the schema that its ``oned`` requires, if the platform can."""
 
     def boot_trial(self, image: Image) -> AbstractContextManager[TrialNode]:
-        """Boot an image once, alone, to look at it; the machine is removed after the block.
+        """Boot an isolated machine from an image; it is removed after the block.
 
         :raises RefusedError: if the image is not there.
         :raises DeadlineError: if its systemd does not come up in time.
@@ -152,7 +141,7 @@ class Platform(Protocol):
 
 
 class TrialNode(Protocol):
-    """A node booted to look at its image."""
+    """A node booted to inspect its image."""
 
     def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:
         """Run a shell script on it; its exit status, and standard output with standard error."""
@@ -169,10 +158,7 @@ class ZoneApi(Protocol):
     """
 
     def version(self, endpoint: str) -> str:
-        """``one.system.version`` of the leader: a follower forwards the call.
-
-        :raises ZoneRefusal: also if the follower does not know its leader.
-        """
+        """The leader's ``one.system.version``; a follower forwards it, or refuses without one."""
 
     def raft_status(self, endpoint: str) -> RaftStatus:
         """``one.zone.raftstatus`` of this server, leader or not."""
@@ -184,9 +170,8 @@ class ZoneApi(Protocol):
         """Settings of the leader, from ``one.system.config``."""
 
     def add_server(self, endpoint: str, name: str, server_endpoint: str) -> int:
-        """Add a server through the leader. Called again, it finds the server that it added.
+        """Add a server through the leader, and return its id. Idempotent.
 
-        :returns: the server's id.
         :raises RefusedError: if this server does not lead, or another one has the name or the
             endpoint, which ``oned`` would accept.
         """
@@ -207,7 +192,7 @@ class ZoneApi(Protocol):
         """Replace the document's content: one harmless log record."""
 
     def delete_document(self, endpoint: str, document_id: int) -> None:
-        """Remove the document; no error if there is none."""
+        """Remove the document, if it exists."""
 
     def documents(self, endpoint: str, prefix: str) -> dict[int, str]:
         """Ids and names of probes' documents whose name starts with ``prefix``."""
@@ -219,48 +204,39 @@ class ZoneApi(Protocol):
 class FrontEnds(Protocol):
     """Front-end machines over ssh: database, unit, configuration, addresses.
 
-    Works on any node with OpenNebula's own layout, baked by us or not. Every change may be
-    repeated after a crash.
+    Works on any node with OpenNebula's own layout, baked by us or not. Every change can be retried
+    after a crash.
     """
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
         """All that a plan needs to know of a node, in one read-only round trip."""
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
-        """Facts of several nodes at once, by name; for a node without facts, a text says why."""
+        """Facts of several nodes, read concurrently, by name."""
 
     def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
-        """Wait until ssh answers, the boot is over and MariaDB runs.
-
-        :raises RefusedError: if the machine has another host key than it should.
-        """
+        """Wait for ssh, the end of the boot and MariaDB; RefusedError for a wrong host key."""
 
     def secret_digest(self, host: SshTarget) -> str | None:
-        """The digest of the node's secrets that its facts have too, at a fraction of their cost."""
+        """``FrontEndFacts.secret_digest``, at a fraction of the cost of all facts."""
 
     def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
         """Give the targets the source's ``/var/lib/one/.one`` and ``/var/lib/one/.ssh``."""
 
     def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
-        """What an operator changed in the machine's configuration files.
-
-        :param image: archive of an image's files, to see which of the changes fit them.
-        """
+        """An operator's configuration changes, checked against an archive of an image's files."""
 
     def inherit_configuration(
         self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
     ) -> None:
-        """Make what an operator changed in the source's configuration files on the targets too.
+        """Apply the operator's changes in the source's configuration files to the targets.
 
-        :param accepted: files, or folders, whose changes may be lost.
+        :param accepted: files, or directories, whose changes may be lost.
         :raises RefusedError: if a change of another file does not fit the targets' image.
         """
 
     def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
-        """Give the targets the carried files of the sources, and all that is declared.
-
-        :param sources: if several have a file, the first one counts.
-        """
+        """Install the declared items, and each carried file from the first source that has it."""
 
     def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         """Dump the source's database once, without locks, into every target at the same time."""
@@ -275,15 +251,15 @@ class FrontEnds(Protocol):
         up_to: int | None = None,
         keep_list: bool = False,
     ) -> int:
-        """Replay on the target the records that only the source has applied; says how many.
+        """Replay on the target the records that only the source has applied; return their count.
 
         No ``oned`` may run on the target, except a waiting server that is not admitted yet: that
         reads its log again when it hears its first leader.
 
-        :param up_to: index of the last record to ship; by default, all that are applied.
+        :param up_to: last record to ship; by default, the last applied one.
         :param keep_list: leave the target's server list as it is.
-        :raises RefusedError: if another ``oned`` runs on the target, or the source no longer holds
-            the records in between.
+        :raises RefusedError: if another ``oned`` runs on the target, or the source has purged the
+            records.
         """
 
     def stored_zone(self, host: SshTarget) -> Zone:
@@ -295,7 +271,7 @@ class FrontEnds(Protocol):
     def checksums_at_equal_index(
         self, one: SshTarget, other: SshTarget
     ) -> tuple[Checksums, Checksums]:
-        """The same of two nodes while they are written to; try again if the positions differ."""
+        """Checksums of two nodes under write load; retry if the positions differ."""
 
     def configure(
         self,
@@ -331,7 +307,7 @@ class FrontEnds(Protocol):
     def start(self, host: SshTarget, *, timeout_s: float) -> None:
         """Unmask, enable and start ``opennebula.service``, and wait until its API listens.
 
-        :raises StepFailedError: if ``oned`` ends instead, with what it said.
+        :raises StepFailedError: if ``oned`` exits instead, with its output.
         """
 
     def start_waiting(
@@ -339,15 +315,12 @@ class FrontEnds(Protocol):
     ) -> None:
         """Begin to start a *waiting server*, which cannot disturb the zone however long it takes.
 
-        It asks for no vote, gives none, and hears no leader until :meth:`admit`. It becomes an
-        ordinary follower by itself at the first call of a leader. An ``oned`` that already runs
-        there is ended first.
+        The server neither requests nor grants votes, and hears no leader until :meth:`admit`. A
+        leader's first call makes it an ordinary follower. A running ``oned`` is stopped first.
 
-        :param term: in which it waits; at least 1, and at most the leader's. A member keeps its own
-            term if that is higher.
-        :param future: for a server that the zone does not list yet, the zone's servers after all
-            joins. ``oned`` keeps this list in memory. Its database gets another one, with which it
-            can ask no server for a vote.
+        :param term: from 1 to the leader's term. A member keeps its own term if that is higher.
+        :param future: for an unlisted server, the zone's servers after all joins. ``oned`` keeps
+            this list in memory; its database gets another list, without voting peers.
         """
 
     def wait_admissible(
@@ -356,14 +329,14 @@ class FrontEnds(Protocol):
         """Wait until a waiting server has started. If it does not, it is stopped and masked.
 
         :param meanwhile: called every few seconds while it starts.
-        :raises StepFailedError: if ``oned`` ends instead, with what it said.
-        :raises DeadlineError: if it takes too long.
+        :raises StepFailedError: if ``oned`` exits instead, with its output.
+        :raises DeadlineError: on timeout.
         """
 
     def admit(self, host: SshTarget, *, term: int) -> None:
         """Let other servers, and this tool, call a waiting server.
 
-        :param term: the leader's; its future servers count as foreseen in this term.
+        :param term: the leader's; its future servers count as predicted in this term.
         :raises StepFailedError: if it is not ready, or follows a leader already.
         """
 
@@ -374,33 +347,32 @@ class FrontEnds(Protocol):
         """
 
     def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
-        """Note on a node which future servers its ``oned`` has known since its start.
+        """Record on a node which future servers its ``oned`` has known since its start.
 
         As long as its own server is not among them, it counts as knowing none.
 
-        :param servers: foreseen in the present term: an ``oned`` that stands for election forgets
+        :param servers: predicted in the current term: an ``oned`` that stands for election forgets
             the servers that the zone does not list yet.
         """
 
     def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         """Stop ``oned``, and remove its virtual IP and lock file.
 
-        :param mask: stop it for good: the unit is masked, and ``oned`` killed after it answered the
-            requests in progress, which takes a second. Otherwise it is asked to end, which takes
-            several.
-        :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.
+        :param mask: mask the unit, and kill ``oned`` once it has answered the requests in progress,
+            which takes a second. A graceful stop takes several.
+        :raises StepFailedError: if ``oned`` or the virtual IP remains.
         """
 
     def note_parked(self, host: SshTarget, at: float | None) -> None:
-        """Note on the node when its server was parked; ``None`` if it is in service again."""
+        """Record on the node when its server was parked; ``None`` if it is in service again."""
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
-        """Make a leader stop leading, at once and for good (``node/cut_off.sh``).
+        """Stop a leader immediately and permanently (``node/cut_off.sh``).
 
         New requests wait, and reach the next leader.
 
         :param drain_s: time for requests in progress to be answered and to reach the followers.
-        :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.
+        :raises StepFailedError: if ``oned`` or the virtual IP remains.
         """
 
     def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
@@ -411,7 +383,7 @@ class FrontEnds(Protocol):
         of the servers may be stopped already. systemd is not waited for: for some seconds, facts
         may still show a unit as active.
 
-        :raises StepFailedError: if ``oned`` or the virtual IP is still there on one of them.
+        :raises StepFailedError: if ``oned`` or the virtual IP remains on one of them.
         :raises UnavailableError: if one of them cannot be reached; the others are stopped anyway.
         """
 
@@ -420,7 +392,7 @@ class Hypervisors(Protocol):
     """The zone's hypervisors, reached from its leader."""
 
     def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:
-        """Those with drivers of another release than the leader's, by id.
+        """Hypervisors whose drivers are not of the leader's release, by id.
 
         Hosts that an operator took offline are left out.
 
@@ -428,7 +400,7 @@ class Hypervisors(Protocol):
         """
 
     def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
-        """Copy the leader's drivers to these; whether all took them. The others stay outdated."""
+        """Copy the leader's drivers to these; return whether all were updated."""
 
 
 # A change of the database schema
@@ -437,31 +409,31 @@ class Hypervisors(Protocol):
 class StandBy(Protocol):
     """The next generation before and during a cut-over: migrated copies, and ``oned`` held on one.
 
-    A new node has two databases. The *warm* one has the zone's own schema and is kept current
-    by shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it
-    in the end. Every call may be repeated after a crash. Sources are only read.
+    A new node has two databases. The *warm* one has the zone's own schema and is kept current by
+    shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it in
+    the end. Every call can be retried after a crash. Sources are only read.
     """
 
     def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         """Set the seeded database aside as the warm one, copy it, and migrate the whole copy.
 
-        If an earlier call was interrupted, it begins anew.
+        An interrupted call starts over.
 
         :raises RefusedError: if ``oned`` runs there, there is no complete seed, or the node was
             released and may hold writes of its own.
         :raises StepFailedError: if the migrator fails, or drops rows that were not accepted, or
-            this pair of releases cannot be migrated ahead.
+            this pair of releases cannot be pre-migrated.
         """
 
     def follow(
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
-        """Ship the log into the warm database, and bring the changes into the migrated one.
+        """Ship the log into the warm database, and apply the changes to the migrated one.
 
         Works beside a held ``oned``; its own rows (Raft's state, its server list) stay as they are.
 
-        :param up_to: index of the last record to ship; by default, all that are applied.
-        :raises RefusedError: if the source no longer holds the records in between.
+        :param up_to: last record to ship; by default, the last applied one.
+        :raises RefusedError: if the source has purged the records.
         :raises StepFailedError: if the migrator fails, or drops rows that were not accepted, or a
             record cannot be replayed.
         """
@@ -469,16 +441,13 @@ class StandBy(Protocol):
     def prime(
         self, source: SshTarget, host: SshTarget, *, timeout_s: float
     ) -> AbstractContextManager[None]:
-        """Make the next :meth:`follow` in this block short: start its migrator, and ship the log.
-
-        :param timeout_s: for the whole block.
-        """
+        """Start the next :meth:`follow`'s migrator and ship the log; the timeout is the block's."""
 
     def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
-        """Tables in which rows that the last :meth:`follow` brought differ between both machines.
+        """Tables whose rows from the last :meth:`follow` differ between the two machines.
 
-        Used after the old servers stopped. All other rows were compared before, so that this
-        takes no longer in a large database.
+        Used after the old servers stopped. All other rows were compared before, so the time does
+        not grow with the database.
         """
 
     def warm_checksums(self, host: SshTarget) -> Checksums:
@@ -495,17 +464,15 @@ class StandBy(Protocol):
     ) -> bool:
         """Start ``oned`` on the migrated database, fenced, and unable to win an election.
 
-        If it is held already, it goes on running. It is only restarted if its configuration
-        changed, or something that ``oned`` reads at its start alone: the default quotas, the key
-        of encrypted attributes.
+        A held ``oned`` is restarted only if its configuration changed, or something that it reads
+        only at start-up: the default quotas, the key of encrypted attributes.
 
         :param server: id, name and endpoint that it will have in the zone.
-        :param election_timeout_ms: what its ``oned.conf`` must say.
         :param outside: addresses of production that must not be reached from there.
         :returns: whether it was started now.
         :raises RefusedError: if there is no migrated copy, or it was released already.
         :raises DeadlineError: if its API does not listen in time; nothing runs then.
-        :raises StepFailedError: if its fence leaks, or ``oned`` ends instead.
+        :raises StepFailedError: if its fence leaks, or ``oned`` exits instead.
         """
 
     def held_status(self, host: SshTarget) -> RaftStatus | None:
@@ -522,34 +489,34 @@ class StandBy(Protocol):
         """
 
     def unfence(self, host: SshTarget, *, server: Server) -> None:
-        """Remove the fence, and restore hooks and unit, while the last batch is brought over.
+        """Remove the fence, and restore hooks and unit, while the last batch is applied.
 
         The old servers are stopped by then. With its present server list, this one still cannot
         win an election. If it becomes a candidate in the next seconds, it waits for
         :meth:`release` before it reads that list, and so does every other reader of the list.
 
-        :raises StepFailedError: if no ``oned`` runs there, or another one than was held.
+        :raises StepFailedError: if the held ``oned`` is not the one that runs there.
         """
 
     def release(self, host: SshTarget, *, server: Server) -> None:
         """Do what :meth:`unfence` does, and give it its real server list: this server alone.
 
-        From then on it can win its next election, even if this run dies.
+        The server can then win its next election, even if this run dies.
 
-        :raises RefusedError: if the old servers were told to start again.
-        :raises StepFailedError: if no ``oned`` runs there, or another one than was held.
+        :raises RefusedError: if the old servers were allowed to restart.
+        :raises StepFailedError: if the held ``oned`` is not the one that runs there.
         """
 
     def start(self, host: SshTarget) -> None:
         """Start ``oned`` on its own database, which lists it alone, without waiting for it.
 
-        Used by the plain cut-over, and for a released server that does not run any more.
+        Used by an offline migration, and for a released server that has stopped.
 
-        :raises RefusedError: if the old servers were told to start again.
+        :raises RefusedError: if the old servers were allowed to restart.
         """
 
-    # If the run that cuts over dies, one generation serves again by itself. Which one is decided
-    # on the new node: by `release` or `start`, or by an old server that asks there before them.
+    # If the run that cuts over dies, one generation resumes service automatically. The new node
+    # decides which: by `release` or `start`, or by an old server that asks there before them.
 
     def open_decision(self, host: SshTarget) -> str:
         """Forget earlier decisions on this new node; returns its ssh host keys."""
@@ -557,7 +524,7 @@ class StandBy(Protocol):
     def arm_auto_restart(
         self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
     ) -> bool:
-        """Have an old server start again after a time, unless the new one was released by then.
+        """Schedule an old server's restart, unless the new one was released by then.
 
         :returns: whether the old server can ask the new node; if not, it will not start again.
         """
@@ -566,10 +533,10 @@ class StandBy(Protocol):
         """Undo :meth:`arm_auto_restart`: the old server will not start by itself."""
 
     def give_up(self, host: SshTarget) -> None:
-        """Decide that the old servers may start, because this node's server is stopped for good."""
+        """Allow the old servers to restart: this node's server is stopped permanently."""
 
     def is_given_up(self, host: SshTarget) -> bool:
-        """Whether the old servers were told to start again, in place of this node's server."""
+        """Whether the old servers were allowed to restart, in place of this node's server."""
 
     # The node's own database: the one with the configured name, migrated or not.
 
@@ -579,12 +546,12 @@ class StandBy(Protocol):
     def upgrade(
         self, host: SshTarget, *, source: SshTarget | None = None, timeout_s: float
     ) -> OnedbRun:
-        """``onedb upgrade``, the plain way.
+        """Run ``onedb upgrade`` as an offline migration.
 
         :param source: a stopped server's machine with the same records: no table may have fewer
             rows than there, unless that was accepted.
-        :raises RefusedError: if ``oned`` runs there, or a migration was begun there before and
-            did not end well: such a migration cannot be continued.
+        :raises RefusedError: if ``oned`` runs there, or after a failed migration, which cannot be
+            resumed.
         :raises StepFailedError: if it fails, or loses rows.
         """
 
@@ -597,13 +564,10 @@ class StandBy(Protocol):
         """Mark the migrated copy as complete, so that the node counts as seeded."""
 
     def settle(self, host: SshTarget) -> None:
-        """Remove what only the cut-over needed: warm and batch databases, notes; if any.
-
-        :raises RefusedError: if ``oned`` is held there still.
-        """
+        """Remove the cut-over's temporary databases and markers; refused while ``oned`` is held."""
 
     def discard(self, host: SshTarget) -> None:
-        """Stop and mask ``oned``, and remove fence, copies, notes and its database.
+        """Stop and mask ``oned``, and remove fence, copies, markers and its database.
 
-        :raises StepFailedError: if ``oned`` or the virtual IP is still there afterwards.
+        :raises StepFailedError: if ``oned`` or the virtual IP remains.
         """

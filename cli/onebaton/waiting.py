@@ -14,8 +14,6 @@ T = TypeVar("T", bound=int | Server | Member | dict[str, str] | None)
 
 @dataclass(frozen=True, slots=True)
 class Pending:
-    """The condition does not hold yet."""
-
     reason: str
 
 

@@ -18,7 +18,7 @@ def test_two_majorities_always_share_a_voter():
     assert all(2 * majority(n) > n for n in range(200))
 
 
-def test_what_people_read():
+def test_the_quorum_as_text():
     assert str(Quorum(6, 5)) == "4 of 6 needed, 5 healthy seen, survives 1 more failure"
     assert str(Quorum(9, 9)) == "5 of 9 needed, 9 healthy seen, survives 4 more failures"
     assert str(Quorum(4, 3)) == "3 of 4 needed, 3 healthy seen, survives no further failure"

@@ -1,7 +1,6 @@
-"""The records that every part of the tool knows: plain values, no I/O.
+"""Shared data types: immutable values, no I/O.
 
-Everything here is immutable. Times are seconds since the epoch, in UTC, unless a name says
-otherwise; log indexes and terms are Raft's.
+Times are seconds since the epoch unless a name says otherwise; log indexes and terms are Raft's.
 """
 
 from onebaton.model.cutover import (

@@ -12,13 +12,11 @@ from onebaton.model.zone import Zone
 
 
 class CutoverPhase(Enum):
-    """How far a cut-over is."""
-
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
     CUTTING = "cutting"
     #: The new generation serves; the old one is kept, stopped and masked.
     SERVED = "served"
-    #: The old generation is given up.
+    #: The old generation is discarded.
     FINAL = "final"
 
 
@@ -27,13 +25,13 @@ class CutoverRecord:
     """The old generation of a cut-over, as it was when it served.
 
     :param node: name of the new node that leads, or will lead.
-    :param version: OpenNebula's, of the old leader; ``None`` if it is not known.
+    :param version: the old leader's OpenNebula version, if known.
     :param image_digest: of the new nodes.
     :param way: ``stand-by`` or ``plain``.
-    :param began_at: when the old servers were told to stop.
+    :param began_at: when the stop of the old servers began.
     :param cut_index: last record of the old zone's log; ``None`` until it is known.
-    :param served_at: when the new generation took its first write.
-    :param accepted: tables that may lose rows in it.
+    :param served_at: when the new generation accepted its first write.
+    :param accepted: tables that may lose rows.
     """
 
     zone: Zone
@@ -66,10 +64,10 @@ class OnedbRun:
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """What was brought into a copy that is migrated ahead.
+    """The changes applied to a pre-migrated copy in one round.
 
     :param records: log records shipped into the warm database.
-    :param rows: changed rows put in place, by table; deleted ones count too.
+    :param rows: changed or deleted rows, by table.
     :param reached: the log position of both databases now.
     :param migrator_s: seconds of ``onedb upgrade``; 0 if nothing changed.
     """
@@ -86,7 +84,7 @@ class WritesSinceCut:
 
     :param first_at: when the first record was applied; ``None`` if there is none.
     :param objects: changes by table, e.g. ``{"document_pool": 5}``.
-    :param purged: older records were deleted from the log already, so there were more.
+    :param purged: older records were already purged from the log, so there were more.
     """
 
     records: int
@@ -97,5 +95,5 @@ class WritesSinceCut:
 
 
 def is_table(accepted: str) -> bool:
-    """Whether a word of ``--accept-loss`` names a table, and not a file or another item."""
+    """Whether a value of ``--accept-loss`` names a table, and not a file or another item."""
     return not accepted.startswith("/") and ":" not in accepted

@@ -1,4 +1,4 @@
-"""What was read on a front-end over ssh."""
+"""Facts read from a front-end over ssh."""
 
 from __future__ import annotations
 
@@ -15,14 +15,12 @@ from onebaton.model.image import Schema
 HOOKS = "/var/lib/one/remotes/hooks"
 #: The vendor's hook. It takes a role, then interface and address of each virtual IP.
 VENDORS_HOOK = "raft/vip.sh"
-#: An address, mostly with its prefix.
+#: An address, usually with its prefix length.
 _ADDRESS = re.compile(r"[0-9a-fA-F]*[.:][0-9a-fA-F.:]*(/\d+)?")
 
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """In place of something that could not be read."""
-
     reason: str
 
 
@@ -45,7 +43,7 @@ class LogPosition:
 
 
 class PremigrationStage(Enum):
-    """How far a node is with a copy of the zone that is migrated ahead of a cut-over."""
+    """The state of a database copy that is migrated ahead of a cut-over."""
 
     #: The warm copy is set aside; its migrated one is not complete.
     WARM = "warm"
@@ -59,17 +57,14 @@ class PremigrationStage(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PremigratedCopy:
-    """What a node holds besides its own database on the way to a cut-over.
-
-    :param warm: log position of the warm copy (the zone's schema); ``None`` if unreadable.
-    """
+    """A node's copies for a cut-over; ``warm`` has the zone's schema (``None`` if unreadable)."""
 
     stage: PremigrationStage
     warm: LogPosition | None
 
 
 class WaitingState(Enum):
-    """How far a server is that runs without taking part in Raft (``node/keep_waiting.sh``)."""
+    """The state of a server that runs without taking part in Raft (``node/keep_waiting.sh``)."""
 
     STARTING = "starting"
     #: Its API answers on its own machine, and its term cannot rise.
@@ -82,23 +77,22 @@ class WaitingState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FrontEndFacts:
-    """What a node's own operating system and database say (over ssh, read-only).
+    """The state of a node's operating system and database.
 
     :param server_id: FEDERATION/SERVER_ID of its ``oned.conf``; ``None`` without a file.
     :param database: its log position; ``None`` if there is no OpenNebula database.
-    :param holds_vip: it has at least one of the zone's virtual IPs.
+    :param holds_vip: the node has at least one of the zone's virtual IPs.
     :param lacks_vips: the virtual IPs that it lacks although it has another one.
     :param secret_digest: SHA-256 over the shared secrets in ``/var/lib/one/.one``.
-    :param known_servers: the servers that its ``oned`` knows, each as ``Server.known_as``. It
-        reads them at its start, and learns of no later ones.
-    :param waiting: how far its ``oned`` is as a waiting server; ``None`` if it is none.
-    :param has_no_voting_peers: it was started outside of the zone, and can ask no server for a
-        vote.
+    :param known_servers: the servers that its ``oned`` knows, each as ``Server.known_as``. The list
+        is read only at start-up.
+    :param waiting: ``None`` unless its ``oned`` is a waiting server.
+    :param has_no_voting_peers: started outside of the zone, and unable to request votes.
     :param disk_free_bytes: where MariaDB keeps its data.
-    :param local_datastores: files lie under ``/var/lib/one/datastores`` on the machine's own disk:
-        they would be lost with it.
+    :param local_datastores: ``/var/lib/one/datastores`` has files on the machine's own disk, which
+        would be lost with the machine.
     :param election_timeout_ms: of its ``oned.conf``: ``oned`` reads it at its next start.
-    :param ahead: a copy migrated ahead; if there is one, ``database`` and ``schema`` are its own.
+    :param ahead: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
     """
@@ -129,8 +123,6 @@ class FrontEndFacts:
 class ConfigChange:
     """What an operator changed in one configuration file of a server.
 
-    :param path: of the file.
-    :param what: what was done to it, in a few words.
     :param conflict: why the change does not fit the next release; empty if it is carried over.
     """
 
@@ -139,12 +131,9 @@ class ConfigChange:
     conflict: str = ""
 
     def blocks(self, accepted: Collection[str]) -> bool:
-        """Whether it does not fit, and may not be lost either.
-
-        :param accepted: files whose changes may be lost, or folders above them.
-        """
+        """Whether the change conflicts, and its file or a parent directory is not ``accepted``."""
         path = PurePosixPath(self.path)
-        return bool(self.conflict) and not any(path.is_relative_to(one) for one in accepted)
+        return bool(self.conflict) and not any(path.is_relative_to(root) for root in accepted)
 
     def __str__(self) -> str:
         return f"{self.path}: {self.what}"
@@ -152,12 +141,11 @@ class ConfigChange:
 
 @dataclass(frozen=True, slots=True)
 class Undecided:
-    """Something that servers have and new nodes would lack, although nobody decided that.
+    """An item that the servers have and new nodes would lack, without an operator's decision.
 
     :param item: its name in the section ``inventory``.
-    :param what: says in a few words what it is.
-    :param proposed: the fate that fits it.
-    :param problem: what is wrong, if it is not that the item has no fate.
+    :param proposed: the suggested fate.
+    :param problem: the error, unless the item merely has no fate.
     :param is_lost: new nodes would lack it; otherwise they get another version of it.
     """
 
@@ -177,7 +165,7 @@ class RaftHook:
     """RAFT_LEADER_HOOK or RAFT_FOLLOWER_HOOK in a machine's ``oned.conf``, by its ``role``.
 
     :param command: ``None`` if there is no such hook.
-    :param executable: oneadmin may run it; ``None`` if that is not known.
+    :param executable: oneadmin may run it; ``None`` if unknown.
     """
 
     role: str
@@ -201,20 +189,20 @@ class RaftHook:
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """One machine, as found in one read-only round trip over ssh.
+    """The result of one read-only inspection of a machine over ssh.
 
-    :param clock_offset_s: its clock minus ours, exact to the time of one answer over ssh.
-    :param clock_synchronised: NTP sets it; ``None`` if that is not known.
+    :param clock_offset_s: its clock minus ours, accurate to one ssh round trip.
+    :param clock_synchronised: NTP sets it; ``None`` if unknown.
     :param logdb_records: records in Raft's log; ``None`` if its database does not answer.
     :param logdb_bytes: data and indexes of that table, as MariaDB estimates them.
-    :param xmlrpc_timeout_ms: of its ``oned.conf``, as the next; ``None`` if it is not set there.
-    :param has_arping: the program that announces the virtual IP is installed.
+    :param xmlrpc_timeout_ms: from ``oned.conf``, like the next field; ``None`` if not set.
+    :param has_arping: the tool that announces the virtual IP is installed.
     :param may_sudo: oneadmin may run at least one command by ``sudo -n``.
     :param may_change_addresses: oneadmin may ``sudo -n ip address add`` the virtual IP.
     :param monitor_address: NETWORK/MONITOR_ADDRESS of ``monitord.conf``.
     :param config_digests: name of each statement of ``oned.conf`` and a digest of all its values
         but PASSWD, SERVER_ID and ELECTION_TIMEOUT_MS, ordered by name; empty without a file.
-    :param leftovers: what an interrupted step of ours left behind, in words.
+    :param leftovers: descriptions of what an interrupted step left behind.
     :param encoding: DB/ENCODING of its ``oned.conf``; empty if it is not set.
     :param database_charset: the default character set of its database; empty if it is unknown.
     :param secret_files: a digest of each shared secret in ``/var/lib/one/.one``, by its name.
@@ -241,5 +229,4 @@ class Examination:
 
 
 def is_same_charset(one: str, other: str) -> bool:
-    """Whether MariaDB means one character set by these names."""
     return len({{"utf8": "utf8mb3"}.get(name.lower(), name.lower()) for name in (one, other)}) == 1

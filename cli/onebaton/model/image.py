@@ -17,18 +17,16 @@ class Schema:
         return self.shared if self.shared == self.local else f"{self.shared}/{self.local}"
 
 
-#: The schema of an image before its ``oned`` was asked for it.
+#: The schema of an image that has not been booted yet.
 UNKNOWN_SCHEMA = Schema("", "")
 
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """One entry of the image catalogue.
+    """An image catalogue entry; ``built_at`` is ISO 8601, in UTC.
 
-    :param name: a container image's tag or an AMI's name; each bake gives a new one.
+    :param name: a container image's tag or an AMI's name; unique to each bake.
     :param digest: identifies the content: ``sha256:…``, or an AMI's id.
-    :param schema: which its ``oned`` requires; ``UNKNOWN_SCHEMA`` until it was booted and asked.
-    :param built_at: ISO 8601, UTC.
     """
 
     name: str
@@ -46,14 +44,11 @@ class Image:
         return short_name(self.name)
 
 
-#: How the name of a baked image ends: its version, when and by which recipe it was baked, its id.
+#: The end of a baked image's name: version, bake time, recipe digest and id.
 _BAKED = re.compile(r"(\d+(?:\.\d+)+)-\d{14}-[0-9a-f]{12}-([0-9a-f]{4})(?:\.qcow2)?$")
 
 
 def short_name(image: str) -> str:
-    """The name of an image as people see and type it: version and id, e.g. ``6.10.5-9f3a``.
-
-    A name that the owner of an image gave stays as it is.
-    """
+    """The display name of an image, e.g. ``6.10.5-9f3a``; a custom name is returned unchanged."""
     baked = _BAKED.search(image)
     return "-".join(baked.groups()) if baked is not None else image

@@ -11,10 +11,9 @@ from onebaton.model.zone import Server
 
 @dataclass(frozen=True, slots=True, order=True)
 class SshTarget:
-    """Where a node is reached: its name (for people) and its address (for ssh).
+    """A machine's display name and ssh address.
 
-    :param identity: of the machine: a later one at the same address has another. Its ssh host key
-        is stored under it.
+    :param identity: differs between machines at one address; the host key is stored under it.
     """
 
     name: str
@@ -22,14 +21,12 @@ class SshTarget:
     identity: str = ""
 
 
-#: File in the local folder that holds the zone's machines as they were seen last.
+#: File in the local directory that holds the zone's machines as last observed.
 MACHINES = "machines.json"
 
 
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
-    """A node that the platform is asked to hold."""
-
     name: str
     address: str
     image: str
@@ -38,8 +35,6 @@ class NodeSpec:
 
 
 class NodeState(Enum):
-    """What the platform sees of a node."""
-
     RUNNING = "running"
     STOPPED = "stopped"
     #: The platform's records list it, but there is no such machine.
@@ -48,11 +43,9 @@ class NodeState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A node as the platform sees it."""
-
     spec: NodeSpec
     state: NodeState
-    #: The machine's own identity: another one after each replacement.
+    #: Identifies the machine; changes with each replacement.
     instance: str = ""
 
     @property
@@ -61,7 +54,7 @@ class Node:
 
 
 def node_at(address: str, nodes: Iterable[Node]) -> Node | None:
-    """The node at an address; if there are several, one that runs."""
+    """The node at an address; a running one if there are several."""
     there = (node for node in nodes if node.spec.address == address)
     return max(there, key=lambda node: node.state is NodeState.RUNNING, default=None)
 
@@ -104,7 +97,7 @@ class RecordedChange:
 class Preview:
     """What a platform would do.
 
-    :param pending: for people, a line for each change; empty if there is none.
+    :param pending: one readable line for each change.
     :param changes: Terraform's saved plan, ordered by address; empty if Terraform would do
         nothing, or has to record existing machines before it can plan.
     """
@@ -114,13 +107,10 @@ class Preview:
 
 
 class ClonePhase(StrEnum):
-    """How far a clone is."""
-
-    #: It is being made; what is on its nodes may be incomplete.
+    #: Being created; the data on its nodes may be incomplete.
     MAKING = "making"
-    #: Its copy was changed, and has to be proved before the first start.
+    #: Its copy was changed, and has to be verified before the first start.
     CHANGED = "changed"
-    #: It was proved, and is being started.
+    #: Verified, and starting.
     PROVED = "proved"
-    #: It serves.
     READY = "ready"

@@ -1,18 +1,16 @@
-"""A string that is never printed."""
+"""A string that is hidden from ``repr``, ``str``, formats, logs and JSON."""
 
 from __future__ import annotations
 
 
 class Secret:
-    """A text that never shows itself: not in ``repr``, ``str``, formats, logs or JSON."""
-
     __slots__ = ("_value",)
 
     def __init__(self, value: str) -> None:
         self._value = value
 
     def reveal(self) -> str:
-        """The text itself; call it only where it is sent to its destination."""
+        """The plain text; call this only where the text is sent to its destination."""
         return self._value
 
     def __repr__(self) -> str:

@@ -13,7 +13,7 @@ from onebaton.model.zone import OnedSettings, Quorum, RaftState, RaftStatus, Ser
 
 
 class Health(Enum):
-    """Unknown is unhealthy: only what was seen healthy counts."""
+    """Unknown is unhealthy: only a server observed healthy counts."""
 
     HEALTHY = "healthy"
     LAGGING = "lagging"
@@ -23,13 +23,12 @@ class Health(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A server of the zone, and all that one observation found out about it.
+    """A server of the zone, as observed once.
 
     :param raft: ``None`` if its API did not answer.
     :param lag: records behind the leader; ``None`` if unknown.
-    :param node: the node at its address; ``None`` for a machine that onebaton did not make.
+    :param node: the node at its address; ``None`` for a machine that onebaton did not create.
     :param facts: ``None`` if ssh did not answer.
-    :param problem: why it is not healthy, in words.
     """
 
     server: Server
@@ -46,7 +45,7 @@ class Member:
 
     @property
     def version(self) -> str | None:
-        """The installed release. It is not asked by API, which would answer with the leader's."""
+        """The installed release. The API would return the leader's instead."""
         return self.facts.package_version if self.facts is not None else None
 
     @property
@@ -67,7 +66,7 @@ class World:
         server answers at the virtual IP, ``zone`` and ``members`` are taken from it.
     :param read_at: when the last member had answered, on the monotonic clock.
     :param unseen: why machines could not be examined, by name.
-    :param vip_problem: why nobody answers at the virtual IP although the leader's machine holds it.
+    :param vip_problem: why the virtual IP does not answer although the leader's machine holds it.
     """
 
     zone: Zone
@@ -85,13 +84,12 @@ class World:
     def without_zone(
         cls, nodes: Iterable[Node] = (), node_facts: Mapping[str, FrontEndFacts] | None = None
     ) -> World:
-        """Nodes, and a zone that has no server yet."""
         empty = Zone(id=0, name="", enabled=True, servers=())
         return cls(empty, (), tuple(nodes), None, dict(node_facts or {}))
 
     @property
     def leader(self) -> Member | None:
-        """The one member that leads, ``None`` if there is none or more than one."""
+        """The leader; ``None`` unless there is exactly one."""
         leaders = [m for m in self.members if m.is_leader]
         return leaders[0] if len(leaders) == 1 else None
 
@@ -104,7 +102,7 @@ class World:
     def stalled_leader(self) -> Member | None:
         """The server that leads and holds the virtual IP, if too few others follow for a quorum.
 
-        Its API hangs after a few writes, so that it may be known only by its machine
+        Its API hangs after a few writes, so it may be identifiable only over ssh
         (docs/opennebula.md, "A leader without a quorum").
         """
         holders = [m for m in self.members if m.facts is not None and m.facts.holds_vip]
@@ -120,12 +118,11 @@ class World:
 
     @property
     def cutting(self) -> bool:
-        """A cut-over has begun: the old servers are stopped, or being stopped."""
         return self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
 
     @property
     def kept_servers(self) -> tuple[Server, ...]:
-        """Servers of the old generation, as long as a cut-over can be taken back."""
+        """Servers of the old generation, as long as a cut-over can be rolled back."""
         if self.last_cutover is None or self.last_cutover.phase is CutoverPhase.FINAL:
             return ()
         return self.last_cutover.zone.servers

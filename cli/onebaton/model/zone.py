@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 #: Port of ``oned``'s gRPC.
 GRPC_PORT = 2634
-#: What Raft's log holds before anything was written.
+#: The index of an empty Raft log.
 EMPTY_LOG_INDEX = -1
 
 
@@ -25,7 +25,7 @@ class RaftState(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class RaftStatus:
-    """What one server says of itself (``one.zone.raftstatus``)."""
+    """One server's own view of Raft (``one.zone.raftstatus``)."""
 
     server_id: int
     state: RaftState
@@ -42,7 +42,7 @@ class Server:
     """A member of the zone.
 
     :param grpc: address of its gRPC, ``10.0.0.11:2634``; empty if the zone does not list it.
-    :param foreseen_in: of a server that has yet to join: Raft's term when its id was foreseen.
+    :param foreseen_in: for a server that has yet to join, the term in which its id was predicted.
     """
 
     id: int
@@ -53,21 +53,20 @@ class Server:
 
     @property
     def address(self) -> str:
-        """Host part of the endpoint (an IP address or a name)."""
         return _host_of(self.endpoint)
 
     @property
     def known_as(self) -> str:
         """Id and address, ``3@10.0.0.21``, by which other servers know it.
 
-        If it was only foreseen, the term is added, ``3@10.0.0.21#7``, because a server that stands
-        for election forgets all servers that the zone does not list yet.
+        For a predicted id the term is added, ``3@10.0.0.21#7``, because a server that stands for
+        election forgets all servers that the zone does not list yet.
         """
         term = "" if self.foreseen_in is None else f"#{self.foreseen_in}"
         return f"{self.id}@{self.address}{term}"
 
 
-@lru_cache  # planning asks for the same few again and again
+@lru_cache  # planning parses the same few endpoints many times
 def _host_of(endpoint: str) -> str:
     return urlsplit(endpoint).hostname or endpoint
 
@@ -84,7 +83,7 @@ class Zone:
 
 @dataclass(frozen=True, slots=True)
 class OnedSettings:
-    """The part of ``one.system.config`` that decides about a rollout."""
+    """The part of ``one.system.config`` that affects a rollout."""
 
     federation_mode: str
     zone_id: int
@@ -107,11 +106,7 @@ class Transient:
 
 @dataclass(frozen=True, slots=True)
 class Transients:
-    """Operations in progress.
-
-    :param looked_at: number of active VMs and images that were read.
-    :param complete: there were no others.
-    """
+    """Operations in progress among ``looked_at`` objects; ``complete`` if no others exist."""
 
     found: tuple[Transient, ...]
     looked_at: int
@@ -133,10 +128,7 @@ class Vip:
 
 @dataclass(frozen=True, slots=True)
 class Hypervisor:
-    """A host of the zone, on which virtual machines run.
-
-    :param drivers: the release of OpenNebula's drivers there; empty if it never told.
-    """
+    """A host of the zone; ``drivers`` is their release, or empty if it was never reported."""
 
     id: int
     name: str
@@ -153,13 +145,12 @@ class VirtualMachine:
 
 
 def majority(voters: int) -> int:
-    """How many of ``voters`` must agree: more than half of them."""
     return voters // 2 + 1
 
 
 @dataclass(frozen=True, slots=True)
 class Quorum:
-    """How many servers vote in a zone, and how many of them were *seen* healthy.
+    """How many servers vote in a zone, and how many of them were *observed* healthy.
 
     Raft commits a write, and elects a leader, only with a majority of all *voters*: every server
     that the zone lists, running or not. So a change is judged by its worst moment: a server that
@@ -173,7 +164,7 @@ class Quorum:
 
     def __post_init__(self) -> None:
         if not 0 <= self.healthy <= self.voters:
-            raise ValueError(f"{self.healthy} healthy of {self.voters} voters cannot be")
+            raise ValueError(f"{self.healthy} healthy of {self.voters} voters is impossible")
 
     @property
     def needed(self) -> int:
@@ -212,10 +203,10 @@ def version_key(version: str) -> tuple[int, ...]:
 
 
 def speaks_grpc(version: str) -> bool:
-    """Whether its ``oned`` speaks gRPC beside XML-RPC, and reads ENDPOINT_GRPC of servers."""
+    """Whether its ``oned`` serves gRPC, and reads the servers' ENDPOINT_GRPC."""
     return version_key(version) >= (7, 2)
 
 
 def grpc_endpoint(endpoint: str, version: str) -> str:
-    """Where the ``oned`` of an XML-RPC endpoint speaks gRPC; empty if its version does not."""
+    """The gRPC endpoint beside an XML-RPC endpoint; empty if this version has none."""
     return f"{urlsplit(endpoint).hostname}:{GRPC_PORT}" if speaks_grpc(version) else ""

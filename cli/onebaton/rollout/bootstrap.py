@@ -1,4 +1,4 @@
-"""Bootstrap: creates a new zone on the wanted nodes, in the way that OpenNebula documents.
+"""Bootstrap: creates a new zone on the desired nodes, by OpenNebula's procedure.
 
 The first server starts alone and adds itself to the zone's list. The others are seeded from it and
 join as in a roll. Until the second server has the whole log, only one of two voters confirms
@@ -19,10 +19,10 @@ from onebaton.model import (
 )
 from onebaton.rollout.gates import (
     Finding,
-    addresses_enough,
     enabled,
-    is_parked,
+    enough_addresses,
     one_leader,
+    parked_finding,
     refuse_if_any,
     revoked,
     seeds_replaceable,
@@ -56,10 +56,10 @@ from onebaton.rollout.steps.step import (
 
 
 def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
-    """Plan the steps that are left until the wanted zone runs.
+    """Plan the remaining steps of a bootstrap.
 
-    :raises RefusedError: if another zone lives at those addresses, if nodes of another image
-        are in the way, or if the zone is in a state that a bootstrap does not leave behind.
+    :raises RefusedError: if another zone runs at those addresses, nodes of another image exist, or
+        the zone is in a state that no bootstrap leaves behind.
     """
     situation = Situation(desired, replace(world, last_cutover=None))
     if (recovery := plan_recovery(situation)) is not None:
@@ -68,8 +68,7 @@ def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
     return Plan(tuple(look_ahead(situation, lambda now: first_of(BOOTSTRAP, now))))
 
 
-def found_zone(situation: Situation) -> Choice | None:
-    """Start the first server, unless it leads already or others are listed."""
+def start_first_server(situation: Situation) -> Choice | None:
     first = situation.targets[0]
     others = [m for m in situation.world.members if m.server.address != first.address]
     if situation.leader is not None or others:
@@ -81,13 +80,12 @@ def found_zone(situation: Situation) -> Choice | None:
 
 
 def provision_nodes(situation: Situation) -> Choice | None:
-    """Provision all wanted nodes before the first server starts."""
     return provision(situation, situation.waiting, f"runs {situation.desired.image.version}")
 
 
 BOOTSTRAP: tuple[Rule, ...] = (
     provision_nodes,
-    found_zone,
+    start_first_server,
     heal_member,
     prepare_and_join,
     restart,
@@ -99,22 +97,22 @@ def _gates(situation: Situation) -> Iterator[Finding]:
         yield revoked(situation)
     yield from enabled(situation)
     yield from standalone(situation)
-    yield from nobody_else(situation)
+    yield from no_foreign_servers(situation)
     if len(situation.world.members) > 1:
         yield from one_leader(situation)
     yield from one_at_a_time(situation)
-    yield from (is_parked(member) for member in situation.world.members if parked(member))
+    yield from (parked_finding(member) for member in situation.world.members if parked(member))
     yield from seeds_replaceable(situation)
     first = {spec.name for spec in situation.targets[:1]}
     for node, finding in strays(situation):
         # The first server may run before any server is listed.
         if situation.world.members or node.spec.name not in first:
             yield finding
-    yield from asleep(situation)
+    yield from no_stopped_zone(situation)
 
 
-def asleep(situation: Situation) -> Iterator[Finding]:
-    """Find nodes that belong to a zone that is down.
+def no_stopped_zone(situation: Situation) -> Iterator[Finding]:
+    """No node belongs to a zone that is down.
 
     Only a running leader gives the later nodes a database, so if they have one, there was a zone.
     Machines that are switched off may have one too: after a restart of their host, all are off.
@@ -126,7 +124,7 @@ def asleep(situation: Situation) -> Iterator[Finding]:
             yield Finding(
                 f"{node.spec.name} is switched off, and may hold the database of a zone",
                 f"the machine at {node.spec.address}, and no server of the zone answers",
-                "Switch it on, or remove the nodes if nothing of them is needed "
+                "Switch it on, or remove the nodes if their data is not needed "
                 "(`onebaton destroy`).",
             )
     for spec in situation.targets[1:]:
@@ -135,18 +133,17 @@ def asleep(situation: Situation) -> Iterator[Finding]:
             yield Finding(
                 f"{spec.name} holds the database of a zone, and no server of it answers",
                 f"log index {facts.database.last_index}",
-                "Start opennebula.service on the nodes, or remove the nodes if that zone is to "
-                "be given up (`onebaton destroy`).",
+                "Start opennebula.service on the nodes, or remove the nodes to discard that zone "
+                "(`onebaton destroy`).",
             )
 
 
-def nobody_else(situation: Situation) -> Iterator[Finding]:
-    """Find servers and nodes that do not belong to this bootstrap."""
-    yield from addresses_enough(situation)
+def no_foreign_servers(situation: Situation) -> Iterator[Finding]:
+    yield from enough_addresses(situation)
     for member in situation.old:
         server = member.server
         yield Finding(
-            "a zone lives here already",
+            "a zone already runs here",
             f"server {server.id} ({server.name}) answers at {server.endpoint} and is not on a "
             "node of the wanted image and size",
             "Use `onebaton rollout` to bring that zone onto this image, or configure addresses "
@@ -154,14 +151,13 @@ def nobody_else(situation: Situation) -> Iterator[Finding]:
         )
     for node in situation.leftovers:
         yield Finding(
-            f"the node {node.spec.name} is not of this zone",
+            f"the node {node.spec.name} does not belong to this zone",
             f"{short_name(node.spec.image)} at {node.spec.address}",
             "Remove the cluster's nodes first (`onebaton destroy`).",
         )
 
 
 def one_at_a_time(situation: Situation) -> Iterator[Finding]:
-    """Refuse if members are down that an interrupted bootstrap cannot have left down."""
     if situation.leader is None:
         return
     down = situation.down
@@ -169,23 +165,21 @@ def one_at_a_time(situation: Situation) -> Iterator[Finding]:
     lost = any(node is None or node.state is not NodeState.VANISHED for node in unseen)
     if len(down) > 1 or lost:
         yield Finding(
-            "members of the zone are down that a bootstrap does not leave down",
+            "members of the zone are down, and not because of an interrupted bootstrap",
             ", ".join(f"{m.server.name} ({m.problem or m.health.value})" for m in down),
-            "Start opennebula.service on them, and see that they answer over ssh.",
+            "Start opennebula.service on them, and check that they answer over ssh.",
         )
 
 
-# Its first step
-
-#: Stands for the secrets that the first server will create.
-SECRETS_TO_COME = "to be made by the first server"
+#: Placeholder for the secrets that the first server will create.
+FUTURE_SECRETS = "to be created by the first server"
 
 
 @dataclass(frozen=True, slots=True)
 class BootstrapFirstServer(Step):
     """Start a zone's first server: alone, then listed as server 0, then leading.
 
-    After an interruption it continues where it was; an existing database is kept.
+    The step resumes after an interruption; an existing database is kept.
     """
 
     node: str
@@ -201,7 +195,7 @@ class BootstrapFirstServer(Step):
         world, timeout_ms = situation.world, situation.desired.oned.election_timeout_ms
         spec = spec_named(situation, self.node)
         server = Server(0, spec.name, situation.desired.endpoint(spec.address))
-        facts = replace(booted(situation), secret_digest=SECRETS_TO_COME)
+        facts = replace(booted(situation), secret_digest=FUTURE_SECRETS)
         first = leading_alone(situation, server, facts, index=0, steered=False)
         settings = world.settings or OnedSettings(
             "STANDALONE", world.zone.id, 0, timeout_ms, 500, 1000, 250_000
@@ -232,7 +226,6 @@ class BootstrapFirstServer(Step):
         _start_as(ctx, host, server_id, Server(server_id, self.node, endpoint))
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Wait until it leads, holds the virtual IP alone, and accepts a write."""
         wait_leads_alone(ctx, host_named(world, self.node))
 
 

@@ -1,8 +1,8 @@
 """What happens between two stages of a rollout.
 
-In this order: the hook after the old stage, the soak (the zone is watched for a while), the
-approval, the maintenance window, and the hook before the new stage. All of this is skipped while
-the leader is changing, or a server is down because it is being swapped.
+In this order: the hook after the old stage, the soak (a period of health checks), the approval, the
+maintenance window, and the hook before the new stage. All of this is skipped while the leader is
+changing, or a server is down because it is being swapped.
 """
 
 import threading
@@ -25,13 +25,12 @@ from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Clearance, RunRecorder
 from onebaton.rollout.stage_progress import Progress, Soak, Waiting
-from onebaton.rollout.stages import CUT, IN_A_WINDOW, Itinerary, itinerary
+from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary, itinerary
 from onebaton.state.store import Note
 from onebaton.views import StageRow
 
 
 def find_instability(world: World) -> str | None:
-    """Why the zone is not healthy; ``None`` if it is."""
     if not world.zone.enabled:
         return "the zone is disabled"
     leaders = [member.server.name for member in world.members if member.is_leader]
@@ -49,10 +48,7 @@ def find_instability(world: World) -> str | None:
 
 
 def explain_closed(windows: Sequence[Window], at: float) -> str | None:
-    """Say when the next window opens; ``None`` if one is open, or none is configured.
-
-    :param at: seconds since the epoch.
-    """
+    """When the next window opens; ``None`` if one is open, or none is configured."""
     if not windows or any(window.is_open(at) for window in windows):
         return None
     opens, window = min(((w.opens_next(at), w) for w in windows), key=lambda pair: pair[0])
@@ -64,21 +60,19 @@ def explain_closed(windows: Sequence[Window], at: float) -> str | None:
     )
 
 
-#: How often the zone is looked at while it is watched, in seconds.
+#: Polling interval during a soak, or while waiting for operations.
 WATCH_EVERY_S = 5.0
-#: How long a change of the leader waits for running operations before it asks for an approval.
+#: How long a leader change waits for running operations before it asks for an approval.
 QUIET_S = 600.0
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """What :class:`StageBoundaries` has to know of a run.
+    """The options and commands of a run.
 
-    :param image_digest: of the wanted image.
-    :param again: the command that continues the run with the same options.
-    :param beyond: the command that continues it to the end.
+    :param again: the command that resumes the run with the same options.
+    :param beyond: the command that resumes it to the end.
     :param approving: the command that approves the next stage and continues.
-    :param until: the stage after which the run stops.
     """
 
     zone: str
@@ -92,9 +86,9 @@ class Run:
 
 @dataclass(slots=True)
 class StageBoundaries:
-    """What happens between the stages of one run: hooks, soaks, approvals, windows and notices.
+    """Runs the hooks, soaks, approvals, window checks and notices between stages.
 
-    :param check_cloud: makes the checks of the cloud that are due, and says whether there were any.
+    :param check_cloud: runs the cloud checks that are due; returns whether there were any.
     """
 
     run: Run
@@ -108,48 +102,48 @@ class StageBoundaries:
     stop: threading.Event
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
     notify: Notify
-    check_cloud: Callable[[Itinerary], bool] = lambda _way: False
+    check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
     _quiet_until: float | None = None
 
     def reached(self, world: World, plan: Plan) -> Clearance:
-        """Do what is due before the next step.
+        """Run what is due before the next step.
 
         :raises RefusedError: if a hook refuses, or no window is open.
-        :raises StepFailedError: if the zone was seen unhealthy while it was watched.
+        :raises StepFailedError: if the zone was unhealthy during a soak.
         :raises InterruptedRunError: if the operator asked to stop.
         """
-        way = itinerary(world, plan, self.run.image_digest)
-        if way.must_continue:
+        route = itinerary(world, plan, self.run.image_digest)
+        if route.must_continue:
             return Clearance.GO
-        if self.check_cloud(way) or any(self._leave(stage, way) for stage in way.over):
+        if self.check_cloud(route) or any(self._leave(stage, route) for stage in route.over):
             return Clearance.OBSERVE_AGAIN
-        if way.ahead and self.run.until in way.over:
-            return self._stop(way)
+        if route.ahead and self.run.until in route.over:
+            return self._stop(route)
         # Only the stage begun last may need a soak: those of earlier ones are over, or were
         # configured too late.
         entered = self._progress.entered
         last = entered[-1].stage if entered else None
-        if last is not None and last in way.over and self._watch(last, world):
+        if last is not None and last in route.over and self._soak(last, world):
             return Clearance.OBSERVE_AGAIN
-        return self._enter(way.ahead[0], way) if way.ahead else Clearance.GO
+        return self._enter(route.ahead[0], route) if route.ahead else Clearance.GO
 
     # After a stage
 
-    def _leave(self, stage: Stage, way: Itinerary) -> bool:
+    def _leave(self, stage: Stage, route: Itinerary) -> bool:
         """Run the hook after a stage, and report its end; ``True`` if a hook was run."""
         progress = self._progress
         if not progress.has_entered(stage) or stage in progress.ended:
             return False
-        text = f"the stage {stage} is over; {way.describe_wait()}"
+        text = f"the stage {stage} is over; {route.describe_wait()}"
         self.reporter.note(text)
         self._run_hook("after", stage)
         self.note.save(replace(progress, ended=(*progress.ended, stage)))
         self.recorder.stages.append(StageRow(self.clock.now(), stage, "over", text))
-        self._tell("stage", stage, text)
+        self._notify("stage", stage, text)
         return stage in self.settings.hooks.after
 
-    def _watch(self, stage: Stage, world: World) -> bool:
-        """Watch the zone after a stage, if configured; ``False`` if nothing had to be watched."""
+    def _soak(self, stage: Stage, world: World) -> bool:
+        """Soak after a stage; ``False`` if no soak was due."""
         lasts_s = next((s for name, s in self.settings.soak_s.items() if name == stage), None)
         if lasts_s is None or stage in self._progress.soaked:
             return False
@@ -158,18 +152,17 @@ class StageBoundaries:
             self._require_healthy(soak, world)
             if self.stop.is_set():
                 raise InterruptedRunError(
-                    f"stopped while the zone was watched after the stage {stage}, with "
-                    f"{rest_s:.0f} s to go",
-                    resolution=f"To go on: {self.run.again}",
+                    f"stopped during the soak after the stage {stage}, with {rest_s:.0f} s left",
+                    resolution=f"To resume: {self.run.again}",
                 )
-            self.reporter.progress(f"watching the zone after the stage {stage}: {rest_s:.0f} s")
+            self.reporter.progress(f"soak after the stage {stage}: {rest_s:.0f} s")
             self.clock.sleep(min(rest_s, WATCH_EVERY_S))
             try:
                 world = self.observe()
             except UnavailableError as error:
                 raise self._unhealthy(soak, error.message) from error
         self._require_healthy(soak, world)
-        text = f"the zone was watched for {lasts_s:g} s after the stage {stage}, healthy throughout"
+        text = f"the zone stayed healthy for the {lasts_s:g} s soak after the stage {stage}"
         self.reporter.note(text)
         progress = self._progress
         self.note.save(replace(progress, soaked=(*progress.soaked, stage), soak=None))
@@ -177,15 +170,12 @@ class StageBoundaries:
         return True
 
     def _begin_soak(self, stage: Stage, world: World) -> Soak:
-        """Continue the soak that is under way, or begin one."""
         progress, now = self._progress, self.clock.now()
         soak = progress.soak
         if soak is not None and soak.stage == stage:
             if (soak.leader, soak.term) == _leading(world) and soak.since <= now:
                 return soak
-            self.reporter.warn(
-                f"an election took place since the zone was watched last: watched anew ({stage})"
-            )
+            self.reporter.warn(f"the soak after the stage {stage} restarts: an election took place")
         soak = Soak(stage, now, *_leading(world))
         self._require_healthy(soak, world)
         self.note.save(replace(progress, soak=soak))
@@ -202,34 +192,34 @@ class StageBoundaries:
             raise self._unhealthy(soak, problem)
 
     def _unhealthy(self, soak: Soak, problem: str) -> StepFailedError:
-        """Make the error; the soak begins anew with the next run."""
+        """Build the error; the next run restarts the soak."""
         self.note.save(replace(self._progress, soak=None))
         watched_s = self.clock.now() - soak.since
         return StepFailedError(
             f"the zone was not healthy {watched_s:.0f} s after the stage {soak.stage}",
             details=[problem, "nothing more was done"],
-            resolution="Look at it with `onebaton status`. When it is repaired, it is watched "
-            f"anew by: {self.run.again}",
+            resolution="Check `onebaton status` and repair the zone. To restart the soak: "
+            f"{self.run.again}",
         )
 
     # Before a stage
 
-    def _enter(self, stage: Stage, way: Itinerary) -> Clearance:
-        plan = way.plan
-        is_begun = self._progress.goes_on(stage, way.step_ids)
-        if not is_begun and self._needs_approval(stage, way):
-            return self._wait(stage, way)
-        changes_leader = plan.steps[0].stage in IN_A_WINDOW
-        if changes_leader or (stage in IN_A_WINDOW and not is_begun):
+    def _enter(self, stage: Stage, route: Itinerary) -> Clearance:
+        plan = route.plan
+        is_begun = self._progress.is_resuming(stage, route.step_ids)
+        if not is_begun and self._needs_approval(stage, route):
+            return self._wait(stage, route)
+        changes_leader = plan.steps[0].stage in WINDOW_STAGES
+        if changes_leader or (stage in WINDOW_STAGES and not is_begun):
             self._require_window(stage, plan)
         if not is_begun:
-            self._begin(stage, way)
+            self._begin(stage, route)
             if stage in self.settings.hooks.before:
                 # The world may have changed while the hook ran.
                 return Clearance.OBSERVE_AGAIN
-        return self._wait_for_operations(stage, way) if changes_leader else Clearance.GO
+        return self._wait_for_operations(stage, route) if changes_leader else Clearance.GO
 
-    def _begin(self, stage: Stage, way: Itinerary) -> None:
+    def _begin(self, stage: Stage, route: Itinerary) -> None:
         self._run_hook("before", stage)
         progress, now = self._progress, self.clock.now()
         approval = progress.approval
@@ -237,93 +227,92 @@ class StageBoundaries:
             text = f"{stage} was approved by {approval.by}"
             self.reporter.note(text)
             self.recorder.stages.append(StageRow(approval.at, stage, "approved", text))
-        self.note.save(progress.entering(stage, now, way.step_ids))
+        self.note.save(progress.entering(stage, now, route.step_ids))
         self.recorder.stages.append(StageRow(now, stage, "entered", f"the stage {stage} begins"))
 
-    def _wait_for_operations(self, stage: Stage, way: Itinerary) -> Clearance:
-        """Wait for operations that a change of the leader would kill; ask if they take too long."""
+    def _wait_for_operations(self, stage: Stage, route: Itinerary) -> Clearance:
+        """Wait for operations that a leader change would abort; on timeout, ask for approval."""
         allowed_s = self.settings.interrupt_after_s
         if self._quiet_until is None:
             self._quiet_until = self.clock.monotonic() + (allowed_s or QUIET_S)
         clearance = Clearance.GO
-        while running := operations(self.api, way.world):
+        while running := operations(self.api, route.world):
             rest_s = self._quiet_until - self.clock.monotonic()
             # The approval of the stage was used up when the stage began. If there is one now, it
-            # was given for killing these operations.
+            # was given for aborting these operations.
             approval = self._progress.approval
-            is_approved = approval is not None and approval.steps == way.step_ids
+            is_approved = approval is not None and approval.steps == route.step_ids
             if is_approved or (rest_s <= 0 and allowed_s is not None):
-                self.reporter.warn(f"the change of the leader kills what runs: {running}")
+                self.reporter.warn(f"the leader change aborts running operations: {running}")
                 break
             if self.stop.is_set():
-                self._ask(stage, way)
+                self._ask(stage, route)
                 raise InterruptedRunError(
-                    f"stopped before a change of the leader that would kill what runs: {running}",
-                    details=[way.describe_wait()],
-                    resolution=f"To wait for its end again: {self.run.again}. To go on at once: "
+                    f"stopped before a leader change that would abort operations: {running}",
+                    details=[route.describe_wait()],
+                    resolution=f"To keep waiting: {self.run.again}. To continue immediately: "
                     f"{self.run.approving}",
                 )
             if rest_s <= 0:
-                why = f"the change of the leader would kill what runs: {running}"
-                return self._wait(stage, way, why)
+                why = f"the leader change would abort running operations: {running}"
+                return self._wait(stage, route, why)
             self.reporter.progress(
-                f"waiting up to {allowed_s or QUIET_S:g} s for the end of what a change of the "
-                f"leader would kill: {running}"
+                f"waiting up to {allowed_s or QUIET_S:g} s for operations that the leader change "
+                f"would abort: {running}"
             )
             self.clock.sleep(min(rest_s, WATCH_EVERY_S))
             clearance = Clearance.OBSERVE_AGAIN
         return clearance
 
-    def _needs_approval(self, stage: Stage, way: Itinerary) -> bool:
+    def _needs_approval(self, stage: Stage, route: Itinerary) -> bool:
         """Whether an approval is required, and none was given for exactly the steps left now."""
         progress = self._progress
         # An earlier stage may have been skipped, because an election happened by itself: if it
         # needed an approval, that is asked for now.
-        passed = way.stages[: way.stages.index(stage)]
-        asked = {stage, *(one for one in passed if not progress.has_entered(one))}
+        passed = route.stages[: route.stages.index(stage)]
+        asked = {stage, *(other for other in passed if not progress.has_entered(other))}
         # After a cut the zone has only one server until the second one joins: do not wait then.
-        if asked.isdisjoint(self.settings.approve) or (way.stages is CUT and stage == "joined"):
+        if asked.isdisjoint(self.settings.approve) or (route.stages is CUT and stage == "joined"):
             return False
         approval = progress.approval
         if approval is None or approval.stage != stage:
             return True
-        if approval.steps != way.step_ids:
+        if approval.steps != route.step_ids:
             self.reporter.warn(
-                f"what {approval.by} approved is not what is left to do now: it has to be approved "
-                "again"
+                f"the steps changed since {approval.by} approved them: approve them again"
             )
             return True
         return False
 
-    def _wait(self, stage: Stage, way: Itinerary, *why: str) -> Clearance:
-        self._ask(stage, way)
+    def _wait(self, stage: Stage, route: Itinerary, *why: str) -> Clearance:
+        self._ask(stage, route)
         text = f"waits for an approval before the stage {stage}"
         self.recorder.stages.append(StageRow(self.clock.now(), stage, "waiting", text))
         self.recorder.ending, self.recorder.go_on = "waiting", self.run.approving
         self.recorder.said = (
             text,
             *why,
-            way.describe_wait(),
-            f"left to do: {'; '.join(map(str, way.plan.steps))}",
+            route.describe_wait(),
+            f"left to do: {'; '.join(map(str, route.plan.steps))}",
         )
-        self._tell("waiting", stage, *self.recorder.said)
+        self._notify("waiting", stage, *self.recorder.said)
         return Clearance.STOP
 
-    def _ask(self, stage: Stage, way: Itinerary) -> None:
-        """Note which steps `onebaton continue` will approve."""
+    def _ask(self, stage: Stage, route: Itinerary) -> None:
+        """Record which steps `onebaton continue` will approve."""
         progress, since = self._progress, self.clock.now()
-        if progress.waiting is not None and progress.waiting.steps == way.step_ids:
+        if progress.waiting is not None and progress.waiting.steps == route.step_ids:
             since = progress.waiting.since
-        waiting = Waiting(stage, self.recorder.run, since, way.step_ids, self.run.approving)
+        waiting = Waiting(stage, self.recorder.run, since, route.step_ids, self.run.approving)
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
-    def _stop(self, way: Itinerary) -> Clearance:
+    def _stop(self, route: Itinerary) -> Clearance:
         self.recorder.ending, self.recorder.go_on = "stopped", self.run.beyond
-        left = len(way.ahead)
+        left = len(route.ahead)
         self.recorder.said = (
             f"stopped after the stage {self.run.until}, as asked: {left} "
             f"{'step is' if left == 1 else 'steps are'} left",
-            way.describe_wait(),
+            route.describe_wait(),
         )
         return Clearance.STOP
 
@@ -334,7 +323,7 @@ class StageBoundaries:
         raise RefusedError(
             f"the stage {stage} needs a maintenance window, and none is open",
             details=[reason, f"it would begin with: {plan.steps[0]}"],
-            resolution=f"The zone can wait as it is. In that window: {self.run.again}",
+            resolution=f"The zone is safe to leave as it is. In that window, run: {self.run.again}",
         )
 
     # Hooks and notices
@@ -344,7 +333,7 @@ class StageBoundaries:
         command = (hooks.before if moment == "before" else hooks.after).get(stage)
         if command is None:
             return
-        told = {
+        variables = {
             "ONEBATON_MOMENT": moment,
             "ONEBATON_STAGE": stage,
             "ONEBATON_ZONE": self.run.zone,
@@ -352,22 +341,22 @@ class StageBoundaries:
             "ONEBATON_VERSION": self.run.version,
         }
         what = f"the hook {moment} the stage {stage}"
-        status = self.run_program(command, told, hooks.timeout_s, what)
+        status = self.run_program(command, variables, hooks.timeout_s, what)
         if status != 0:
             raise RefusedError(
-                f"the hook {moment} the stage {stage} ended with status {status}: nothing more "
+                f"the hook {moment} the stage {stage} exited with status {status}: nothing more "
                 "was done",
                 details=[f"stages.hooks.{moment}.{stage}: {command[0]}"],
-                resolution=f"When all is in order, it is run again by: {self.run.again}",
+                resolution=f"Fix the cause. To retry the hook: {self.run.again}",
             )
 
-    def _tell(self, event: Event, stage: Stage, text: str, *details: str) -> None:
+    def _notify(self, event: Event, stage: Stage, text: str, *details: str) -> None:
         run, now = self.run, self.clock.now()
         self.notify(Notice(event, run.zone, self.recorder.run, now, text, stage, details))
 
     @property
     def _progress(self) -> Progress:
-        """The progress of this rollout; a note of another image does not count."""
+        """The progress of this rollout; a record of another image is ignored."""
         noted = self.note.load()
         if noted is None or noted.digest != self.run.image_digest:
             return Progress(self.run.image_digest)
@@ -375,7 +364,6 @@ class StageBoundaries:
 
 
 def _leading(world: World) -> tuple[str, int]:
-    """Name and term of the leader."""
     leader = world.leader
     if leader is None or leader.raft is None:
         return "", 0
@@ -383,38 +371,36 @@ def _leading(world: World) -> tuple[str, int]:
 
 
 def operations(api: ZoneApi, world: World) -> str:
-    """List the first operations on virtual machines and images: a change of the leader kills them.
-
-    :returns: a text; empty if none is running.
-    """
+    """Describe the first VM and image operations that a leader change would abort, if any."""
     if world.leader is None:
         return ""
     try:
         seen = api.transients(world.leader.server.endpoint, limit=10_000_000)
     except OnebatonError as error:
         return f"not known ({error.message})"
-    named = [f"{one.kind} {one.id} ({one.name}) {one.state}" for one in seen.found]
+    named = [f"{op.kind} {op.id} ({op.name}) {op.state}" for op in seen.found]
     return ", ".join(named[:5] + ([f"{len(named) - 5} more"] if len(named) > 5 else []))
 
 
 def run_program(
-    reporter: Reporter, command: Sequence[str], told: Mapping[str, str], timeout_s: float, what: str
+    reporter: Reporter,
+    command: Sequence[str],
+    variables: Mapping[str, str],
+    timeout_s: float,
+    what: str,
 ) -> int:
-    """Run a program of the operator, and show its output.
+    """Run an operator's hook, show its output, and return its exit status.
 
-    It inherits this process's environment without the variables that hold onebaton's secrets.
+    The hook inherits this process's environment, without onebaton's secrets and with ``variables``.
 
-    :param told: further environment variables for it.
-    :param what: describes it in messages.
-    :returns: its exit status.
-    :raises DeadlineError: if it does not end in time; it is killed then.
-    :raises UnavailableError: if it cannot be started.
+    :raises DeadlineError: on timeout; the hook is killed.
+    :raises UnavailableError: if the hook cannot be started.
     """
     reporter.progress(f"{what}: {command[0]}")
     done = process.run(
         command,
         timeout_s=timeout_s,
-        env=told,
+        env=variables,
         check=False,
         what=what,
         on_line=lambda line: reporter.note(f"{what}: {line}"),

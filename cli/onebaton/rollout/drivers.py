@@ -1,7 +1,7 @@
-"""After a rollout, the hypervisors get the drivers of the zone's release, in waves.
+"""Updates the hypervisors' drivers to the zone's release after a rollout, in waves.
 
-This is not a step of the plan: the zone is complete without it, and a hypervisor that does not
-answer must not make a rollout fail. So nothing here raises an error: the report says what is left.
+This is not a planned step: the zone is complete without it, and a dead hypervisor must not fail a
+rollout. So errors are not raised, but listed in the report.
 """
 
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from onebaton.views import StepRow
 def report_outdated(
     ctx: StepContext, hypervisors: Hypervisors, *, every: bool = False
 ) -> tuple[str, ...]:
-    """Say how to update hypervisors that have drivers of another release, if there are any.
+    """Explain how to update hypervisors with drivers of another release, if there are any.
 
     :param every: after a rollback: the old database does not know of any update since the cut.
     """
@@ -26,7 +26,7 @@ def report_outdated(
         leader = leader_of(ctx.observe()).host
         count = len(hypervisors.outdated(leader, every=every))
     except OnebatonError as error:
-        return (f"which drivers the hypervisors have is not known: {error.message}",)
+        return (f"the hypervisors' driver versions are unknown: {error.message}",)
     if not count:
         return ()
     which = "1 hypervisor has" if count == 1 else f"{count} hypervisors have"
@@ -46,9 +46,9 @@ def update_drivers(
     *,
     every: bool = False,
 ) -> tuple[Outcome, tuple[str, ...]]:
-    """Update hypervisors with drivers of another release, and say which could not be updated.
+    """Update hypervisors with drivers of another release, and list those that failed.
 
-    The first ^C stops after the wave under way, the second one at once.
+    The first ^C stops after the current wave, the second one at once.
 
     :param every: as for :func:`report_outdated`. If one fails, its whole wave is named then.
     """
@@ -77,7 +77,7 @@ def update_drivers(
         outcome = "failed"
         notes = (
             f"not all hypervisors were updated: {error.message}",
-            "to try again, as oneadmin on the leader: onehost sync --force",
+            "to retry, as oneadmin on the leader: onehost sync --force",
         )
     except KeyboardInterrupt:
         outcome, notes = "interrupted", ("not all hypervisors were updated",)
@@ -90,12 +90,11 @@ def update_drivers(
 
 
 def _describe_update(count: int, left: Sequence[Hypervisor], leader: SshTarget) -> tuple[str, ...]:
-    """Say that all are updated; or which still have other drivers, and how to try them again."""
     if not left:
         return (f"hypervisors with new drivers: {count}",)
-    ids = ",".join(str(one.id) for one in left)
+    ids = ",".join(str(host.id) for host in left)
     return (
         f"{len(left)} of {count} hypervisors could not be updated: "
-        f"{', '.join(one.name for one in left)}",
-        f"to try these again, as oneadmin on {leader.name}: onehost sync --force {ids}",
+        f"{', '.join(host.name for host in left)}",
+        f"to retry these, as oneadmin on {leader.name}: onehost sync --force {ids}",
     )

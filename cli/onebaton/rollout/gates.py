@@ -1,11 +1,10 @@
 """Gates: conditions that are checked before every step.
 
-Each gate checks the observed world and yields what is wrong, with evidence and a way out. All
-findings are reported together. What is unknown counts as unhealthy.
+Each gate checks the observed world and yields what is wrong, with evidence and a remedy. All
+findings are reported together. Unknown counts as unhealthy.
 
-An interrupted rollout leaves the zone in a state that would shut some gates. They let pass exactly
-that state (``interrupted``, ``exchanged`` and ``handing_over`` of the situation), so that the
-rollout can go on.
+An interrupted rollout leaves the zone in a state that would fail some gates. They accept exactly
+that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that it can resume.
 """
 
 import re
@@ -16,8 +15,8 @@ from onebaton.errors import RefusedError
 from onebaton.model import UNKNOWN_SCHEMA, Health, Member, Node, machine_of, version_key
 from onebaton.rollout.situation import (
     Situation,
+    is_machine_gone,
     is_stopped_and_masked,
-    machine_gone,
     parked,
     passed_over,
 )
@@ -25,12 +24,7 @@ from onebaton.rollout.situation import (
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One reason not to go on.
-
-    :param what: the reason; a sentence without a full stop.
-    :param evidence: what was seen.
-    :param way_out: what the operator can do, in full sentences.
-    """
+    """A blocker: ``what`` has no full stop; ``way_out`` is the remedy, in full sentences."""
 
     what: str
     evidence: str
@@ -41,39 +35,34 @@ class Finding:
 
 
 def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None:
-    """Raise a RefusedError with all findings, if there are any.
-
-    :param again: the command to run when all is in order.
-    """
+    """Raise a RefusedError with all findings, if any; ``again`` is the command to retry with."""
     if not findings:
         return
-    count = f"{len(findings)} things stand" if len(findings) > 1 else "one thing stands"
+    count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"
     raise RefusedError(
-        f"zone {zone}: {count} in the way, and nothing more was done",
+        f"zone {zone}: {count} the next step; nothing more was done",
         details=[str(finding) for finding in findings],
-        resolution=f"When that is in order: {again}",
+        resolution=f"Once fixed, run: {again}",
     )
 
 
 Gate = Callable[[Situation], Iterator[Finding]]
 
-ANOTHER_WAY = "Set rollout.strategy to surge or one-by-one for this rollout."
-GIVE_UP_OR_TAKE_BACK = (
-    "Make the cut-over final (`onebaton finalize`), or take it back (`onebaton rollback`)."
-)
+OTHER_STRATEGY = "Set rollout.strategy to surge or one-by-one for this rollout."
+FINALIZE_OR_UNDO = "Finalize the cut-over (`onebaton finalize`), or undo it (`onebaton rollback`)."
 
 
 # The zone
 
 
 def one_leader(situation: Situation) -> Iterator[Finding]:
-    """Exactly one server leads, unless an interrupted hand-over is still to be finished."""
     leaders = [m.server.name for m in situation.world.members if m.is_leader]
     if len(leaders) > 1:
         yield Finding(
-            "more than one server says that it leads",
+            "more than one server claims to be the leader",
             ", ".join(leaders),
-            "One of them is cut off from the others: mend the network, and wait until it follows.",
+            "One of them is partitioned from the others: repair the network, and wait until it "
+            "follows.",
         )
     elif not leaders and situation.handing_over is None:
         answers = [
@@ -89,7 +78,6 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
 
 
 def _how_to_unmask(situation: Situation) -> str:
-    """How to start servers that onebaton has stopped for good, or parked."""
     masked = [m.host.name for m in situation.world.members if is_stopped_and_masked(m)]
     if not masked:
         return ""
@@ -100,7 +88,6 @@ def _how_to_unmask(situation: Situation) -> str:
 
 
 def enabled(situation: Situation) -> Iterator[Finding]:
-    """The zone is enabled: a disabled one refuses to add and remove servers."""
     if not situation.world.zone.enabled:
         yield Finding(
             "the zone is disabled",
@@ -111,18 +98,16 @@ def enabled(situation: Situation) -> Iterator[Finding]:
 
 
 def standalone(situation: Situation) -> Iterator[Finding]:
-    """The zone is not federated."""
     settings = situation.world.settings
     if settings is not None and settings.federation_mode.upper() != "STANDALONE":
         yield Finding(
             "the zone is federated",
             f"FEDERATION/MODE is {settings.federation_mode}",
-            "Federations are not handled: upgrade it by the vendor's procedure.",
+            "Federations are not supported: upgrade the zone by the vendor's procedure.",
         )
 
 
 def settings_seen(situation: Situation) -> Iterator[Finding]:
-    """The leader's settings are known, and have a timeout for calls to other servers."""
     settings = situation.world.settings
     if settings is None:
         if situation.leader is not None:
@@ -133,26 +118,24 @@ def settings_seen(situation: Situation) -> Iterator[Finding]:
             )
     elif settings.xmlrpc_timeout_ms == 0:
         yield Finding(
-            "a dead server would block the others for ever",
+            "a dead server would block the others forever",
             "XMLRPC_TIMEOUT_MS is 0",
             "Set it to 1000 in the RAFT section of every oned.conf, and restart one by one.",
         )
 
 
 def quorum_holds(situation: Situation) -> Iterator[Finding]:
-    """A majority of all listed servers is healthy."""
     busy = situation.growing and situation.interrupted is not None
     if situation.leader is not None and not situation.quorum.holds and not busy:
         yield Finding(
             "no quorum",
             str(situation.quorum),
-            "Bring servers back until a majority of those listed is healthy."
-            f"{_how_to_unmask(situation)}",
+            "Start servers until a majority of those listed is "
+            f"healthy.{_how_to_unmask(situation)}",
         )
 
 
 def one_vip(situation: Situation) -> Iterator[Finding]:
-    """The leader's machine holds all virtual IPs, and no other holds one."""
     holders, leader = situation.world.vip_holders, situation.leader
     # After the old leader has stopped, no machine holds it until the new leader's hook has run.
     is_stopped = any(m is situation.interrupted for m in situation.old)
@@ -161,40 +144,39 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             "more than one machine holds the virtual IP",
             ", ".join(holders),
-            "Take it off all but the leader's (`ip address del …`).",
+            "Remove it from all machines but the leader's (`ip address del …`).",
         )
     elif not holders and not changing:
         yield Finding(
             "no machine holds the virtual IP",
             f"{len(situation.world.members)} members and {len(situation.world.node_facts)} further "
-            "nodes looked at",
-            "Look at the leader's RAFT_LEADER_HOOK in oned.conf and at its oned.log.",
+            "nodes checked",
+            "Check the leader's RAFT_LEADER_HOOK in oned.conf, and its oned.log.",
         )
     elif holders and leader is not None and holders != (leader.host.name,):
         yield Finding(
             "the virtual IP is not on the leader's machine",
             f"{holders[0]} holds it, {leader.host.name} leads",
-            "Look at the Raft hooks in oned.conf on both machines.",
+            "Check the Raft hooks in oned.conf on both machines.",
         )
     elif situation.world.missing_vips:
         yield Finding(
             f"the leader lacks the virtual IP {', '.join(situation.world.missing_vips)}",
             f"{holders[0]} leads and holds another one",
-            "The vendor's hook takes one address after the other, 10 s apart: look "
-            "again. If this persists, compare RAFT_LEADER_HOOK in its oned.conf with zone.vip "
-            "and zone.more_vips, and put the address there (`ip address add …`).",
+            "The vendor's hook adds one address every 10 s: check again. If this persists, compare "
+            "RAFT_LEADER_HOOK in its oned.conf with zone.vip and zone.more_vips, and add the "
+            "address (`ip address add …`).",
         )
     elif situation.world.vip_problem and not changing:
         yield Finding(
-            "nobody answers at the virtual IP",
+            "the virtual IP does not answer",
             f"{holders[0]} leads and holds it; {situation.world.vip_problem}",
-            "Clients do not reach the zone, nor does this machine. See whether another machine has "
-            "the address, and what the network does with it (on AWS: the node's role).",
+            "Neither clients nor this machine reach the zone. Check whether another machine has "
+            "the address, and how the network routes it (on AWS: the node's role).",
         )
 
 
 def large_enough(situation: Situation) -> Iterator[Finding]:
-    """The zone has more than one server, before and after: of two voters none can be stopped."""
     listed, desired = len(situation.world.members), situation.desired.size
     if situation.growing or situation.swaps:
         # For a swap, in_place checks the size.
@@ -204,13 +186,12 @@ def large_enough(situation: Situation) -> Iterator[Finding]:
             "a zone of one server cannot be rolled",
             f"{listed} server{'s' * (listed != 1)} listed, {desired} wanted; of two voters both "
             "are needed, so if one stops, the other cannot be elected",
-            "A roll needs at least three servers, before and after it. For a single server there "
-            "is the planned outage: stop it, move its database to the new node, start that one.",
+            "A roll needs at least three servers, before and after it. A single server needs "
+            "planned downtime: stop it, move its database to the new node, and start that.",
         )
 
 
 def steering(situation: Situation) -> Iterator[Finding]:
-    """The steered election timeout is short enough to win, and at least two heartbeats long."""
     settings, desired = situation.world.settings, situation.desired
     if settings is None or not situation.old_leads:
         return
@@ -234,10 +215,9 @@ def steering(situation: Situation) -> Iterator[Finding]:
 
 
 def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
-    """Unhealthy members that block a rollout, each with what is wrong with it."""
     for member in situation.world.members:
         if parked(member) and not situation.desired.replaces(member.node, member.server.address):
-            yield member, is_parked(member)
+            yield member, parked_finding(member)
     limit = situation.desired.gates.max_lag_records
     for member in situation.down:
         if member is situation.interrupted or member in situation.exchanged or parked(member):
@@ -270,20 +250,21 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
         )
     if member.node is None:
         return (
-            "Start opennebula.service there; or take it out of the zone for good, stopped and "
-            "masked first (`onezone server-del`)."
+            "Start opennebula.service there; or stop and mask it, then remove the server from the "
+            "zone (`onezone server-del`)."
         )
     if situation.new and member in situation.old and not situation.swaps:
         return (
-            "Start opennebula.service there. If the machine is lost: switch it off for good, take "
-            f"its server out (`onezone server-del {situation.world.zone.id} {member.server.id}`), "
-            "and run the same command again: new servers take its place anyway."
+            "Start opennebula.service there. If the machine is lost: switch it off permanently, "
+            "remove its server "
+            f"(`onezone server-del {situation.world.zone.id} {member.server.id}`), and run the "
+            "same command again: new servers take its place anyway."
         )
     if situation.new and situation.old:
         # In a half-done rollout nothing can be replaced.
         return (
             "Start opennebula.service there. If the machine is lost: delete it on the platform, "
-            "and run the same command again. It is made anew."
+            "and run the same command again to re-create it."
         )
     return (
         "Start opennebula.service there. If the machine is lost: "
@@ -291,47 +272,44 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
     )
 
 
-def is_parked(member: Member) -> Finding:
-    """The finding for a member that an operator took out of service."""
+def parked_finding(member: Member) -> Finding:
     return Finding(
         f"server {member.server.id} ({member.server.name}) is out of service",
-        member.problem or "parked, by the note on its machine",
-        f"Bring it back first: `onebaton unpark {member.host.name}`.",
+        member.problem or "parked, according to the marker on its machine",
+        f"Return it to service first: `onebaton unpark {member.host.name}`.",
     )
 
 
 def members_healthy(situation: Situation) -> Iterator[Finding]:
-    """All members are healthy, except one that an interrupted step left down."""
     return (finding for _, finding in unhealthy(situation))
 
 
 def log_whole(situation: Situation) -> Iterator[Finding]:
-    """No member skipped a record of the log, unless the member is about to be removed anyway."""
     for member in situation.world.members:
         record = passed_over(member)
         if record is None:
             continue
-        going = situation.desired.replaces(member.node, member.server.address)
-        if going or parked(member) or member is situation.interrupted:
+        is_leaving = situation.desired.replaces(member.node, member.server.address)
+        if is_leaving or parked(member) or member is situation.interrupted:
             continue
         # Harmless in an old follower: the new servers were seeded from others, and it will not
         # lead again.
         if situation.new and member in situation.old and not member.is_leader:
             continue
         name = member.host.name
-        way = f"Have it seeded anew: `onebaton park {name}`, then `onebaton unpark {name}`."
+        remedy = f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
         if situation.target_of(member) is not None and situation.old:
-            way = "Stop opennebula.service on it and run the same command again: it is seeded anew."
+            remedy = "Stop opennebula.service on it and run the same command again to reseed it."
         if member.is_leader:
-            way = (
-                "It leads, and shows its own data to all. Restart opennebula.service on it, and "
-                f"wait until another server leads (`onebaton status`). {way}"
+            remedy = (
+                "It is the leader, so all clients see its data. Restart opennebula.service on it, "
+                f"and wait until another server leads (`onebaton status`). {remedy}"
             )
         yield Finding(
-            f"the data of {member.server.name} are not the zone's",
+            f"the data of {member.server.name} diverged from the zone's",
             f"record {record} of its logdb is not applied, later ones are: it led once, kept a "
             "write that no other server confirmed, and lacks the one that replaced it",
-            way,
+            remedy,
         )
 
 
@@ -347,7 +325,7 @@ def same_term(situation: Situation) -> Iterator[Finding]:
             yield Finding(
                 f"{member.server.name} is in another term than the leader",
                 f"{member.raft.term}, and {leader.server.name} in {leader.raft.term}",
-                "Wait until no election is going on. If it stays, something outside of the zone "
+                "Wait until the election is over. If this persists, something outside of the zone "
                 "asks for votes: look for a removed server or a copy that still runs.",
             )
 
@@ -360,31 +338,30 @@ def machines_seen(situation: Situation) -> Iterator[Finding]:
     """All machines answer over ssh: one that does not may hold the VIP, and cannot be stopped."""
     for member in situation.world.members:
         # A condemned server that does not lead is removed by destroying its machine.
-        going = situation.desired.replaces(member.node) and not member.is_leader
-        if member.facts is None and situation.counts(member) and not going:
+        is_leaving = situation.desired.replaces(member.node) and not member.is_leader
+        if member.facts is None and situation.counts(member) and not is_leaving:
             why = situation.world.why_unseen(member.host)
             remedy = (
-                "See that the machine runs, that its ssh port is open, and that it accepts the key "
-                "in ssh.key. If it shows another host key, find out first which machine answers."
+                "Check that the machine runs, that its ssh port is open, and that it accepts the "
+                "key in ssh.key. If it shows another host key, find out first which machine "
+                "answers."
             )
             if _DATABASE_ERROR.search(why):
                 remedy = (
                     "Its database has to be MariaDB, not MySQL, and root has to log in to it "
                     "without being asked for a password: by the socket, or by /root/.my.cnf."
                 )
-            what = f"the machine of {member.server.name} cannot be looked into"
+            what = f"the machine of {member.server.name} cannot be inspected"
             yield Finding(what, why, remedy)
 
 
 def nothing_only_there(situation: Situation) -> Iterator[Finding]:
-    """No old machine has images of virtual machines on its own disk: new nodes would lack them."""
     for member in situation.old:
         if member.facts is not None and member.facts.local_datastores:
             yield holds_images(member.host.name)
 
 
 def holds_images(name: str) -> Finding:
-    """The finding for a machine whose own disk holds images."""
     return Finding(
         f"{name} holds images on its own disk",
         "files under /var/lib/one/datastores, which is not mounted from elsewhere",
@@ -411,23 +388,21 @@ def log_window(situation: Situation) -> Iterator[Finding]:
             "the leader may delete records that new servers still need",
             f"{situation.world.records_per_second:.1f} records/s for {situation.seed_s:.0f} s are "
             f"{expected:.0f}, and LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
-            "Roll when there is less to write, or raise LOG_RETENTION.",
+            "Retry under a lower write load, or raise LOG_RETENTION.",
         )
 
 
 def secrets_seen(situation: Situation) -> Iterator[Finding]:
-    """The secrets of the machine that new nodes are seeded from can be read."""
     source = situation.source
     if source is not None and source.facts is not None and source.facts.secret_digest is None:
         yield Finding(
             f"the secrets of {source.host.name} cannot be read",
             "no digest of /var/lib/one/.one",
-            "See that the ssh user may read it.",
+            "Give the ssh user permission to read it.",
         )
 
 
 def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
-    """No ``oned`` runs on a database that has to be replaced: the operator has to stop it."""
     for member in situation.down:
         spec = situation.target_of(member)
         if spec is None or member.facts is None or not member.facts.oned_active:
@@ -444,20 +419,20 @@ def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
             yield Finding(
                 f"{member.server.name} runs on a database that cannot catch up",
                 "the leader no longer holds the records that it lacks, or its secrets differ",
-                "Stop opennebula.service on it: it is then seeded anew.",
+                "Stop opennebula.service on it, so that it can be reseeded.",
             )
 
 
-# The wanted image
+# The desired image
 
 
 def same_schema(situation: Situation) -> Iterator[Finding]:
-    """The wanted image has the zone's database schema: ``oned`` starts on no other."""
+    """The desired image has the zone's database schema: ``oned`` starts on no other."""
     required = situation.desired.image.schema
     if required == UNKNOWN_SCHEMA:
         yield Finding(
             "the database schema of the wanted image is unknown",
-            f"{situation.desired.image.short} was never asked for it",
+            f"{situation.desired.image.short} was never booted to read it",
             "Bake it again (`onebaton bake --force`).",
         )
         return
@@ -481,7 +456,6 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
 
 
 def schema_unknown(member: Member) -> Finding:
-    """The finding for a server whose database schema is unknown."""
     return Finding(
         f"the database schema of {member.server.name} is unknown",
         "onedb version gave no answer there",
@@ -490,27 +464,22 @@ def schema_unknown(member: Member) -> Finding:
 
 
 def not_revoked(situation: Situation) -> Iterator[Finding]:
-    """The wanted image is not revoked.
-
-    Without a leader this does not count: the zone serves only after the hand-over is finished.
-    """
+    """Skipped without a leader: the zone serves only after the hand-over is finished."""
     if situation.desired.revoked and situation.leader is not None:
         yield revoked(situation)
 
 
 def revoked(situation: Situation) -> Finding:
-    """The finding for a revoked image."""
     image = situation.desired.image
     return Finding(
         f"the image {image.short} was revoked",
         situation.desired.revoked,
-        f"Bake {image.version} again (`onebaton bake`), or choose another version. A rollout "
-        "to it that is half-done is taken back by `onebaton abort`.",
+        f"Bake {image.version} again (`onebaton bake`), or choose another version. To undo a "
+        "half-done rollout to it, run `onebaton abort`.",
     )
 
 
 def not_older(situation: Situation) -> Iterator[Finding]:
-    """The wanted image is not older than the zone: OpenNebula cannot be downgraded."""
     desired = situation.desired.image.version
     running = {m.version: m.server.name for m in situation.world.members if m.version is not None}
     newest = max(running, key=version_key, default=desired)
@@ -527,11 +496,11 @@ def not_older(situation: Situation) -> Iterator[Finding]:
 
 def places_free(situation: Situation) -> Iterator[Finding]:
     """Names and addresses of the new nodes are free; a swap takes over those of the old ones."""
-    yield from places_kept(situation)
+    yield from no_overlap_with_kept(situation)
     if situation.swaps:
         yield from in_place(situation)
         return
-    yield from addresses_enough(situation)
+    yield from enough_addresses(situation)
     for spec in situation.targets:
         for member in situation.world.members:
             server = member.server
@@ -539,8 +508,8 @@ def places_free(situation: Situation) -> Iterator[Finding]:
                 yield Finding(
                     f"the address of the new node {spec.name} is in use",
                     f"server {server.id} ({server.name}) answers at {server.endpoint}",
-                    "Both generations' addresses hold servers: finish or take back the rollout "
-                    "that brought them there, or configure other addresses.",
+                    "Both generations' addresses hold servers: finish or abort the rollout that "
+                    "brought them there, or configure other addresses.",
                 )
             elif server.name == spec.name and server.address != spec.address:
                 yield Finding(
@@ -551,8 +520,7 @@ def places_free(situation: Situation) -> Iterator[Finding]:
                 )
 
 
-def addresses_enough(situation: Situation) -> Iterator[Finding]:
-    """Every wanted node has an address."""
+def enough_addresses(situation: Situation) -> Iterator[Finding]:
     if len(situation.targets) < situation.desired.size:
         yield Finding(
             f"network.generations.{situation.slot} has too few addresses",
@@ -561,9 +529,8 @@ def addresses_enough(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def places_kept(situation: Situation) -> Iterator[Finding]:
-    """New nodes do not need the places of the generation that the last cut-over left."""
-    if situation.changes_schema:  # then nothing_kept refuses for every node that is kept
+def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
+    if situation.changes_schema:  # then nothing_kept refuses forevery node that is kept
         return
     names = {node.spec.name for node in situation.kept}
     taken = [
@@ -573,29 +540,26 @@ def places_kept(situation: Situation) -> Iterator[Finding]:
     ]
     if taken:
         yield Finding(
-            "the generation that a cut-over left is kept where new nodes are to be",
+            "the old generation of a cut-over occupies the places of the new nodes",
             f"needed: {', '.join(taken)}",
-            GIVE_UP_OR_TAKE_BACK,
+            FINALIZE_OR_UNDO,
         )
 
 
 def nothing_kept(situation: Situation) -> Iterator[Finding]:
-    """No generation of an earlier cut-over is kept: a second one would end the way back to it."""
+    """A second cut-over would prevent the rollback to the kept generation."""
     ours = {address for slot in situation.desired.slots.values() for address in slot}
     kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
     if kept:
         yield Finding(
-            "the generation that the last cut-over left is still kept",
+            "the old generation of the last cut-over is still kept",
             ", ".join(kept),
-            GIVE_UP_OR_TAKE_BACK,
+            FINALIZE_OR_UNDO,
         )
 
 
 def strays(situation: Situation) -> Iterator[tuple[Node, Finding]]:
-    """Nodes outside of the zone where ``oned`` runs and may ask for votes.
-
-    A new server that is not listed yet, and the stand-by of a cut-over, run as well, but cannot.
-    """
+    """Unlisted nodes whose ``oned`` can request votes, unlike a waiting server or a stand-by."""
     listed = {m.server.address for m in situation.world.members}
     for node in situation.world.nodes:
         facts = situation.world.node_facts.get(node.spec.name)
@@ -614,7 +578,7 @@ def strays(situation: Situation) -> Iterator[tuple[Node, Finding]]:
 def no_strays(situation: Situation) -> Iterator[Finding]:
     """No server runs outside of the zone: its elections would replace a healthy leader.
 
-    A server that a cut-over stopped for good would also accept writes that the zone never gets.
+    A server that a cut-over stopped permanently would also accept writes that the zone never gets.
     """
     yield from (finding for _, finding in strays(situation))
     ours = {node.spec.address for node in situation.world.nodes}
@@ -622,7 +586,7 @@ def no_strays(situation: Situation) -> Iterator[Finding]:
         facts = situation.world.node_facts.get(machine_of(server, situation.world.nodes).name)
         if server.address not in ours and facts is not None and facts.oned_active:
             yield Finding(
-                f"oned runs on {server.name}, which the last cut-over stopped for good",
+                f"oned runs on {server.name}, which the last cut-over stopped permanently",
                 f"opennebula.service is active at {server.address}",
                 "It may accept writes that the zone never gets. Stop and mask the unit there.",
             )
@@ -632,7 +596,6 @@ def no_strays(situation: Situation) -> Iterator[Finding]:
 
 
 def same_schema_only(situation: Situation) -> Iterator[Finding]:
-    """A swap does not change the schema: a cut-over keeps the old nodes in their places."""
     if situation.swaps and situation.changes_schema:
         image = situation.desired.image
         yield Finding(
@@ -645,24 +608,23 @@ def same_schema_only(situation: Situation) -> Iterator[Finding]:
 
 
 def in_place(situation: Situation) -> Iterator[Finding]:
-    """For a swap, each server is on a machine of ours, all in places of one generation, and the
-    zone has the wanted size."""
+    """A swap needs the desired size, and every server on a node of ours in one generation."""
     yield from same_schema_only(situation)
     members, size = situation.world.members, situation.desired.size
     if len(members) < 3 and situation.old:
         yield Finding(
             f"a zone of {'one server' if len(members) == 1 else 'two servers'} cannot be swapped",
-            f"{len(members)} listed; while a machine is made anew its server is down, and the "
+            f"{len(members)} listed; while a machine is re-created its server is down, and the "
             "others have no majority",
-            "Grow the zone to three servers first, by another strategy. For a single server "
-            "there is the planned outage: stop it, move its database to the new node, start it.",
+            "Grow the zone to three servers first, by another strategy. A single server needs "
+            "planned downtime: stop it, move its database to the new node, and start that.",
         )
     elif len(members) != size or len(situation.targets) < size:
         yield Finding(
-            "a swap changes nothing in the zone, and so not its size",
+            "a swap cannot change the size of the zone",
             f"{len(members)} servers listed, {size} wanted, {len(situation.targets)} addresses in "
             f"generation {situation.slot}",
-            f"{ANOTHER_WAY} But finish a rollout with the strategy that it was begun with.",
+            f"{OTHER_STRATEGY} But finish a rollout with the strategy that it began with.",
         )
     for member in members:
         server, node, spec = member.server, member.node, situation.place_of(member)
@@ -671,17 +633,15 @@ def in_place(situation: Situation) -> Iterator[Finding]:
                 f"server {server.id} ({server.name}) is not in a place of generation "
                 f"{situation.slot}",
                 f"it answers at {server.endpoint}",
-                f"A swap takes over names and addresses of network.generations. {ANOTHER_WAY}",
+                f"A swap takes over names and addresses of network.generations. {OTHER_STRATEGY}",
             )
-        elif node is None and not machine_gone(member):
+        elif node is None and not is_machine_gone(member):
             yield Finding(
-                f"the machine of {server.name} is somebody else's",
+                f"the machine of {server.name} is not managed by onebaton",
                 f"the platform holds none at {server.address}",
-                f"It cannot be made anew in its place. {ANOTHER_WAY}",
+                f"It cannot be re-created in place. {OTHER_STRATEGY}",
             )
 
-
-# All of them
 
 GATES: tuple[Gate, ...] = (
     one_leader,
@@ -718,12 +678,7 @@ def require_open(
     also: Collection[Gate] = (),
     again: str = "onebaton plan",
 ) -> None:
-    """Check all gates.
-
-    :param but: gates to leave out.
-    :param also: further gates.
-    :raises RefusedError: with the findings of all gates, if there are any.
-    """
+    """Check all gates except ``but``, plus ``also``; raise a RefusedError with any findings."""
     counted = (*(gate for gate in GATES if gate not in but), *also)
     found = [finding for gate in counted for finding in gate(situation)]
     refuse_if_any(situation.desired.zone, found, again=again)

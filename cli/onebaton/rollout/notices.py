@@ -15,11 +15,7 @@ from onebaton.ports import Reporter
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """A message about a run, for the webhook.
-
-    :param at: seconds since the epoch, UTC.
-    :param stage: empty if the message is about the whole run.
-    """
+    """A webhook message; ``at`` is in epoch seconds, and ``stage`` is empty for the whole run."""
 
     event: Event
     zone: str
@@ -35,20 +31,17 @@ Notify = Callable[[Notice], None]
 #: Pause before the second attempt, in seconds; it doubles before each further one.
 PAUSE_S = 0.5
 #: How long the end of a run waits for notices that are not sent yet, in seconds.
-FAREWELL_S = 10.0
+FLUSH_TIMEOUT_S = 10.0
 
 
 @dataclass(slots=True)
 class Webhook:
     """Posts notices about a run to a webhook, as JSON.
 
-    A thread sends them in order, so the run does not wait for it; a failure is only a warning. At
-    the end of the block, the rest has a little time left. The address is a secret, because most
-    such services accept posts from everyone who knows it.
+    A thread sends them in order, so the run does not wait for it; a failure is only a warning. The
+    URL is a secret, because most such services accept posts from anyone who knows it.
 
-    :param events: only notices of these are sent.
     :param timeout_s: for one whole attempt.
-    :param pause: sleeps between two attempts.
     """
 
     url: Secret
@@ -71,18 +64,17 @@ class Webhook:
 
     def __exit__(self, *_: object) -> None:
         self._waiting.put(None)
-        self._thread.join(FAREWELL_S)
+        self._thread.join(FLUSH_TIMEOUT_S)
         if self._thread.is_alive():
-            self.reporter.warn("the webhook was not told everything in time")
+            self.reporter.warn("timed out sending the remaining notices to the webhook")
 
     def _work(self) -> None:
         while (notice := self._waiting.get()) is not None:
             problem = self._post(notice)
             if problem is not None:
-                self.reporter.warn(f"the webhook was not told of {notice.event!r}: {problem}")
+                self.reporter.warn(f"the webhook did not receive {notice.event!r}: {problem}")
 
     def _post(self, notice: Notice) -> str | None:
-        """Send one notice; returns why that failed, or ``None``."""
         import requests
 
         problem = None
@@ -97,7 +89,7 @@ class Webhook:
                 # Only the type: the error's text may contain the secret address.
                 problem = f"it cannot be reached ({type(error).__name__})"
             except ValueError:
-                return "its address is none"
+                return "its URL is invalid"
             else:
                 if status < 300:
                     return None

@@ -1,25 +1,25 @@
-"""How plans are made, and the rules of a roll and of a swap.
+"""The planning loop, and the rules of a roll and of a swap.
 
-A plan is made from the observed world alone, never from a journal. A rule looks at a world and
-names the next step, if it has one. The planner then applies the rules to the world as it will be
-after that step, until no rule has anything left. So planning again after any step, or after a crash
-in the middle of one, gives the rest of the same plan.
+A plan depends on the observed world alone, never on a journal. A rule returns the next step for a
+world, if any. The planner then applies the rules to the world as it will be after that step, until
+no rule has anything left. So planning again after any step, or after a crash in the middle of one,
+gives the rest of the same plan.
 
 **Roll**: replace a generation by one with the same database schema. These rules hold all the time,
 even at the worst moment of a step (a server that is being added counts as dead; one that is being
 removed is stopped and still listed):
 
-1. A majority of the voters is *seen healthy*. Unknown is unhealthy.
+1. A majority of the voters is *observed healthy*. Unknown is unhealthy.
 2. At most one member is not caught up.
-3. There are never fewer healthy voters than at the beginning, or than wanted, whichever is less.
+3. There are never fewer healthy voters than at the beginning, or than desired, whichever is less.
    The only exception is a server that restarts when the zone has no other to spare.
 4. The leader is never retired. One single :class:`HandOver` makes it an ordinary, stopped member,
-   and only when every wanted node is a member, caught up, and known to the others.
+   and only when every desired node is a member, caught up, and known to the others.
 5. A server is seen stopped and masked before it is deleted, and deleted before its node is
    destroyed. No node of a member is destroyed.
 6. The leader gives each server its id. A new server is started with the id that it will get, and is
    stopped if it gets another one.
-7. One by one, there is at most one member more than wanted, or than at the beginning.
+7. One by one, there is at most one member more than desired, or than at the beginning.
 
 If a step would break the first rule, the whole plan is refused, and nothing is done. Two cases are
 allowed, because they cannot be avoided: the cut-over itself, and the second or so after it until
@@ -28,15 +28,16 @@ the second server has the whole log. If that one fails meanwhile, :func:`plan_re
 **Swap**: a new machine takes over the address, name and server id of an old one. The zone's list
 stays the same, and clients only see new ssh host keys. The price is one healthy voter less while it
 lasts, and a restart of each server. One server at a time is stopped and masked; its machine is
-created anew, seeded from another one, and continues under the same id. The leader comes last: it
+created again, seeded from another one, and continues under the same id. The leader comes last: it
 hands over to a server that was swapped before, and is then swapped as a follower. The first rule of
 a roll holds here too, without counting the swapped server, and:
 
 1. The next server is stopped only when all others are caught up. If another machine vanishes
    meanwhile, the servers are brought back one after the other.
 2. A machine is destroyed only when its server was seen stopped and masked, and a majority without
-   it has everything that the leader has. There is one exception: if a swap is taken back, a new
-   machine that does not answer is destroyed at once, because only then it surely cannot vote.
+   it has everything that the leader has. There is one exception: if a swap is aborted, a new
+   machine that does not answer is destroyed at once, because only that guarantees that it cannot
+   vote.
 3. Names, addresses and ids of the zone's servers stay the same.
 
 A machine that vanished by itself looks like one that a killed run was swapping, and is replaced in
@@ -48,7 +49,7 @@ from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
 from onebaton.model import Member, Node, NodeSpec, Quorum
-from onebaton.rollout.situation import Situation, is_stopped_and_masked, machine_gone
+from onebaton.rollout.situation import Situation, is_machine_gone, is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
@@ -70,8 +71,6 @@ class Transition:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Steps in the order in which they are carried out; empty if there is nothing to do."""
-
     transitions: tuple[Transition, ...] = ()
 
     @property
@@ -107,25 +106,22 @@ def _without_seeds(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     return tuple(step for step in steps if not isinstance(step, Seed))
 
 
-#: A step and its reason, in words.
+#: A step and its reason.
 Choice = tuple[Step, str]
 #: Finds the next step for one purpose; ``None`` if there is nothing to do for it.
 Rule = Callable[[Situation], Choice | None]
 
 
 def first_of(rules: tuple[Rule, ...], situation: Situation) -> Choice | None:
-    """The choice of the first rule that has something to do."""
     return next((choice for rule in rules if (choice := rule(situation)) is not None), None)
 
 
 def provision(situation: Situation, specs: tuple[NodeSpec, ...], why: str) -> Choice | None:
-    """Provision those of the nodes that are not up."""
     missing = tuple(spec for spec in specs if not situation.is_up(spec))
     return (Provision(missing), why) if missing else None
 
 
 def seed(situation: Situation, specs: tuple[NodeSpec, ...]) -> Choice | None:
-    """Seed those of the nodes whose database or secrets cannot be used."""
     targets = tuple(spec.name for spec in specs if not situation.is_seeded(spec))
     source = situation.source
     if not targets or source is None:
@@ -152,16 +148,12 @@ def look_ahead(
     choose: Callable[[Situation], Choice | None],
     guard: Callable[[Situation, Transition], None] = lambda _situation, _transition: None,
 ) -> Iterator[Transition]:
-    """Plan step after step, each from the world that the one before it will leave.
-
-    :param guard: gets each step with the situation it begins in, and may refuse it.
-    :raises RuntimeError: if a step would come twice, which is a bug.
-    """
+    """Plan each step from the world that the previous one leaves; ``guard`` may refuse a step."""
     seen: set[Step] = set()
     while (choice := choose(situation)) is not None:
         step, why = choice
         if step in seen:
-            raise RuntimeError(f"a plan has {step.id} twice: what it does is not as foreseen")
+            raise RuntimeError(f"a plan has {step.id} twice: its predicted effect is wrong")
         seen.add(step)
         following = Situation(situation.desired, step.world_after(situation))
         during = step.quorum_during(situation)
@@ -180,15 +172,15 @@ def require_bearable(situation: Situation, transition: Transition) -> None:
     raise RefusedError(
         f"this step would lose the quorum: {step}",
         details=[f"before it: {transition.before}", f"in the middle of it: {during}"],
-        resolution="This step was not begun. Add a healthy server to the zone first, or bring back "
-        "the one that is down.",
+        resolution="This step was not started. Add a healthy server first, or restore the one that "
+        "is down.",
     )
 
 
 def plan_recovery(situation: Situation) -> Plan | None:
     """Plan to end the outage of a new zone whose second server failed; ``None`` if there is none.
 
-    No gate is asked, because the zone is down. The rest is planned when it serves again.
+    No gate is checked, because the zone is down. The rest is planned when it serves again.
     """
     world = situation.world
     places = {spec.address for spec in situation.targets}
@@ -198,7 +190,7 @@ def plan_recovery(situation: Situation) -> Plan | None:
     step = find_recovery(world) if is_growing else None
     if step is None or situation.node_at(step.server.address) is None:
         return None
-    why = "the zone takes no writes; this server's log has all that were acknowledged"
+    why = "the zone accepts no writes; this server's log has every acknowledged write"
     alone = Quorum(1, 1)
     return Plan((Transition(step, why, situation.quorum, during=alone, after=alone),))
 
@@ -206,35 +198,32 @@ def plan_recovery(situation: Situation) -> Plan | None:
 # Rules for a swap only
 
 
-def fill_place(situation: Situation) -> Choice | None:
-    """Make a new machine for a server whose machine is gone."""
+def replace_lost_machine(situation: Situation) -> Choice | None:
     for member in situation.old:
         spec = situation.place_of(member)
-        if spec is not None and machine_gone(member):
+        if spec is not None and is_machine_gone(member):
             return Provision((spec,)), f"{spec.name} is a member, and its machine is gone"
     return None
 
 
 def swap_stopped(situation: Situation) -> Choice | None:
-    """Continue the swap of an old server that is down."""
     for member in situation.old:
         spec = situation.place_of(member)
         if spec is not None and member in situation.exchanged:
             how = (
                 "stopped and masked"
                 if is_stopped_and_masked(member)
-                else "down, and its image is given up"
+                else "down, and its image is abandoned"
             )
             return Swap(member.server, spec), f"{member.server.name} is {how}, and a voter"
     return None
 
 
 def swap_follower(situation: Situation) -> Choice | None:
-    """Swap the next old server that does not lead."""
     for member in situation.old:
         spec = situation.place_of(member)
         if spec is not None and not member.is_leader and not situation.down:
-            why = "one at a time, and all others level; it keeps its name, address and id"
+            why = "one at a time, with all others in sync; it keeps its name, address and id"
             return Swap(member.server, spec), why
     return None
 
@@ -243,7 +232,6 @@ def swap_follower(situation: Situation) -> Choice | None:
 
 
 def finish_hand_over(situation: Situation) -> Choice | None:
-    """Finish a hand-over that has stopped the old leader, if no other server leads yet."""
     old, new = situation.handing_over, situation.successor
     if old is None or new is None:
         return None
@@ -274,19 +262,16 @@ def heal_member(situation: Situation) -> Choice | None:
 
 
 def clear_places(situation: Situation) -> Choice | None:
-    """Destroy leftovers that have a wanted node's name or address."""
     return destroy_nodes(situation.blocking, "its place is needed for a new node")
 
 
-def clear_the_way(situation: Situation) -> Choice | None:
-    """Destroy leftovers that are in the way; one by one, all of them."""
+def free_addresses(situation: Situation) -> Choice | None:
     if situation.desired.strategy == "one-by-one":
         return destroy_nodes(situation.leftovers, "it is out of the zone")
     return clear_places(situation)
 
 
-def thin_out(situation: Situation) -> Choice | None:
-    """One by one, retire an old server after each join."""
+def retire_surplus(situation: Situation) -> Choice | None:
     return retire_follower(situation) if situation.crowded else None
 
 
@@ -331,7 +316,6 @@ def restart(situation: Situation) -> Choice | None:
 
 
 def retire_follower(situation: Situation) -> Choice | None:
-    """Retire the next old server that does not lead."""
     for member in situation.old:
         if not member.is_leader:
             why = "stopped and masked first: a removed server that runs deposes the leader"
@@ -340,7 +324,6 @@ def retire_follower(situation: Situation) -> Choice | None:
 
 
 def hand_over(situation: Situation) -> Choice | None:
-    """Hand over from the old leader, the last of its generation, to a new server."""
     leader, new = situation.leader, situation.successor
     if leader is None or new is None or not situation.old_leads:
         return None
@@ -356,9 +339,7 @@ def restore(situation: Situation) -> Choice | None:
             continue
         seen_ms = member.facts.election_timeout_ms
         if member.facts.ahead is not None:
-            return ResetElectionTimeout(
-                member.host.name
-            ), "files that only the cut-over needed are still there"
+            return ResetElectionTimeout(member.host.name), "the cut-over left temporary files"
         if seen_ms is not None and seen_ms != usual_ms:
             why = (
                 f"its oned.conf has an election timeout of {seen_ms} ms, and the zone's is "
@@ -369,7 +350,6 @@ def restore(situation: Situation) -> Choice | None:
 
 
 def destroy_leftovers(situation: Situation) -> Choice | None:
-    """Destroy nodes that are neither wanted nor in the zone."""
     return destroy_nodes(situation.leftovers, "out of the zone, and stopped")
 
 
@@ -377,8 +357,8 @@ RUNBOOK: tuple[Rule, ...] = (
     finish_hand_over,
     delete_stopped,
     heal_member,
-    clear_the_way,
-    thin_out,
+    free_addresses,
+    retire_surplus,
     prepare_and_join,
     restart,
     retire_follower,
@@ -388,13 +368,12 @@ RUNBOOK: tuple[Rule, ...] = (
 )
 
 
-#: For a swap, in the order in which they apply.
 SWAP_RUNBOOK: tuple[Rule, ...] = (
     finish_hand_over,
     heal_member,
-    fill_place,
+    replace_lost_machine,
     swap_stopped,
-    clear_the_way,
+    free_addresses,
     swap_follower,
     restart,
     hand_over,
@@ -404,7 +383,6 @@ SWAP_RUNBOOK: tuple[Rule, ...] = (
 
 
 def next_in_roll(situation: Situation) -> Choice | None:
-    """The next step of a roll or a swap; ``None`` if the world is as wanted."""
     return first_of(SWAP_RUNBOOK if situation.swaps else RUNBOOK, situation)
 
 

@@ -1,8 +1,8 @@
-"""Notes of changes that were begun and are not finished, kept with the cluster's state.
+"""Records of unfinished changes, kept with the cluster's state.
 
-A rollout notes its image before its first step, and deletes the note after its last. The note alone
-decides nothing: a rollout is half-done only if the world shows nodes of that image beside servers
-of another one. It has to be finished or taken back before another image is rolled out.
+A rollout records its image before its first step, and deletes the record after its last. The record
+alone decides nothing: a rollout is half-done only if nodes of that image exist beside servers of
+another one. It has to be finished or aborted before another image is rolled out.
 """
 
 from collections.abc import Iterator
@@ -26,14 +26,13 @@ from onebaton.state.store import Note
 
 @dataclass(frozen=True, slots=True)
 class RolloutRecord:
-    """The image that a rollout goes to.
+    """The target image of a rollout.
 
     :param image: its name on the platform.
     :param endpoints: of the zone's servers when the rollout began; some may be missing in the
         configuration. The zone is looked for there if no machine holds the virtual IP.
-    :param strangers: servers that it replaces on machines that onebaton did not make, with their
-        addresses.
-    :param strategy: a swap keeps no old generation, so it is taken back in another way.
+    :param strangers: names and addresses of replaced servers that onebaton did not create.
+    :param strategy: a swap keeps no old generation, so it is aborted differently.
     """
 
     image: str
@@ -51,10 +50,7 @@ def goal_of(
     world: World | None = None,
     before: RolloutRecord | None = None,
 ) -> RolloutRecord:
-    """The note for a rollout to the wanted image.
-
-    :param before: the note of an earlier run: if it was the same rollout, its strangers count too.
-    """
+    """The record of a rollout; it keeps the ``strangers`` of an earlier run of the same one."""
     image = desired.image
     members = world.members if world is not None else ()
     endpoints = tuple(member.server.endpoint for member in members)
@@ -81,7 +77,7 @@ def nodes_of(digest: str, world: World) -> list[Node]:
 def half_done(goal: RolloutRecord | None, world: World) -> list[Node]:
     """Nodes of the goal's image, by name, while the zone also has servers of another image.
 
-    Empty once every server runs that image: the steps left then are in the way of nothing else.
+    Empty once every server runs that image: the steps left then block nothing else.
     """
     if goal is None:
         return []
@@ -92,12 +88,9 @@ def half_done(goal: RolloutRecord | None, world: World) -> list[Node]:
 
 @dataclass(frozen=True, slots=True)
 class PendingChanges:
-    """Changes that have begun and are not finished, as noted in the cluster's state.
+    """Unfinished changes, as recorded in the cluster's state.
 
-    :param goal: of an unfinished rollout.
-    :param replacement: the machine whose replacement is unfinished.
-    :param run: the command that changes the cluster right now, since when and on which machine;
-        empty if none does.
+    :param run: the command that is changing the cluster, its start time and machine; may be empty.
     """
 
     goal: RolloutRecord | None = None
@@ -105,11 +98,11 @@ class PendingChanges:
     run: str = ""
 
     def half_done(self, world: World) -> str:
-        """A sentence on what is half-done and how to go on with it; empty if nothing is."""
+        """Describe what is half-done and how to resume it; empty if nothing is."""
         goal, last_cutover = self.goal, world.last_cutover
         if last_cutover is not None and world.cutting:
             if last_cutover.served_at is not None:
-                return _half_done("the way back from the last cut-over", "rollback")
+                return _half_done("the rollback of the last cut-over", "rollback")
             return _half_done(f"a cut-over to {last_cutover.node}", "rollout", "rollback")
         if self.replacement is not None:
             name = self.replacement.name
@@ -122,23 +115,20 @@ class PendingChanges:
         return ""
 
     def describe(self, world: World) -> str:
-        """A sentence on the run that is under way, or else on what is half-done; may be empty."""
-        return f"a run is under way: {self.run}" if self.run else self.half_done(world)
+        return f"a run is in progress: {self.run}" if self.run else self.half_done(world)
 
     def against_rollout(self, desired: DesiredState, world: World) -> Iterator[Finding]:
-        """Unfinished changes that this rollout would disturb."""
-        yield from other_goal(desired, world, self.goal)
+        yield from conflicting_rollout(desired, world, self.goal)
         if self.replacement is not None:
             name = self.replacement.name
             yield Finding(
                 f"the machine {name} is being replaced",
-                "a replacement was begun that did not come to its end",
+                "a replacement is unfinished",
                 f"Finish it: `onebaton replace {name}`.",
             )
 
 
 def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
-    """Say that the old generation is kept, and which commands end that; nothing if none is."""
     if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED:
         return ()
     names = ", ".join(server.name for server in last_cutover.zone.servers)
@@ -149,7 +139,7 @@ def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
 
 
 def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
-    """Machines of the kept old generation that were not seen stopped and masked, and what was seen.
+    """Machines of the kept old generation not observed stopped and masked, with their state.
 
     A server of it that runs could accept writes that the zone never gets.
     """
@@ -166,25 +156,23 @@ def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
         elif node is not None and node.state is NodeState.STOPPED:
             continue
         elif facts is None:
-            yield host.name, f"cannot be looked into: {world.why_unseen(host)}"
+            yield host.name, f"cannot be inspected: {world.why_unseen(host)}"
         elif facts.oned_active or not facts.oned_masked:
             yield host.name, "oned runs" if facts.oned_active else "its unit is not masked"
 
 
-#: No change is unfinished.
 AT_REST = PendingChanges()
 
 
 def _half_done(what: str, forward: str, back: str = "") -> str:
-    or_back = f", `onebaton {back}` takes it back while that is safe" if back else ""
-    return f"{what} is half-done: `onebaton {forward}` goes on with it{or_back}"
+    or_back = f", `onebaton {back}` undoes it while that is safe" if back else ""
+    return f"{what} is half-done: `onebaton {forward}` resumes it{or_back}"
 
 
-def other_goal(
+def conflicting_rollout(
     desired: DesiredState, world: World, goal: RolloutRecord | None
 ) -> Iterator[Finding]:
-    """Refuse while a rollout to another image is half-done, or one to this image by swap when this
-    one does not swap, or the other way round."""
+    """Refuse during a half-done rollout to another image, or a change from or to ``swap``."""
     nodes = half_done(goal, world)
     if goal is None or not nodes:
         return
@@ -194,7 +182,7 @@ def other_goal(
                 f"the rollout was begun as {goal.strategy}, and rollout.strategy is "
                 f"{desired.strategy}",
                 f"to {short_name(goal.image)}, half-done",
-                f"Set rollout.strategy to {goal.strategy} until it is done, or take it back "
+                f"Set rollout.strategy to {goal.strategy} until it is done, or undo it "
                 "(`onebaton abort`).",
             )
         return
@@ -209,40 +197,37 @@ def other_goal(
     yield Finding(
         f"a rollout to {short_name(goal.image)} is half-done, and {desired.image.short} is wanted",
         f"nodes of {goal.digest}: {'; '.join(seen)}",
-        f"Go on with that one (`onebaton rollout --version {goal.version}`), or take it back "
-        "(`onebaton abort`).",
+        f"Resume it (`onebaton rollout --version {goal.version}`), or undo it (`onebaton abort`).",
     )
 
 
 def rollout_note(store: Store) -> Note[RolloutRecord]:
-    """The note of the image that a rollout goes to."""
     return Note(
         store,
         RolloutRecord,
         key="rollout.json",
-        about="the note of the rollout that is under way",
-        resolution="Move the file away, then look at `onebaton status`. If all servers run one "
-        "image, nothing is lost; else put back a copy of the file.",
+        about="the record of the rollout in progress",
+        resolution="Move the file away, then check `onebaton status`. If all servers run one "
+        "image, nothing is lost; otherwise restore the file from a copy.",
     )
 
 
 def replacement_note(store: Store) -> Note[Replacement]:
-    """The note of the machine that is being replaced."""
     return Note(
         store,
         Replacement,
         key="replace.json",
-        about="the note of the machine that is being replaced",
-        resolution="Move the file away, then look at `onebaton status`. If every server is healthy "
-        "on a node of its own, nothing is lost; else put back a copy of the file.",
+        about="the record of the machine that is being replaced",
+        resolution="Move the file away, then check `onebaton status`. If every server is healthy "
+        "on a node of its own, nothing is lost; otherwise restore the file from a copy.",
     )
 
 
 def cutover_note(store: Store) -> Note[CutoverRecord]:
-    """The record of the last cut-over, kept until it is taken back.
+    """The record of the last cut-over, kept until it is rolled back.
 
     Once a cut-over has begun, the zone no longer shows which server led, which servers there were,
-    and where the log ended. So each of these is written down before it is lost.
+    and where the log ended. So each of these is recorded before it is lost.
     """
     return Note(
         store,
@@ -250,6 +235,6 @@ def cutover_note(store: Store) -> Note[CutoverRecord]:
         key="cutover.json",
         field="prior",
         about="the record of the last cut-over",
-        resolution="Restore it from a copy. Do not remove it: it tells which generation "
-        "may serve, and what `onebaton rollback` brings back.",
+        resolution="Restore it from a copy. Do not remove it: it records which generation may "
+        "serve, and what `onebaton rollback` restores.",
     )

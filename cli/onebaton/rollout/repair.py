@@ -1,9 +1,9 @@
 """Plans for abort, park, unpark and replace.
 
 Like a roll (:mod:`onebaton.rollout.plan`) they are planned from the observed world alone, so the
-same command continues a run that was killed. A majority of the voters stays healthy even at the
-worst moment of each step. If that is impossible, or the zone is in the wrong state, a RefusedError
-says why, and what to run instead.
+same command resumes a run that was killed. A majority of the voters stays healthy even at the worst
+moment of each step. If that is impossible, or the zone is in the wrong state, a RefusedError gives
+the reason and the remedy.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -20,7 +20,6 @@ from onebaton.model import (
 from onebaton.rollout.gates import (
     Finding,
     enabled,
-    is_parked,
     large_enough,
     machines_seen,
     no_strays,
@@ -28,6 +27,7 @@ from onebaton.rollout.gates import (
     not_revoked,
     one_leader,
     one_vip,
+    parked_finding,
     places_free,
     quorum_holds,
     refuse_if_any,
@@ -63,7 +63,7 @@ from onebaton.rollout.steps.join import Restart
 from onebaton.rollout.steps.provision import Seed
 from onebaton.rollout.steps.retire import Fence, Park, Retire
 
-GO_ON = "Go on with the rollout instead: `onebaton rollout`."
+RESUME_ROLLOUT = "Resume the rollout instead: `onebaton rollout`."
 #: The smallest zone that survives a failure.
 SURVIVES_ONE = 3
 
@@ -78,21 +78,17 @@ def _plan(
     return Plan(tuple(look_ahead(situation, choose, require_bearable)))
 
 
-def no_cut_under_way(situation: Situation) -> Iterator[Finding]:
-    """No cut-over is under way: it has to be finished or taken back first."""
+def no_cutover_in_progress(situation: Situation) -> Iterator[Finding]:
     if situation.cutting:
         yield Finding(
-            "a cut-over is under way",
-            "its old servers are being stopped, or are",
-            "Go on with it (`onebaton rollout`), or take it back (`onebaton rollback`).",
+            "a cut-over is in progress",
+            "its old servers are stopped, or being stopped",
+            "Resume it (`onebaton rollout`), or undo it (`onebaton rollback`).",
         )
 
 
-def member_called(world: World, name: str) -> Member:
-    """Find a member by the name of its machine, or by its name in the zone.
-
-    :raises UsageError: if there is none.
-    """
+def find_member(world: World, name: str) -> Member:
+    """The member with this machine name or server name; raises UsageError if there is none."""
     for member in world.members:
         if name in (member.host.name, member.server.name):
             return member
@@ -103,22 +99,19 @@ def member_called(world: World, name: str) -> Member:
     )
 
 
-# Abort: a half-done rollout goes back to the generation that it began with.
+# Abort: a half-done rollout returns to its original generation.
 #
-# Servers on the image that is given up (the same digest, whatever its name) are new; all others are
-# old, and are not touched. The new servers leave one at a time: first those that are down, then the
-# others, the last to join first. When none is left, their nodes are destroyed.
+# Servers on the image that is abandoned (the same digest, whatever its name) are new; all others
+# are old, and are not touched. The new servers leave one at a time: first those that are down, then
+# the others, the last to join first. When none is left, their nodes are destroyed.
 #
 # An old server leads all the time, so there is no election. Before a server is deleted, it is seen
 # stopped and masked, or its machine is seen gone. An abort is refused if fewer than three old
-# servers are left, because they could not survive a failure; a smaller wanted size lowers that.
+# servers are left, because they could not survive a failure; a smaller desired size lowers that.
 
 
 def plan_abort(given_up: DesiredState, world: World) -> Plan:
-    """Plan to remove what a rollout has brought; empty if there is nothing of it.
-
-    :param given_up: what the rollout was to reach.
-    """
+    """Plan to remove the servers and nodes of the abandoned rollout; empty if there are none."""
     # An abort does not need the virtual IP, and may be the way to repair it.
     situation = Situation(given_up, replace(world, vip_problem=""))
     if next_in_abort(situation) is None:
@@ -129,8 +122,8 @@ def plan_abort(given_up: DesiredState, world: World) -> Plan:
 def plan_swap_back(former: DesiredState, world: World) -> Plan:
     """Plan to undo a half-done swap, by a swap to the image that it began with.
 
-    There is no other way back, because the old machines are gone. It is safe whichever server
-    leads, and however many were swapped.
+    The old machines are gone, so there is no other rollback. It is safe whichever server leads, and
+    however many were swapped.
 
     :param former: the zone on the image it began with (:func:`former_digest`), even if that is
         older or was revoked; ``given_up`` is set.
@@ -143,10 +136,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
 
 
 def former_digest(given_up: DesiredState, world: World) -> str:
-    """Digest of the image that a half-done swap began with: the machines not swapped yet have it.
-
-    :param given_up: what the swap was to reach.
-    """
+    """Digest of a half-done swap's original image, which the unswapped machines still run."""
     found = {m.node.spec.image_digest for m in world.members if m.node is not None}
     former = found - {given_up.image.digest}
     if len(former) != 1:
@@ -154,33 +144,32 @@ def former_digest(given_up: DesiredState, world: World) -> str:
         raise RefusedError(
             f"every server runs {image.short}"
             if not former
-            else "the servers run several images besides the one that is given up",
-            details=[*sorted(former)] or ["no machine is left of the image that it began with"],
-            resolution=GO_ON,
+            else "the servers run several images besides the abandoned one",
+            details=[*sorted(former)] or ["no machine of the original image is left"],
+            resolution=RESUME_ROLLOUT,
         )
     return former.pop()
 
 
 def next_in_abort(situation: Situation) -> Choice | None:
-    """The next step of an abort; ``None`` if nothing of the new generation is left."""
     leaving = [member for member in situation.world.members if is_new(member, situation)]
     if not leaving:
         nodes = nodes_of(situation.desired.image.digest, situation.world)
-        return destroy_nodes(nodes, "of the generation that is given up")
+        return destroy_nodes(nodes, "of the abandoned generation")
     # Servers that are down go first, because they weaken the quorum.
     member = min(leaving, key=lambda m: (situation.counts(m), -m.server.id))
     if member.facts is None:
-        why = "it cannot be asked to stop: its machine goes first, and can then not vote"
+        why = "it cannot be stopped: its machine is destroyed first, so that it cannot vote"
         return Fence(member.server, member.host.name), why
-    why = "the rollout is given up; stopped and masked first, so that it forces no election"
+    why = "the rollout is aborted; stopped and masked first, so that it forces no election"
     return Retire(member.server), why
 
 
 def is_new(member: Member, situation: Situation) -> bool:
-    """Whether a member runs, or ran until its node was destroyed, on the image that is given up.
+    """Whether a member runs, or ran until its node was destroyed, on the image that is abandoned.
 
     If a run was killed after it destroyed a machine and before it deleted the server, only name and
-    address are left to tell: they belong to a generation in which no old node is.
+    address identify it: they belong to a generation without old nodes.
     """
     digest, node = situation.desired.image.digest, member.node
     if node is not None:
@@ -196,18 +185,25 @@ def is_new(member: Member, situation: Situation) -> bool:
 
 
 def _against_abort(situation: Situation) -> Iterator[Finding]:
-    # Each of these rules out an abort altogether; the gates below are then not asked.
+    # Each of these rules out an abort altogether; the gates below are then skipped.
     found = [*not_cut_over(situation)] or [*old_leads(situation)]
     if found:
         yield from found
         return
-    for gate in (one_leader, enabled, quorum_holds, machines_seen, one_vip, no_strays, old_carries):
+    for gate in (
+        one_leader,
+        enabled,
+        quorum_holds,
+        machines_seen,
+        one_vip,
+        no_strays,
+        old_generation_suffices,
+    ):
         yield from gate(situation)
 
 
 def not_cut_over(situation: Situation) -> Iterator[Finding]:
-    """The zone was not cut over to this image: that is taken back by a rollback, not an abort."""
-    yield from no_cut_under_way(situation)
+    yield from no_cutover_in_progress(situation)
     last_cutover = situation.world.last_cutover
     served = last_cutover is not None and last_cutover.phase is CutoverPhase.SERVED
     if (
@@ -218,12 +214,11 @@ def not_cut_over(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             "the zone was cut over, and the new generation serves",
             f"{last_cutover.node} took over; the old servers are stopped and masked",
-            "Take the cut-over back: `onebaton rollback`. It tells what was written since.",
+            "Undo the cut-over with `onebaton rollback`, which lists the writes since then.",
         )
 
 
 def old_leads(situation: Situation) -> Iterator[Finding]:
-    """There are old servers, and one of them leads."""
     old = [m for m in situation.world.members if not is_new(m, situation)]
     stopped = [m.server.name for m in old if is_stopped_and_masked(m)]
     leader, image = situation.leader, situation.desired.image
@@ -231,31 +226,30 @@ def old_leads(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             f"every server runs {image.short}",
             "there is no older generation in the zone to go back to",
-            f"The steps that are left do no harm. {GO_ON}",
+            f"The steps that are left do no harm. {RESUME_ROLLOUT}",
         )
     elif leader is not None and is_new(leader, situation):
         yield Finding(
             "a new server leads already",
             f"{leader.server.name} leads; going back would be another election, to servers that "
             "the rollout is retiring",
-            GO_ON,
+            RESUME_ROLLOUT,
         )
     elif leader is None and stopped:
         yield Finding(
-            "the hand-over to the new generation is under way",
+            "the hand-over to the new generation is in progress",
             f"{', '.join(stopped)} is stopped, and no server leads yet",
-            GO_ON,
+            RESUME_ROLLOUT,
         )
 
 
-def old_carries(situation: Situation) -> Iterator[Finding]:
-    """The old servers are healthy, and enough to run the zone without the new ones."""
+def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
     old = [m for m in situation.world.members if not is_new(m, situation)]
     for member in old:
         if situation.counts(member):
             continue
         if parked(member):
-            yield is_parked(member)
+            yield parked_finding(member)
             continue
         stopped = (
             "it was stopped and masked to be retired"
@@ -265,9 +259,9 @@ def old_carries(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             f"the old server {member.server.name} does not serve",
             member.problem or stopped,
-            GO_ON
+            RESUME_ROLLOUT
             if is_stopped_and_masked(member)
-            else f"Repair it. Or: {GO_ON[0].lower()}{GO_ON[1:]}",
+            else f"Repair it. Or: {RESUME_ROLLOUT[0].lower()}{RESUME_ROLLOUT[1:]}",
         )
     needed = min(SURVIVES_ONE, situation.desired.size)
     if len(old) < needed:
@@ -280,10 +274,10 @@ def old_carries(situation: Situation) -> Iterator[Finding]:
             and node.state is NodeState.RUNNING
         ]
         yield Finding(
-            "the old generation could not carry the zone",
+            "the old generation is too small to run the zone",
             f"{len(old)} of its servers are left, and {needed} are needed to survive a failure"
             + (f"; retired: {', '.join(gone)}" if gone else ""),
-            GO_ON,
+            RESUME_ROLLOUT,
         )
 
 
@@ -291,7 +285,7 @@ def old_carries(situation: Situation) -> Iterator[Finding]:
 #
 # It keeps its id and counts as a voter that is down, so the others must be a majority of all that
 # are listed. When it comes back it keeps its database if the leader still has every record that it
-# lacks; otherwise it is seeded anew. The leader is never parked, and a rollout is refused while a
+# lacks; otherwise it is seeded again. The leader is never parked, and a rollout is refused while a
 # server is parked.
 
 
@@ -300,32 +294,32 @@ def plan_park(desired: DesiredState, world: World, name: str) -> Plan:
     situation = Situation(desired, world)
     if _next_in_parking(situation, name) is None:
         return Plan()
-    found = _against_parking(situation, member_called(world, name))
+    found = _against_parking(situation, find_member(world, name))
     return _plan(situation, lambda now: _next_in_parking(now, name), found, f"onebaton park {name}")
 
 
 def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
-    """Plan to bring this server back into service; empty if it is not parked."""
+    """Plan to return this server to service; empty if it is not parked."""
     situation = Situation(desired, world)
-    found = _against_unparking(situation, member_called(world, name))
+    found = _against_unparking(situation, find_member(world, name))
     return _plan(
         situation, lambda now: _next_in_unparking(now, name), found, f"onebaton unpark {name}"
     )
 
 
 def _next_in_parking(situation: Situation, name: str) -> Choice | None:
-    member = member_called(situation.world, name)
+    member = find_member(situation.world, name)
     if parked(member) and is_stopped_and_masked(member):
         return None
     return Park(member.server), "it keeps its id, and stays a voter that is down"
 
 
 def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
-    member = member_called(situation.world, name)
+    member = find_member(situation.world, name)
     own, source = member.facts, situation.beside(member)
     if not parked(member) or own is None or source is None or source.facts is None:
         return None
-    good = shares_secrets_and_schema(own, source.facts) and situation.in_window(own.database)
+    good = shares_secrets_and_schema(own, source.facts) and situation.is_in_log_window(own.database)
     if not own.oned_active and not good:
         return (
             Seed(source.host.name, (member.host.name,)),
@@ -333,12 +327,12 @@ def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
         )
     return (
         Restart(member.server, steered=False, source=source.host.name),
-        "it comes back under its id, level before it starts",
+        "it keeps its id, and catches up before it starts",
     )
 
 
 def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
-    yield from no_cut_under_way(situation)
+    yield from no_cutover_in_progress(situation)
     yield from one_leader(situation)
     yield from _reachable(situation.world, member)
     name = member.server.name
@@ -355,19 +349,19 @@ def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
         yield Finding(
             f"without {name} there would be no quorum",
             str(left),
-            "Bring the other servers back first, or add one.",
+            "Start the other servers first, or add one.",
         )
 
 
 def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding]:
-    yield from no_cut_under_way(situation)
+    yield from no_cutover_in_progress(situation)
     if not parked(member):
         yield from _reachable(situation.world, member)
         if member.facts is not None and not answers(member):
             yield Finding(
-                f"{member.server.name} is not parked, and does not serve all the same",
+                f"{member.server.name} is not parked, but does not serve",
                 member.problem or member.health.value,
-                "See what `onebaton doctor` says of it. If its machine is lost: "
+                "Run `onebaton doctor`. If its machine is lost: "
                 f"`onebaton replace {member.host.name}`.",
             )
         return
@@ -376,7 +370,7 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
     yield from quorum_holds(situation)
     if situation.leader is not None and situation.beside(member) is None:
         yield Finding(
-            f"there is no machine to bring {member.server.name} level from",
+            f"there is no machine that {member.server.name} can catch up from",
             "none of the other servers is healthy and answers over ssh",
             "Give one of them the ssh key of the configuration.",
         )
@@ -385,9 +379,9 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
 def _reachable(world: World, member: Member) -> Iterator[Finding]:
     if member.facts is None:
         yield Finding(
-            f"the machine of {member.server.name} cannot be looked into",
+            f"the machine of {member.server.name} cannot be inspected",
             world.why_unseen(member.host),
-            f"Bring the machine back. If it is lost: `onebaton replace {member.host.name}`.",
+            f"Restore access to the machine. If it is lost: `onebaton replace {member.host.name}`.",
         )
 
 
@@ -402,14 +396,11 @@ def _reachable(world: World, member: Member) -> Iterator[Finding]:
 
 
 def begin_replacement(world: World, name: str, goal: RolloutRecord | None) -> Replacement:
-    """Note which machine has this name now, to replace it.
-
-    :param goal: of an unfinished rollout.
-    """
-    node = member_called(world, name).node
+    """Record the machine that has this name now; ``goal`` is an unfinished rollout, if any."""
+    node = find_member(world, name).node
     if node is None:
         raise RefusedError(
-            f"{name} is not a machine that onebaton made: it cannot be replaced by a new one",
+            f"{name} is not a machine that onebaton created, so it cannot be replaced",
             details=["the platform holds no node at its address"],
             resolution="Roll the zone onto nodes of this cluster: `onebaton rollout`.",
         )
@@ -419,7 +410,7 @@ def begin_replacement(world: World, name: str, goal: RolloutRecord | None) -> Re
         raise RefusedError(
             f"a rollout to {short_name(goal.image)} is half-done",
             details=[f"its servers: {', '.join(new)}"],
-            resolution="Finish it (`onebaton rollout`) or take it back (`onebaton abort`) first.",
+            resolution="Finish it (`onebaton rollout`) or undo it (`onebaton abort`) first.",
         )
     spec = node.spec
     return Replacement(spec.name, spec.address, node.instance, spec.image_digest)
@@ -432,39 +423,34 @@ def size_of(world: World, replacement: Replacement) -> int:
 
 
 def plan_replace(desired: DesiredState, world: World) -> Plan:
-    """Plan to replace the condemned machine.
-
-    :param desired: the zone on the image that it runs now, with ``replacement`` set.
-    """
+    """Plan to replace the machine ``desired.replacement``, from the image that the zone runs."""
     situation = Situation(desired, world)
     again = f"onebaton replace {desired.replacement.name if desired.replacement else 'NODE'}"
-    found = [*no_cut_under_way(situation), *_of_one_image(situation)]
+    found = [*no_cutover_in_progress(situation), *_of_one_image(situation)]
     refuse_if_any(desired.zone, found, again=again)
     without = (places_free, large_enough, one_vip)
     require_open(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
     return _plan(situation, lambda now: first_of(REPLACEMENT, now), (), again)
 
 
-def take_out(situation: Situation) -> Choice | None:
-    """Remove the condemned server from the zone, unless it leads."""
+def remove_condemned(situation: Situation) -> Choice | None:
     member = _condemned(situation)
     if member is None or member.is_leader:
         return None
     if member.facts is None:
-        why = "its machine does not answer: only when it is gone can it not vote"
+        why = "its machine does not answer: it is destroyed first, so that it cannot vote"
         return Fence(member.server, member.host.name), why
     if is_stopped_and_masked(member):
         return Retire(member.server), "it is stopped and masked, and still a voter"
     return Retire(member.server), "stopped and masked first, so that it forces no election"
 
 
-def lead_elsewhere(situation: Situation) -> Choice | None:
+def move_leadership(situation: Situation) -> Choice | None:
     """Have a condemned leader hand over; other servers may need a restart before that."""
     return (restart(situation) or hand_over(situation)) if situation.old_leads else None
 
 
-def clear_the_place(situation: Situation) -> Choice | None:
-    """Destroy the condemned machine once its server has left the zone."""
+def destroy_condemned(situation: Situation) -> Choice | None:
     gone = [node for node in situation.leftovers if situation.desired.replaces(node)]
     return destroy_nodes(gone, "its place is for the new machine")
 
@@ -472,10 +458,10 @@ def clear_the_place(situation: Situation) -> Choice | None:
 #: In the order in which they apply; most are those of a roll.
 REPLACEMENT: tuple[Rule, ...] = (
     finish_hand_over,
-    take_out,
+    remove_condemned,
     heal_member,
-    lead_elsewhere,
-    clear_the_place,
+    move_leadership,
+    destroy_condemned,
     prepare_and_join,
     restart,
     restore,
@@ -494,7 +480,6 @@ def _condemned(situation: Situation) -> Member | None:
 
 
 def _of_one_image(situation: Situation) -> Iterator[Finding]:
-    """All other servers run the same image: a roll that is half-done has to be finished first."""
     others = [m.server.name for m in situation.old if m is not _condemned(situation)]
     if others and not situation.cutting:
         yield Finding(
@@ -508,8 +493,7 @@ def _of_one_image(situation: Situation) -> Iterator[Finding]:
 def others_healthy(situation: Situation) -> Iterator[Finding]:
     """No other server is down while the condemned one is removed.
 
-    While the condemned one still leads, another may be down: it is being restarted for the
-    hand-over.
+    While the condemned one leads, another may be restarting for the hand-over.
     """
     member = _condemned(situation)
     if member is None or member.is_leader or situation.leader is None:

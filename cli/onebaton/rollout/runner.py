@@ -1,8 +1,7 @@
 """The runner: observe, plan, take one step, observe again.
 
-After each step a new plan is made from what is seen. It must be the rest of the previous plan;
-otherwise the zone was changed meanwhile, and the run stops before it does harm. The first ^C stops
-a run after the current step, the second one at once.
+Each new plan must be the rest of the previous one; otherwise the zone was changed meanwhile, and
+the run stops. The first ^C stops a run after the current step, the second one at once.
 """
 
 import contextlib
@@ -31,11 +30,11 @@ from onebaton.rollout.steps.step import Step, StepContext, is_needed
 from onebaton.state.journal import Journal
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
-#: A comparison of databases counts for so long, in seconds.
+#: How long a database comparison stays valid.
 COMPARED_S = 3600.0
-#: If it took longer than this, the zone is observed again.
+#: If the comparison took longer than this, the zone is observed again.
 FRESH_S = 2.0
-#: Between two steps, if followers are behind each time.
+#: Limit between two steps, if followers lag each time.
 MAX_OBSERVATIONS = 5
 
 
@@ -68,24 +67,19 @@ Outcome = Literal["done", "skipped", "failed", "interrupted"]
 
 
 class Clearance(Enum):
-    """Whether the next step may be taken.
-
-    LOOK_AGAIN: time has passed, and the world may have changed: observe and plan again first.
-    """
+    """Whether the next step may run; ``OBSERVE_AGAIN`` if the world may have changed."""
 
     GO = "go"
-    OBSERVE_AGAIN = "look again"
+    OBSERVE_AGAIN = "observe again"
     STOP = "stop"
 
 
 @dataclass(frozen=True, slots=True)
 class Runner:
-    """Carries out a plan.
+    """Executes a plan.
 
-    :param reporter: for the run's own messages; steps use that of the site.
-    :param decide: plans what is left to do.
+    :param reporter: for the run's own messages; steps use that of ``ctx``.
     :param stop: set once the operator, or a cancelled pipeline, asked the run to stop.
-    :param resume_command: the command that continues an interrupted run, for messages.
     """
 
     ctx: StepContext
@@ -106,9 +100,7 @@ class Runner:
     ) -> None:
         """Take steps until nothing is left to do.
 
-        :param seen: called with each new observation.
-        :param before: called before each step.
-        :param reached: decides before each step, and when nothing is left, whether to go on.
+        :param reached: decides before each step, and when nothing is left, whether to continue.
         :raises RefusedError: if the world changed, or a step is blocked.
         :raises InterruptedRunError: if the operator asked to stop.
         """
@@ -126,7 +118,7 @@ class Runner:
                 self.journal.write("interrupted", step=coming.id)
                 raise InterruptedRunError(
                     f"stopped before the next step ({coming}); every step before it is complete",
-                    resolution=f"To go on: {self.resume_command}",
+                    resolution=f"To resume: {self.resume_command}",
                 )
             with self._journalled("stopped between two steps; every step before is complete"):
                 age_s = self.ctx.clock.monotonic() - compared_at
@@ -153,7 +145,7 @@ class Runner:
             except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
                 if step.is_urgent or not self._is_zone_down(plan):
                     raise
-                self.reporter.warn(f"{error.message}; the zone takes no writes, and is recovered")
+                self.reporter.warn(f"{error.message}; the zone accepts no writes: recovering it")
                 # A server that fails each time must not cause one outage after another.
                 failure = error if has_failed else None
                 has_failed = True
@@ -221,7 +213,7 @@ class Runner:
         except KeyboardInterrupt:
             self.journal.write("interrupted", step=step_id)
             raise InterruptedRunError(
-                stopped, resolution=f"To go on: {self.resume_command}"
+                stopped, resolution=f"To resume: {self.resume_command}"
             ) from None
 
     def _changed(self, previous: Plan, plan: Plan, world: World) -> RefusedError:
@@ -233,8 +225,7 @@ class Runner:
             "the zone is not as the last step should have left it; nothing more was done",
             details=[f"expected next: {expected}", f"needed now: {needed}", *problems],
             resolution=(
-                "Look at it with `onebaton status`. To plan anew from what is seen and go on: "
-                f"{self.resume_command}"
+                f"Check `onebaton status`. To plan again and resume: {self.resume_command}"
             ),
         )
 
@@ -246,7 +237,6 @@ class RunRecorder:
     :ivar problem: why the run failed or was interrupted; otherwise empty.
     :ivar said: why it stopped between two stages, and the state of the zone then.
     :ivar go_on: the command to run next; empty if there is none.
-    :ivar stages: what happened between stages.
     """
 
     def __init__(self, run: str, clock: Clock) -> None:
@@ -262,7 +252,6 @@ class RunRecorder:
         self._samples: list[SampleRow] = []
 
     def seen(self, world: World) -> None:
-        """Record a new observation, unless it equals the last one."""
         now = self._clock.now()
         quorum, leader = world.quorum, world.leader
         sample = SampleRow(
@@ -278,7 +267,6 @@ class RunRecorder:
             self._samples.append(sample)
 
     def record_failure(self, error: BaseException, go_on: str) -> None:
-        """Record that the run failed or was interrupted."""
         self.ending, self.problem, self.go_on = "interrupted", ("interrupted",), go_on
         if isinstance(error, OnebatonError):
             self.problem = (error.message, *error.details)
@@ -287,11 +275,10 @@ class RunRecorder:
 
     @property
     def is_worth_keeping(self) -> bool:
-        """Whether anything was done or tried, or the run was stopped early."""
         return bool(self.steps or self.stages) or self.ending != "finished"
 
     def view(self, title: str, gaps: Sequence[GapRow], notes: Sequence[str]) -> ReportView:
-        """Make the report; the run ends now."""
+        """Build the report; the run ends now."""
         return ReportView(
             title=title,
             steps=tuple(self.steps),

@@ -1,11 +1,11 @@
-"""Compares the observed world with what the operator wants: which servers are new, old, or down.
+"""Compares the observed world with the desired state: which servers are new, old, or down.
 
-* A node is **new** if it runs the wanted image under a wanted name at that name's address. Every
+* A node is **new** if it runs the desired image under a desired name at that name's address. Every
   other node, and every member without a node (a zone that was not built by onebaton), is **old**.
-* A member **counts** if it was seen healthy and caught up. Unknown is unhealthy.
+* A member **counts** if it was observed healthy and caught up. Unknown is unhealthy.
 * Members and nodes are matched by address.
-* After a cut-over the old generation is **kept**, stopped and masked, until the cut-over is made
-  final or taken back. Its machines are neither wanted nor leftovers.
+* After a cut-over the old generation is **kept**, stopped and masked, until the cut-over is
+  finalized or rolled back. Its machines are neither desired nor leftovers.
 """
 
 from collections.abc import Mapping
@@ -36,17 +36,14 @@ from onebaton.model import (
 from onebaton.views import RehearsalView
 
 Strategy = Literal["surge", "one-by-one", "swap"]
-#: How a schema change is carried out.
 CutWay = Literal["stand-by", "plain"]
-#: The same in words.
 WAYS: dict[CutWay, str] = {"stand-by": "with the held stand-by", "plain": "the plain way"}
 
-#: Seconds that an outage may take with a stand-by: it takes about three, or something hangs.
+#: Downtime limit with a stand-by: the cut takes about three seconds unless something hangs.
 STANDBY_OUTAGE_S = 60.0
 
 
 def allowed_outage_s(max_outage_s: float, way: CutWay) -> float:
-    """How long nobody may be able to write in a cut-over."""
     return min(max_outage_s, STANDBY_OUTAGE_S) if way == "stand-by" else max_outage_s
 
 
@@ -56,20 +53,18 @@ SEED_S, SEED_BYTES_S = 60.0, 10 << 20
 
 
 def seeding_s(database_bytes: int) -> float:
-    """How long it may take to seed a node with a database of this size."""
     return SEED_S + database_bytes / SEED_BYTES_S
 
 
-# What is wanted
+# The desired state
 
 
 @dataclass(frozen=True, slots=True)
 class CutoverOptions:
-    """How a change of the schema is to be carried out.
+    """Options for a schema change.
 
-    :param way: ``auto`` takes the held stand-by if the rehearsal proved it, else the plain way.
-    :param max_outage_s: a cut-over with a longer forecast is refused.
-    :param rehearsal_max_age_s: older rehearsals do not count.
+    :param way: ``auto`` uses the stand-by if the rehearsal proved it, else an offline migration.
+    :param max_outage_s: a cut-over with a longer estimated downtime is refused.
     :param rehearsal: the newest one of this image.
     :param rehearsal_age_s: seconds since it began.
     :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
@@ -85,10 +80,7 @@ class CutoverOptions:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A machine that is to be replaced by a new one with its name, address and image.
-
-    :param instance: tells it from the new machine; empty if it vanished.
-    """
+    """A machine to replace; ``instance`` distinguishes it from the new one (empty if vanished)."""
 
     name: str
     address: str
@@ -104,7 +96,6 @@ class DesiredState:
     :param slots: addresses of each generation, ``a`` and ``b``: while one serves, the other is
         free for the next.
     :param steered_timeout_ms: election timeout of the server that is to lead next.
-    :param port: TCP port of ``oned``.
     :param replacement: a machine that counts as old, whatever it runs.
     :param given_up: digest of the image that an aborted swap leaves; empty otherwise. Its machines
         are swapped even if they are unhealthy.
@@ -128,17 +119,14 @@ class DesiredState:
     syncs_hypervisors: bool = False
 
     def replaces(self, node: Node | None, address: str = "") -> bool:
-        """Whether this is the condemned machine.
-
-        :param address: of a server; counts if its machine is gone from the platform.
-        """
-        one = self.replacement
-        if one is None or node is None:
-            return one is not None and address == one.address
-        return (node.spec.address, node.instance) == (one.address, one.instance)
+        """Whether this is the condemned machine; ``address`` decides if the node is gone."""
+        condemned = self.replacement
+        if condemned is None or node is None:
+            return condemned is not None and address == condemned.address
+        return (node.spec.address, node.instance) == (condemned.address, condemned.instance)
 
     def specs(self, slot: str) -> tuple[NodeSpec, ...]:
-        """The wanted nodes if this slot is used: ``zone-a1`` at its first address, and so on."""
+        """The desired nodes if this slot is used: ``zone-a1`` at its first address, and so on."""
         return self._specs[slot]
 
     @cached_property
@@ -156,11 +144,10 @@ class DesiredState:
         return f"http://{address}:{self.port}/RPC2"
 
 
-# What is seen of one member or machine, whatever is wanted
+# Facts about one member or machine, independent of the desired state
 
 
 def stage_of(facts: FrontEndFacts) -> PremigrationStage | None:
-    """The state of a machine's copy that is migrated ahead; ``None`` if there is none."""
     return facts.ahead.stage if facts.ahead is not None else None
 
 
@@ -170,14 +157,14 @@ def answers(member: Member) -> bool:
 
 
 def is_stopped_and_masked(member: Member) -> bool:
-    """Whether it was seen stopped and masked, so that it cannot start by itself."""
+    """Whether the server was observed stopped and masked, so that it cannot start by itself."""
     facts = member.facts
     stopped = facts is not None and not facts.oned_active and facts.oned_masked
     return stopped and member.raft is None
 
 
 def parked(member: Member) -> bool:
-    """Whether an operator took it out of service, as noted on its machine."""
+    """Whether an operator took the server out of service, as recorded on its machine."""
     return member.facts is not None and member.facts.parked_at is not None
 
 
@@ -188,18 +175,17 @@ def passed_over(member: Member) -> int | None:
 
 
 def choose_source(world: World) -> Member:
-    """The healthy server to copy from: a follower, if there is one."""
     healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
     able = [m for m in healthy if passed_over(m) is None]
     if not able:
         raise RefusedError(
             "no server can be copied from",
-            resolution="See `onebaton status`: a healthy server is needed, a follower at best.",
+            resolution="See `onebaton status`: a healthy server is needed, preferably a follower.",
         )
     return min(able, key=lambda member: (member.is_leader, member.server.id))
 
 
-def machine_gone(member: Member) -> bool:
+def is_machine_gone(member: Member) -> bool:
     """Whether the platform has no machine for it any more, and nothing answers at its address."""
     there = member.node is not None and member.node.state is not NodeState.VANISHED
     return not there and member.facts is None and member.raft is None
@@ -211,7 +197,6 @@ def identity(spec: NodeSpec) -> tuple[str, str, str]:
 
 
 def schema_of(world: World) -> Schema | None:
-    """The schema of the leader's database, or of the first other member that tells it."""
     ordered = sorted(world.members, key=lambda m: (not m.is_leader, m.server.id))
     seen = (m.facts.schema for m in ordered if m.facts is not None)
     return next((schema for schema in seen if schema is not None), None)
@@ -219,10 +204,7 @@ def schema_of(world: World) -> Schema | None:
 
 @dataclass(frozen=True)
 class Situation:
-    """The observed world compared with what is wanted.
-
-    Neither ever changes, so each property is computed only once.
-    """
+    """The observed world compared with the desired state; both are immutable, hence the caches."""
 
     desired: DesiredState
     world: World
@@ -236,10 +218,7 @@ class Situation:
 
     @cached_property
     def slot(self) -> str:
-        """The slot of the new generation: the one that has new nodes already, else the free one.
-
-        For a swap it is the slot of the servers.
-        """
+        """The new generation's slot: one with new nodes, else the free one. A swap stays put."""
         listed = {m.server.address for m in self.world.members}
         there = {identity(node.spec) for node in self.world.nodes}
 
@@ -256,14 +235,14 @@ class Situation:
 
     @cached_property
     def targets(self) -> tuple[NodeSpec, ...]:
-        """The wanted nodes, in the order in which they are to join."""
+        """The desired nodes, in the order in which they are to join."""
         return self.desired.specs(self.slot)
 
     def node_at(self, address: str) -> Node | None:
         return node_at(address, self.world.nodes)
 
     def node_of(self, spec: NodeSpec) -> Node | None:
-        """The platform's node for a wanted one, in any state; ``None`` if another is there."""
+        """The platform's node for a desired one, in any state; ``None`` if another is there."""
         node = self.node_at(spec.address)
         same = node is not None and identity(node.spec) == identity(spec)
         return node if same and not self.desired.replaces(node) else None
@@ -273,14 +252,12 @@ class Situation:
         return member.facts if member is not None else self.world.node_facts.get(spec.name)
 
     def is_up(self, spec: NodeSpec) -> bool:
-        """Whether the node runs and answers over ssh."""
         node = self.node_of(spec)
         running = node is not None and node.state is NodeState.RUNNING
         return running and self.facts_of(spec) is not None
 
     @cached_property
     def leftovers(self) -> tuple[Node, ...]:
-        """Nodes that are neither wanted nor members nor kept, by name."""
         desired = {identity(spec) for spec in self.targets}
         held = {m.server.address for m in self.world.members} | self.kept_addresses
         outside = (n for n in self.world.nodes if n.spec.address not in held)
@@ -289,7 +266,6 @@ class Situation:
 
     @cached_property
     def blocking(self) -> tuple[Node, ...]:
-        """Leftovers that have the name or the address of a wanted node."""
         names = {s.name for s in self.targets}
         addresses = {s.address for s in self.targets}
         return tuple(
@@ -302,16 +278,15 @@ class Situation:
         return next((m for m in self.world.members if m.server.address == spec.address), None)
 
     def place_of(self, member: Member) -> NodeSpec | None:
-        """The wanted node at a member's address, even if another machine is there."""
+        """The desired node at a member's address, even if another machine is there."""
         return next((s for s in self.targets if s.address == member.server.address), None)
 
     def target_of(self, member: Member) -> NodeSpec | None:
-        """The wanted node that a member runs on, ``None`` for an old member."""
+        """The desired node that a member runs on, ``None`` for an old member."""
         return self._targets_there.get(member.server.address)
 
     @cached_property
     def _targets_there(self) -> dict[str, NodeSpec]:
-        """Wanted nodes that the platform has, in any state, by address."""
         return {spec.address: spec for spec in self.targets if self.node_of(spec) is not None}
 
     @cached_property
@@ -321,12 +296,11 @@ class Situation:
 
     @cached_property
     def old(self) -> tuple[Member, ...]:
-        """All other members, by server id."""
         return tuple(m for m in self.world.members if self.target_of(m) is None)
 
     @cached_property
     def waiting(self) -> tuple[NodeSpec, ...]:
-        """Wanted nodes that are not members yet, in the order in which they are to join."""
+        """Desired nodes that are not members yet, in the order in which they are to join."""
         return tuple(s for s in self.targets if self.member_of(s) is None)
 
     @cached_property
@@ -335,7 +309,6 @@ class Situation:
 
     @property
     def old_leads(self) -> bool:
-        """Whether an old member leads: the hand-over is still to come."""
         return self.leader is not None and self.target_of(self.leader) is None
 
     @property
@@ -344,7 +317,7 @@ class Situation:
         return self.new[0] if self.new else None
 
     def caught_up(self, member: Member) -> bool:
-        """Whether it was seen healthy, and near enough to the end of the leader's log."""
+        """Whether it was observed healthy, and near enough to the end of the leader's log."""
         if member.health is not Health.HEALTHY or member.raft is None:
             return False
         if member.is_leader:
@@ -353,21 +326,18 @@ class Situation:
         return near and member.raft.state is RaftState.FOLLOWER
 
     def counts(self, member: Member) -> bool:
-        """Whether it can be relied on for a quorum.
+        """Whether a member counts for the quorum.
 
-        In the middle of a hand-over there is no leader to compare its log with: it counts if it
-        answers.
+        During a hand-over there is no leader to compare logs with, so an answer is enough.
         """
         return self.caught_up(member) if self.handing_over is None else answers(member)
 
     @cached_property
     def down(self) -> tuple[Member, ...]:
-        """Members that do not count, by server id."""
         return tuple(m for m in self.world.members if not self.counts(m))
 
     @cached_property
     def quorum(self) -> Quorum:
-        """Healthy servers of all that are listed: each of them is a voter."""
         voters = len(self.world.members)
         return Quorum(voters, voters - len(self.down))
 
@@ -379,13 +349,11 @@ class Situation:
 
     @cached_property
     def changes_schema(self) -> bool:
-        """Whether the wanted image needs another schema than the zone's, and so a cut-over."""
         required = self.desired.image.schema
         return required != UNKNOWN_SCHEMA and self.schema not in (None, required)
 
     @cached_property
     def way(self) -> CutWay:
-        """How a change of the schema is carried out; with ``auto``, the rehearsal decides."""
         cut = self.desired.cut
         if cut.way != "auto":
             return cut.way
@@ -393,7 +361,6 @@ class Situation:
 
     @property
     def cutting(self) -> bool:
-        """Whether a cut-over was begun, and the old servers are stopped or are being stopped."""
         return self.world.cutting
 
     @cached_property
@@ -403,7 +370,6 @@ class Situation:
 
     @cached_property
     def kept(self) -> tuple[Node, ...]:
-        """The platform's nodes of the kept generation, by name."""
         kept = self.kept_addresses - {m.server.address for m in self.world.members}
         return tuple(node for node in self.world.nodes if node.spec.address in kept)
 
@@ -411,8 +377,7 @@ class Situation:
     def growing(self) -> bool:
         """Whether the zone has come out of a cut-over, and its second server is not in service yet.
 
-        Of two voters both are needed, so there is no quorum until the second one has the whole log.
-        This cannot be avoided.
+        Both voters are needed, so the quorum is unavoidably lost until the second has the log.
         """
         last_cutover, members = self.world.last_cutover, len(self.world.members)
         if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED or self.old:
@@ -425,8 +390,7 @@ class Situation:
     def handing_over(self) -> Member | None:
         """The old leader, if a hand-over has stopped it and no other server leads yet.
 
-        Then the one old member is stopped and masked, and every wanted node is a member that
-        answers.
+        The only old member is then stopped and masked, and all new members answer.
         """
         if any(m.is_leader for m in self.world.members) or len(self.old) != 1:
             return None
@@ -463,7 +427,7 @@ class Situation:
     def exchanged(self) -> tuple[Member, ...]:
         """Members that are down and that a swap brings back, by server id.
 
-        There are several if a machine vanished while another one was being exchanged.
+        There are several if a machine vanished while another one was being swapped.
         """
         here = (m for m in self.down if self.swaps and self.place_of(m) and not parked(m))
         return tuple(m for m in here if self._is_half_swapped(m))
@@ -472,13 +436,13 @@ class Situation:
         """Whether an interrupted swap may have left this server down.
 
         True if it is stopped and masked, if its machine is gone, if the new machine is there but
-        not in service yet, or if it runs the image that is given up. A machine that is switched off
-        was not left by a swap, and may be switched on again with all its data.
+        not in service yet, or if it runs the image that is abandoned. A machine that is switched
+        off was not left by a swap, and may be switched on again with all its data.
         """
         node = member.node
         if node is not None and node.state is NodeState.STOPPED:
             return False
-        if is_stopped_and_masked(member) or machine_gone(member):
+        if is_stopped_and_masked(member) or is_machine_gone(member):
             return True
         if node is None:
             return False
@@ -495,19 +459,16 @@ class Situation:
 
     @cached_property
     def source(self) -> Member | None:
-        """The member to copy databases from: a follower, or the leader if there is none."""
         return self.beside(None)
 
     def beside(self, member: Member | None) -> Member | None:
-        """Another member to copy data from: old ones first, as they are known to work, the leader
-        last."""
-        level = (m for m in (*self.old, *self.new) if self.caught_up(m) and m.facts is not None)
-        others = (m for m in level if m is not member and passed_over(m) is None)
+        """Another member to copy from: old ones first, which are known to work; the leader last."""
+        in_sync = (m for m in (*self.old, *self.new) if self.caught_up(m) and m.facts is not None)
+        others = (m for m in in_sync if m is not member and passed_over(m) is None)
         return min(others, key=lambda m: m.is_leader, default=None)
 
     @cached_property
     def seed_s(self) -> float:
-        """How long dumping and restoring the zone's database may take, by its size."""
         facts = self.source.facts if self.source is not None else None
         return seeding_s(facts.database_bytes if facts is not None else 0)
 
@@ -519,7 +480,7 @@ class Situation:
             return None
         return self.desired.gates.log_window_share * settings.log_retention
 
-    def in_window(self, position: LogPosition | None) -> bool:
+    def is_in_log_window(self, position: LogPosition | None) -> bool:
         """Whether the leader still has every record that a database lacks, with room to spare.
 
         Never true for a database that skipped a record: the log cannot repair that.
@@ -551,13 +512,12 @@ class Situation:
             last_cutover.cut_index if last_cutover is not None and not self.cutting else None
         )
         whole = cut_index is None or (position is not None and position.last_applied >= cut_index)
-        return whole and self.in_window(position)
+        return whole and self.is_in_log_window(position)
 
     def _is_warm(self, facts: FrontEndFacts) -> bool:
-        """Whether it holds a copy with the old schema that the log can still complete.
+        """Whether the node holds a copy with the old schema that the log can still complete.
 
-        Secrets are not compared: some migrators write files beside them (docs/opennebula.md,
-        "Migrators").
+        Secrets are ignored: migrators may add files there (docs/opennebula.md, "Migrators").
         """
         if (
             self.way == "plain"
@@ -568,7 +528,7 @@ class Situation:
         return self._is_good(facts.ahead.warm)
 
     def is_prepared(self, spec: NodeSpec) -> bool:
-        """Whether it holds a copy that was migrated ahead and follows the zone."""
+        """Whether the node holds a copy that was pre-migrated and follows the zone."""
         facts = self.facts_of(spec)
         if facts is None or stage_of(facts) not in (
             PremigrationStage.MIGRATED,

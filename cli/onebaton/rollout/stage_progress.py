@@ -1,4 +1,4 @@
-"""What the world does not show of a staged rollout: hooks that ran, soaks and approvals."""
+"""The state of a staged rollout that cannot be observed: completed hooks, soaks, approvals."""
 
 from dataclasses import dataclass, replace
 
@@ -18,11 +18,7 @@ class Entered:
 
 @dataclass(frozen=True, slots=True)
 class Soak:
-    """A time after a stage in which the zone is watched.
-
-    :param since: seconds since the epoch.
-    :param leader: name of the server that led then.
-    """
+    """A period of health checks after a stage, with its start time, leader and term."""
 
     stage: Stage
     since: float
@@ -32,12 +28,7 @@ class Soak:
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """A rollout that waits for an approval before a stage.
-
-    :param run: id of the first run that stopped there.
-    :param steps: ids of all steps that are left.
-    :param again: the command that goes on.
-    """
+    """A pending approval of ``steps``, first asked for by ``run``; ``again`` resumes the run."""
 
     stage: Stage
     run: str
@@ -59,13 +50,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How far the rollout to one image has come.
-
-    :param digest: of the image.
-    :param ended: stages that are over, including the hooks after them.
-    :param soaked: stages after which the zone was watched for long enough.
-    :param approval: of the next stage.
-    """
+    """The progress of the rollout to the image ``digest``; a stage has ``ended`` after its hook."""
 
     digest: str
     entered: tuple[Entered, ...] = ()
@@ -76,20 +61,20 @@ class Progress:
     approval: Approval | None = None
 
     def has_entered(self, stage: Stage) -> bool:
-        return any(one.stage == stage for one in self.entered)
+        return any(entry.stage == stage for entry in self.entered)
 
-    def goes_on(self, stage: Stage, steps: tuple[str, ...]) -> bool:
+    def is_resuming(self, stage: Stage, steps: tuple[str, ...]) -> bool:
         """Whether the stage was begun, and all steps left now were already planned then."""
-        return any(one.stage == stage and {*steps} <= {*one.steps} for one in self.entered)
+        return any(entry.stage == stage and {*steps} <= {*entry.steps} for entry in self.entered)
 
     def entering(self, stage: Stage, at: float, steps: tuple[str, ...]) -> "Progress":
         """The progress once this stage is begun, which uses up the approval."""
-        others = tuple(one for one in self.entered if one.stage != stage)
+        others = tuple(other for other in self.entered if other.stage != stage)
         return replace(
             self,
             entered=(*others, Entered(stage, at, steps)),
-            ended=tuple(one for one in self.ended if one != stage),
-            soaked=tuple(one for one in self.soaked if one != stage),
+            ended=tuple(other for other in self.ended if other != stage),
+            soaked=tuple(other for other in self.soaked if other != stage),
             soak=None,
             waiting=None,
             approval=None,
@@ -101,7 +86,7 @@ def is_unfinished(progress: Progress | None, digest: str, settings: StagesConfig
     if progress is None or progress.digest != digest or not progress.entered:
         return False
     last = progress.entered[-1].stage
-    return any(one.stage not in progress.ended for one in progress.entered) or (
+    return any(entry.stage not in progress.ended for entry in progress.entered) or (
         last in settings.soak_s and last not in progress.soaked
     )
 
@@ -111,7 +96,7 @@ def progress_of(store: Store) -> Note[Progress]:
         store,
         Progress,
         key="stages.json",
-        about="the note of the stages of the rollout that is under way",
-        resolution="The file can be removed: what was approved has to be approved again then, and "
-        "hooks of the stage under way run again.",
+        about="the record of the current rollout's stages",
+        resolution="Remove the file. Approvals then have to be given again, and the hooks of the "
+        "current stage run again.",
     )

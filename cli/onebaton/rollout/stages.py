@@ -2,7 +2,7 @@
 
 ===========  ==================================================================================
 provisioned  the new nodes run and are seeded, and are not in the zone yet
-prepared     (cut-over) their copies are migrated ahead
+prepared     (cut-over) their copies are pre-migrated
 held         (cut-over) the next release runs on its copy, unable to win an election
 cut          (cut-over) one new node leads; the old generation is stopped, masked and kept
 joined       every new node is a member, has the whole log, and is known to the others
@@ -10,11 +10,11 @@ handed-over  (roll) a new node leads, and the old servers have left the zone
 retired      (roll) the nodes of the old generation are destroyed
 ===========  ==================================================================================
 
-A stage is over when no step of it is left in the plan, so a run that is started again finds its
-stage by looking at the world.
+A stage is over when no step of it is left in the plan, so a resumed run finds its stage by
+observation.
 
-A swap has no new nodes beside the old ones: *provisioned* is over at once, *joined* exchanges all
-followers, and *handed-over* ends when the old leader's machine was exchanged as well.
+A swap has no new nodes beside the old ones: *provisioned* is over at once, *joined* swaps all
+followers, and *handed-over* ends when the old leader's machine was swapped too.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -35,16 +35,12 @@ ROLL: tuple[Stage, ...] = ("provisioned", "joined", "handed-over", "retired")
 #: Stages of a rollout to another schema.
 CUT: tuple[Stage, ...] = ("provisioned", "prepared", "held", "cut", "joined")
 #: Stages in which the leader changes: they need an open maintenance window, if any is configured.
-IN_A_WINDOW: tuple[Stage, ...] = ("cut", "handed-over")
+WINDOW_STAGES: tuple[Stage, ...] = ("cut", "handed-over")
 
 
 @dataclass(frozen=True, slots=True)
 class Itinerary:
-    """What is left of a rollout, stage by stage.
-
-    :param stages: all stages of this kind of rollout.
-    :param ahead: the stage of each step that is left.
-    """
+    """The rest of a rollout: all ``stages`` of its kind, and in ``ahead`` that of each step."""
 
     world: World
     plan: Plan
@@ -53,12 +49,10 @@ class Itinerary:
 
     @property
     def over(self) -> tuple[Stage, ...]:
-        """Stages that have no steps left."""
         return self.stages[: self.stages.index(self.ahead[0])] if self.ahead else self.stages
 
     @property
     def step_ids(self) -> tuple[str, ...]:
-        """Ids of all steps that are left."""
         return tuple(step.id for step in self.plan.steps)
 
     @property
@@ -78,7 +72,6 @@ class Itinerary:
         )
 
     def describe_wait(self) -> str:
-        """A sentence on the state of the zone while the rollout waits here."""
         world = self.world
         text = f"meanwhile the zone runs on {len(world.members)} servers: {world.quorum}"
         match self.over[-1:]:
@@ -92,16 +85,12 @@ class Itinerary:
 
 
 def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
-    """Find the stage of each step that is left.
-
-    :param plan: what is left, planned from ``world``.
-    :param image_digest: of the wanted image.
-    """
+    """Find the stage of each remaining step of ``plan``, a rollout to ``image_digest``."""
     steps, leader, last_cutover = plan.steps, world.leader, world.last_cutover
     node = leader.node if leader is not None else None
     new_leads = node is not None and node.spec.image_digest == image_digest
     if any(isinstance(step, Swap) for step in steps) or (
-        # The last machine that was exchanged is on its way back.
+        # The last machine that was swapped is rejoining.
         new_leads and any(_brings_back(step, world) for step in steps[:1])
     ):
         ahead = tuple(_stages_of_swap(world, plan, new_leads=new_leads))
@@ -110,7 +99,7 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
     for stages in (CUT, ROLL):
         change, last = stages[-2:]
         if change in works:
-            # All steps after the change of the leader, even seeds and joins, are the last stage.
+            # All steps after the leader change, even seeds and joins, are the last stage.
             end = len(works) - works[::-1].index(change)
             ahead = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
             return Itinerary(world, plan, stages, ahead)
@@ -131,7 +120,7 @@ def _stages_of_swap(world: World, plan: Plan, *, new_leads: bool) -> Iterator[St
 
 
 def _brings_back(step: Step, world: World) -> tuple[Member, ...]:
-    """Members whose machines the step exchanges, creates, seeds or starts."""
+    """Members whose machines the step swaps, creates, seeds or starts."""
     match step:
         case Swap(node=node):
             names = {node.name}
@@ -168,7 +157,6 @@ def _work_of(step: Step, world: World) -> Stage | None:
 
 
 def _retires(step: Step, world: World, which: Callable[[Member], bool]) -> bool:
-    """Whether the step retires a member for which ``which`` is true."""
     return isinstance(step, Retire) and any(
         member.server == step.server and which(member) for member in world.members
     )

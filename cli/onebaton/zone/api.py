@@ -1,11 +1,10 @@
 """Calls ``oned``'s XML-RPC, each within a deadline.
 
-pyone adds the session to a call and parses answers. Sending is done here, because pyone sets its
-``timeout=`` as the default of the whole process and then sends without any. It is imported at the
-first call, because that takes 0.1 s.
+pyone adds the session to a call and parses answers. This module sends them, because pyone makes its
+``timeout=`` the process-wide default and then sends without one. Its import takes 0.1 s.
 
-What is sent holds the password. So errors are raised outside of the frames that hold it, and no
-traceback can show it.
+Requests contain the password, so errors are raised outside of the frames that hold it: no traceback
+can show it.
 """
 
 import functools
@@ -42,9 +41,9 @@ AUTHENTICATION, NO_EXISTS = 256, 1024
 DOCUMENT_TYPE = 998
 #: Seconds within which a new server appears in the leader's list.
 READ_BACK_S = 2.0
-#: Objects of a pool that are read by one call.
+#: Objects of a pool read by one call.
 PAGE = 500
-#: Most characters of a server's text that a message repeats.
+#: Maximum length of a server's text in a message.
 SHOWN_TEXT = 300
 
 
@@ -61,29 +60,25 @@ class FailedCallError(Exception):
 
 
 class _DeadlineSocket(socket.socket):
-    """A socket with one deadline for everything.
-
-    An ordinary timeout starts again with each byte, so that a slow answer might never end.
-    """
+    """A socket with one overall deadline: an ordinary timeout restarts with each byte."""
 
     until: float
 
     @classmethod
     def take_over(cls, plain: socket.socket, until: float) -> Self:
-        """The same connection, until this time of the monotonic clock."""
         bound = cls(fileno=plain.detach())
         bound.until = until
         return bound
 
-    def sendall(self, *arguments: Any) -> None:  # noqa: ANN401 - as they come
-        self._allow_the_rest()
+    def sendall(self, *arguments: Any) -> None:  # noqa: ANN401 - passed through
+        self._set_remaining_timeout()
         super().sendall(*arguments)
 
-    def recv_into(self, *arguments: Any) -> int:  # noqa: ANN401 - as they come
-        self._allow_the_rest()
+    def recv_into(self, *arguments: Any) -> int:  # noqa: ANN401 - passed through
+        self._set_remaining_timeout()
         return super().recv_into(*arguments)
 
-    def _allow_the_rest(self) -> None:
+    def _set_remaining_timeout(self) -> None:
         left = self.until - time.monotonic()
         if left <= 0:
             raise TimeoutError
@@ -91,26 +86,22 @@ class _DeadlineSocket(socket.socket):
 
 
 def post_once(endpoint: str, body: bytes, *, connect_timeout_s: float, timeout_s: float) -> bytes:
-    """Send an HTTP POST once, over a new connection, and return the body of the answer.
-
-    :param connect_timeout_s: for each address of the host.
-    :param timeout_s: for everything.
-    """
+    """POST once, over a new connection; ``connect_timeout_s`` applies to each address."""
     until = time.monotonic() + timeout_s
     connect_timeout_s = min(connect_timeout_s, timeout_s)
     try:
         parts = urlsplit(endpoint)
         host, port = parts.hostname, parts.port
     except ValueError:
-        raise FailedCallError("that is no URL") from None
+        raise FailedCallError("not a valid URL") from None
     if parts.scheme != "http" or not host:
-        raise FailedCallError("that is no http URL")
+        raise FailedCallError("not an http URL")
     connection = http.client.HTTPConnection(host, port or 80, timeout=connect_timeout_s)
     late = f"no connection within {connect_timeout_s:g} s"
     try:
         connection.connect()
         connection.sock = _DeadlineSocket.take_over(connection.sock, until)
-        late = f"no whole answer within {timeout_s:g} s"
+        late = f"no complete answer within {timeout_s:g} s"
         # Closed at once: oned serves few connections (docs/opennebula.md, "Calls").
         headers = {"Content-Type": "text/xml", "Connection": "close"}
         connection.request("POST", parts.path or "/", body, headers)
@@ -121,13 +112,13 @@ def post_once(endpoint: str, body: bytes, *, connect_timeout_s: float, timeout_s
     except ConnectionRefusedError:
         raise FailedCallError("the connection was refused") from None
     except (ConnectionError, http.client.IncompleteRead):
-        raise FailedCallError("it closed the connection without a whole answer") from None
+        raise FailedCallError("the connection was closed before the answer was complete") from None
     except socket.gaierror:
-        raise FailedCallError("its name cannot be resolved") from None
+        raise FailedCallError("the host name cannot be resolved") from None
     except OSError as error:
         raise FailedCallError(error.strerror or type(error).__name__) from None
     except http.client.HTTPException as error:
-        raise FailedCallError(f"its answer is no HTTP ({type(error).__name__})") from None
+        raise FailedCallError(f"the answer is not HTTP ({type(error).__name__})") from None
     finally:
         connection.close()
     if response.status != http.client.OK:
@@ -140,7 +131,7 @@ def post_once(endpoint: str, body: bytes, *, connect_timeout_s: float, timeout_s
 
 @dataclass(frozen=True, slots=True)
 class Long:
-    """An integer that is sent as ``<i8>``, as ``one.zone.replicate`` wants log indexes."""
+    """An integer that is sent as ``<i8>``, as ``one.zone.replicate`` requires for log indexes."""
 
     value: int
 
@@ -158,22 +149,19 @@ def encode(method: str, params: Sequence[Any]) -> bytes:
 
 
 def decode(answer: bytes) -> list[Any]:
-    """Read ``[True, value, 0]`` from an answer.
-
-    :raises FailedCallError: if it is a refusal (``[False, text, code, …]``) or not from ``oned``.
-    """
+    """Read ``[True, value, 0]`` from an answer; anything else raises FailedCallError."""
     try:
         values: Any = loads(answer)[0]
         good, value, code = values[0][:3]
     except Fault as fault:
         raise FailedCallError(f"XML-RPC fault {fault.faultCode}: {fault.faultString}") from None
     except (ExpatError, ResponseError, ValueError, TypeError, LookupError) as error:
-        raise FailedCallError(f"its answer is no XML-RPC ({type(error).__name__})") from None
+        raise FailedCallError(f"the answer is not XML-RPC ({type(error).__name__})") from None
     if good is True and value != "":
         return [True, value, code]
     if good is False and isinstance(code, int):
         raise FailedCallError(str(value), code)
-    raise FailedCallError("its answer is not one of oned's")
+    raise FailedCallError("the answer is not from oned")
 
 
 # Operations on virtual machines and images
@@ -187,7 +175,6 @@ _IMAGE_STATES = {4: "LOCKED", 6: "CLONE", 7: "DELETE", 9: "LOCKED_USED", 10: "LO
 
 
 def name_state(state: int) -> str:
-    """The name of a virtual machine's STATE."""
     from pyone import VM_STATE
 
     return VM_STATE(state).name if state in {*VM_STATE} else str(state)
@@ -202,7 +189,6 @@ def _lcm_states() -> dict[int, str]:
 
 
 def name_step(lcm_state: int) -> str:
-    """The name of a virtual machine's LCM_STATE."""
     return _lcm_states().get(lcm_state, f"LCM_STATE {lcm_state}")
 
 
@@ -217,7 +203,6 @@ def vm_state(state: int, lcm_state: int) -> str | None:
 
 
 def image_state(state: int) -> str | None:
-    """Name of an image's current operation; ``None`` without one."""
     return _IMAGE_STATES.get(state)
 
 
@@ -246,7 +231,7 @@ class OneZone:
 
     :param session: ``user:password``.
     :param timeout_s: for a whole call, ``connect_timeout_s`` included.
-    :param post: sends a request in another way, with its own deadlines.
+    :param post: an alternative transport, with its own deadlines.
     """
 
     def __init__(
@@ -280,12 +265,12 @@ class OneZone:
         _require_quotable(name, server_endpoint)
         status = self.raft_status(endpoint)
         if status.state not in (RaftState.LEADER, RaftState.SOLO):
-            # A follower would forward the call, but its own list may be old: then neither a
-            # duplicate nor the new server is found in it.
+            # A follower would forward the call, but its own list may be stale, and show neither a
+            # duplicate nor the new server.
             raise RefusedError(
                 f"{endpoint} is a {status.state.name.lower()}: servers are added through the "
                 "leader",
-                resolution="Run the same command again: it looks for the leader anew.",
+                resolution="Run the same command again to retry with the current leader.",
             )
         known = _find(self.zone(endpoint).servers, name, server_endpoint)
         if known is not None:
@@ -350,7 +335,7 @@ class OneZone:
                 size = min(PAGE, limit - start)
                 page = self._call(endpoint, method, (-2, start, -size, *states), read)
                 looked_at += len(page)
-                found += [one for one in page if one is not None]
+                found += [entry for entry in page if entry is not None]
                 if len(page) < size:
                     break
             else:
@@ -400,13 +385,13 @@ class OneZone:
         except FailedCallError as failed:
             return FailedCallError(self._clean(failed.text), failed.code)
         except (SyntaxError, GDSParseError) as error:  # lxml's is a SyntaxError
-            return _unlike(method, error)
+            return _unexpected_answer(method, error)
         except OSError:  # of ServerProxy, for a URL that it does not know
-            return FailedCallError("that is no http URL")
+            return FailedCallError("not an http URL")
         try:
             return convert(answer)
         except (AttributeError, TypeError, ValueError) as error:
-            return _unlike(method, error)
+            return _unexpected_answer(method, error)
 
     def _error(
         self, endpoint: str, method: str, failure: FailedCallError
@@ -431,7 +416,7 @@ class OneZone:
             f"{endpoint} refused {method}: {text}",
             code=failure.code,
             details=[f"error code {failure.code}"],
-            resolution="Look at `onebaton status`, then run the same command again.",
+            resolution="Check `onebaton status`, then run the same command again.",
         )
 
     def _clean(self, text: str) -> str:
@@ -447,29 +432,29 @@ def session_of(user: str, password: Secret) -> Secret:
     return Secret(f"{user}:{password.reveal()}")
 
 
-def _unlike(method: str, error: Exception) -> FailedCallError:
-    return FailedCallError(f"its answer is not what one.{method} answers ({type(error).__name__})")
+def _unexpected_answer(method: str, error: Exception) -> FailedCallError:
+    return FailedCallError(f"unexpected answer to one.{method} ({type(error).__name__})")
 
 
 def _require_quotable(*texts: str) -> None:
     if any(re.search(r'["\\\]\[\n]', text) for text in texts):
         raise RefusedError(
-            "a name, an endpoint or a content holds a quote, a bracket, a backslash or a line "
-            "break, which OpenNebula's templates do not take",
+            "a name, endpoint or content contains a quote, a bracket, a backslash or a line break, "
+            "which OpenNebula's templates do not accept",
             details=[repr(text) for text in texts],
             resolution="Give the zone and its nodes names of letters, digits, dots and dashes.",
         )
 
 
 def _find(servers: Sequence[Server], name: str, endpoint: str) -> int | None:
-    """Id of the server with this name and endpoint; RefusedError if only one of both agrees."""
+    """Id of the server with this name and endpoint; RefusedError if only one of them matches."""
     exact = [s for s in servers if s.name == name and s.endpoint == endpoint]
     if exact:
         return exact[-1].id
     similar = [s for s in servers if s.name == name or s.endpoint == endpoint]
     if similar:
         raise RefusedError(
-            f"the zone has a server of the name {name} or at {endpoint} already",
+            f"the zone already has a server named {name} or at {endpoint}",
             details=[f"server {s.id}: {s.name} at {s.endpoint}" for s in similar],
             resolution="Choose another name or address, or remove that server from the zone.",
         )

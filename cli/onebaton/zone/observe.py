@@ -1,7 +1,7 @@
 """Observes the zone, its servers and their machines, and judges the health of each server.
 
 A server that does not answer is unknown, not down: a leader that is cut off hangs and still holds
-the virtual IP. So machines are asked over ssh too (docs/opennebula.md, "A leader that is cut off").
+the virtual IP. So ssh is used too (docs/opennebula.md, "A leader that is cut off").
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -58,8 +58,6 @@ class ServerAnswer:
 
 @dataclass(frozen=True, slots=True)
 class Leader:
-    """The zone's only leader, and its answer."""
-
     server: Server
     raft: RaftStatus
     zone: Zone
@@ -70,19 +68,18 @@ def observe_nodes(platform: Platform, frontends: FrontEnds) -> World:
     """Observe the nodes alone, if no server answers for the zone."""
     nodes = platform.nodes()
     found = frontends.facts_of([node.host for node in nodes])
-    facts = {name: one for name, one in found.items() if not isinstance(one, Unknown)}
+    facts = {name: result for name, result in found.items() if not isinstance(result, Unknown)}
     return World.without_zone(nodes, facts)
 
 
 @dataclass(frozen=True, slots=True)
 class Observer:
-    """Looks at one zone.
+    """Observes one zone.
 
     :param endpoints: where to ask for the zone, best first: the virtual IP, then known nodes.
     :param max_lag_records: a healthy server is at most this far behind the leader.
     :param deadline_s: for each round of requests; a server that has not answered then is unknown.
-    :param rate_interval_s: shortest time over which the rate of records is measured; 0 leaves it
-        out.
+    :param rate_interval_s: shortest time over which the write rate is measured; 0 skips it.
     :param last_cutover: the record of the last cut-over. While it is ``CUTTING``, only the virtual
         IP is asked for the zone; if no server answers there, the recorded old zone is used.
     :param for_rollback: use the old zone also after the cut-over, if no new server answers: that
@@ -100,7 +97,7 @@ class Observer:
     last_cutover: CutoverRecord | None = None
     for_rollback: bool = False
 
-    def look(self) -> World:
+    def observe(self) -> World:
         """Observe everything once.
 
         :raises UnavailableError: if no server answers for the zone.
@@ -111,17 +108,17 @@ class Observer:
         answers, facts = self._ask_all(zone.servers, nodes)
         leader = _one_leader(answers)
         if leader is not None and set(leader.zone.servers) != set(zone.servers):
-            # The server that answered first may have an old list: the leader's counts.
+            # The server that answered first may have a stale list: the leader's is authoritative.
             answers, facts = self._ask_all(leader.zone.servers, nodes)
             leader = _one_leader(answers)
         settings: OnedSettings | None = None
         rate, read_at = 0.0, None
         if leader is not None:
             zone = leader.zone
-            answers, settings = self._ask_after(leader, answers)
+            answers, settings = self._reread_followers(leader, answers)
             read_at = self.clock.monotonic()
             rate = self._records_per_second(leader)
-            answers = self._let_catch_up(leader, answers)
+            answers = self._wait_for_catch_up(leader, answers)
             answers = self._ask_again_for_lists(leader, answers, settings)
         leaders = _leaders(answers)
         members = tuple(
@@ -140,27 +137,28 @@ class Observer:
                 for name in others
                 if name not in taken and isinstance(found := facts.get(name), FrontEndFacts)
             },
-            unseen={name: one.reason for name, one in facts.items() if isinstance(one, Unknown)},
+            unseen={
+                name: result.reason for name, result in facts.items() if isinstance(result, Unknown)
+            },
             records_per_second=rate,
             last_cutover=self.last_cutover,
             read_at=read_at,
         )
         vip, leads = self.endpoints[0], world.leader
-        # Until the leader has the address, nobody can answer there.
+        # Until the leader has the address, nothing answers there.
         if answered_at != vip and leads and world.vip_holders == (leads.host.name,):
-            return replace(world, vip_problem=self._why_silent(vip))
+            return replace(world, vip_problem=self._why_no_answer(vip))
         return world
 
-    def _why_silent(self, endpoint: str) -> str:
-        """Why the zone does not answer at an endpoint; empty if it does."""
-        answer = self._at_once({endpoint: partial(self.api.zone, endpoint)}).get(endpoint)
+    def _why_no_answer(self, endpoint: str) -> str:
+        answer = self._call_each({endpoint: partial(self.api.zone, endpoint)}).get(endpoint)
         if isinstance(answer, Zone):
             return ""
         late = f"no answer within {self.deadline_s:g} s"
         return answer.message if isinstance(answer, OnebatonError) else late
 
     def _kept(self, nodes: Sequence[Node]) -> list[SshTarget]:
-        """Machines that onebaton did not make, but that a rollback may use again."""
+        """Machines that onebaton did not create, but that a rollback may use again."""
         last_cutover = self.last_cutover
         if last_cutover is None or last_cutover.phase is CutoverPhase.FINAL:
             return []
@@ -170,9 +168,9 @@ class Observer:
     def first_answer(self) -> tuple[Zone, str]:
         """The zone as the first endpoint has it, or else the first of the others that answers.
 
-        The others are asked at the same time, because many are addresses without a machine now, and
-        each of those costs a whole deadline. During a cut they are not asked: an old server that
-        still runs, or a new one that does not lead yet, would describe a zone that is not in use.
+        The others are queried concurrently: each address without a machine costs a whole deadline.
+        During a cut they are skipped: an old server that still runs, or a new one that does not
+        lead yet, would describe a zone that is not in use.
 
         :returns: the zone and that endpoint, which is empty if no server has answered.
         """
@@ -181,7 +179,7 @@ class Observer:
         cutting = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
         first, *others = dict.fromkeys(self.endpoints)
         for endpoints in ([first], [] if cutting else others):
-            answers = self._at_once({e: partial(self.api.zone, e) for e in endpoints})
+            answers = self._call_each({e: partial(self.api.zone, e) for e in endpoints})
             for endpoint in endpoints:
                 answer = answers.get(endpoint)
                 if isinstance(answer, Zone):
@@ -246,12 +244,11 @@ class Observer:
     def _ask_all(
         self, servers: Sequence[Server], nodes: Sequence[Node]
     ) -> tuple[dict[Server, ServerAnswer], dict[str, FrontEndFacts | Unknown]]:
-        """Ask all servers by their API and all running machines over ssh, at the same time."""
         off = {node.host for node in nodes if node.state is not NodeState.RUNNING}
         hosts = [machine_of(server, nodes) for server in servers]
         hosts += [*(node.host for node in nodes), *self._kept(nodes)]
         asked = [host for host in dict.fromkeys(hosts) if host not in off]
-        found = self._at_once(
+        found = self._call_each(
             {server: partial(self._ask, server) for server in servers}
             | {"facts": partial(self.frontends.facts_of, asked)}
         )
@@ -283,20 +280,20 @@ class Observer:
         except UnavailableError as error:
             return replace(answer, health=Health.UNKNOWN, problem=error.message)
 
-    def _ask_after(
+    def _reread_followers(
         self, leader: Leader, answers: Mapping[Server, ServerAnswer]
     ) -> tuple[dict[Server, ServerAnswer], OnedSettings | None]:
         """Read the followers' log indexes again, after the leader's, and the leader's settings.
 
-        Writes go on meanwhile. Compared with an index that the leader had *before*, a follower that
-        keeps up has no lag; compared with a later one, every follower would seem to lag.
+        Writes continue meanwhile: against a later index of the leader, every follower would seem to
+        lag. Against an *earlier* one, a follower that keeps up has no lag.
         """
         asked = [
             server
             for server, answer in answers.items()
             if server != leader.server and answer.health is Health.HEALTHY
         ]
-        found = self._at_once(
+        found = self._call_each(
             {server: partial(self.api.raft_status, server.endpoint) for server in asked}
             | {"settings": partial(self.api.settings, leader.server.endpoint)}
         )
@@ -312,13 +309,10 @@ class Observer:
         settings = found.get("settings")
         return later, settings if isinstance(settings, OnedSettings) else None
 
-    def _let_catch_up(
+    def _wait_for_catch_up(
         self, leader: Leader, answers: dict[Server, ServerAnswer]
     ) -> dict[Server, ServerAnswer]:
-        """Wait a moment for followers that lag to reach the index that the leader had.
-
-        On a busy machine a healthy follower may be many records late for a second.
-        """
+        """Wait briefly for lagging followers: on a busy machine a healthy one may lag a second."""
         until = self.clock.monotonic() + CATCH_UP_S
         while late := [
             server
@@ -328,7 +322,7 @@ class Observer:
             if self.clock.monotonic() >= until:
                 break
             self.clock.sleep(CATCH_UP_S / 10)
-            found = self._at_once({s: partial(self.api.raft_status, s.endpoint) for s in late})
+            found = self._call_each({s: partial(self.api.raft_status, s.endpoint) for s in late})
             answers = answers | {
                 server: replace(answers[server], raft=raft)
                 for server in late
@@ -342,7 +336,7 @@ class Observer:
         """Ask the servers again whose server list differs from the leader's.
 
         After a change of the list a follower still has the old one, until the next record or
-        heartbeat tells it that the change was committed.
+        heartbeat reports the commit.
         """
         desired = set(leader.zone.servers)
         behind = [
@@ -354,7 +348,7 @@ class Observer:
             return answers
         heard_by = leader.read_at + HEARTBEATS_TO_APPLY * settings.broadcast_timeout_ms / 1000
         self.clock.sleep(max(0.0, heard_by - self.clock.monotonic()))
-        found = self._at_once(
+        found = self._call_each(
             {server: partial(self.api.zone, server.endpoint) for server in behind}
         )
         return answers | {
@@ -364,7 +358,6 @@ class Observer:
         }
 
     def _records_per_second(self, leader: Leader) -> float:
-        """How fast the leader's log has grown since it was read first."""
         if self.rate_interval_s <= 0:
             return 0.0
         passed = self.clock.monotonic() - leader.read_at
@@ -377,8 +370,7 @@ class Observer:
         passed = self.clock.monotonic() - leader.read_at
         return max(0, now.log_index - leader.raft.log_index) / passed if passed > 0 else 0.0
 
-    def _at_once(self, questions: Mapping[object, Callable[[], object]]) -> dict[object, object]:
-        """Answers, or errors, that came within the deadline, by the keys of their questions."""
+    def _call_each(self, questions: Mapping[object, Callable[[], object]]) -> dict[object, object]:
         return call_each(questions, timeout_s=self.deadline_s)
 
     def _judge(
@@ -387,19 +379,19 @@ class Observer:
         """Add the server's health and problem; ``leader`` is ``None`` unless exactly one leads."""
         if answer.health is not Health.HEALTHY or answer.raft is None:
             return answer
-        problem = _wrong_raft(server, answer.raft, leader, leaders)
+        problem = _find_raft_problem(server, answer.raft, leader, leaders)
         if problem is None and leader is not None and server != leader.server:
             lag = _lag(answer.raft, leader)
             if lag is not None and lag > self.max_lag_records:
                 text = f"{lag} records behind the leader (allowed: {self.max_lag_records})"
                 return replace(answer, health=Health.LAGGING, problem=text)
-            problem = _wrong_list(answer.zone, leader.zone)
+            problem = _find_list_problem(answer.zone, leader.zone)
         if problem is None:
             return answer
         return replace(answer, health=Health.UNHEALTHY, problem=problem)
 
 
-def _wrong_raft(
+def _find_raft_problem(
     server: Server, raft: RaftStatus, leader: Leader | None, leaders: Sequence[Server]
 ) -> str | None:
     problem = None
@@ -413,7 +405,7 @@ def _wrong_raft(
     elif raft.term == TERM_OF_OTHER_SECRETS:
         problem = "is in term −1: a server with other secrets answered its call"
     elif len(leaders) > 1:
-        names = ", ".join(one.name for one in leaders)
+        names = ", ".join(other.name for other in leaders)
         problem = f"the zone has {len(leaders)} leaders: {names}"
     elif leader is None:
         problem = "the zone has no leader"
@@ -422,7 +414,7 @@ def _wrong_raft(
     return problem
 
 
-def _wrong_list(theirs: Zone | None, leaders: Zone) -> str | None:
+def _find_list_problem(theirs: Zone | None, leaders: Zone) -> str | None:
     desired = [server.id for server in leaders.servers]
     seen = [server.id for server in theirs.servers] if theirs is not None else []
     if seen == desired:
@@ -448,7 +440,7 @@ def _member(
     known = found if isinstance(found, FrontEndFacts) else None
     health, problem = answer.health, answer.problem
     if health is Health.UNKNOWN and known is not None and not known.oned_active:
-        # Its machine answers over ssh, so that it is known to be down.
+        # Its machine answers over ssh, so it is known to be down.
         health = Health.UNHEALTHY
         problem = f"opennebula.service is {'masked' if known.oned_masked else 'not running'}"
     elif health is Health.UNKNOWN and known is not None and known.waiting is not None:
@@ -457,7 +449,7 @@ def _member(
         since = datetime.fromtimestamp(known.parked_at, UTC)
         health = Health.UNHEALTHY if answer.raft is None else health
         problem = f"parked since {since:%Y-%m-%d %H:%M:%S} UTC" + (
-            ", and it runs all the same" if known.oned_active else ""
+            ", but still running" if known.oned_active else ""
         )
     return Member(
         server=server,

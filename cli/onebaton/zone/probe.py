@@ -1,7 +1,7 @@
-"""Reads from and writes to a zone while it is changed, to measure how long neither works.
+"""Reads from and writes to a zone during a change, to measure read and write downtime.
 
-Requests start at fixed times and do not wait for the answer before, so that a slow answer does not
-hide a gap. Only a few may be unanswered at a time, because ``oned`` serves few connections
+Requests start at fixed times and do not wait for the previous answer, so that a slow answer does
+not hide a gap. Only a few may be unanswered at a time, because ``oned`` serves few connections
 (docs/opennebula.md, "Calls").
 
 At its full rate the probe loads the zone as much as many clients do. So while no downtime is
@@ -24,12 +24,12 @@ from onebaton.ports import Clock, ZoneApi
 from onebaton.views import GapRow
 from onebaton.zone.api import NO_EXISTS
 
-#: Begins the names of documents that steps write to check that writes work.
+#: Name prefix of the documents that steps create as test writes.
 CHECK_PREFIX = "onebaton-check-"
 Kind = Literal["read", "write"]
 
-#: Seconds; shorter gaps are not listed, nor those that are as short as the pauses between requests.
-WORTH_TELLING_S = 0.5
+#: Shorter gaps are not listed, nor those as short as the pauses between requests.
+MIN_LISTED_GAP_S = 0.5
 #: For each target and kind only the longest gaps are kept.
 KEPT_GAPS = 50
 
@@ -40,18 +40,14 @@ def _length(gap: tuple[float, float]) -> float:
 
 @dataclass(slots=True)
 class Ledger:
-    """Counts answers, and keeps the longest gaps between good ones.
-
-    :param begin: when probing of this target began, on the monotonic clock.
-    :param worth_s: shorter gaps are not listed.
-    """
+    """Counts answers, and keeps the longest gaps between good ones; times are monotonic."""
 
     begin: float
     worth_s: float = math.inf
     counts: Counter[bool] = field(default_factory=Counter)
     end: float | None = None
-    #: Whether the last request was answered well.
-    is_well: bool = field(init=False, default=False)
+    #: Whether the last request succeeded.
+    is_answering: bool = field(init=False, default=False)
     _last_answer: float = field(init=False)
     #: As ``_last_answer``, or the time of a later request that was skipped.
     _last_good: float = field(init=False)
@@ -64,7 +60,7 @@ class Ledger:
         """Count an answer, or a missing one, in the order of time; ignored after the end."""
         if self.end is None:
             self.counts[is_good] += 1
-            self.is_well = is_good
+            self.is_answering = is_good
             if is_good:
                 self._longest = heapq.nlargest(KEPT_GAPS, self.gaps(at), key=_length)
                 self._last_answer = at
@@ -82,7 +78,7 @@ class Ledger:
             self.end = at
 
     def gaps(self, now: float) -> list[tuple[float, float]]:
-        """Begin and end of the longest gaps; one that still lasts ends now."""
+        """Begin and end of the longest gaps; an ongoing gap ends now."""
         return [*self._longest, (self._last_good, now)] if self.end is None else self._longest
 
 
@@ -96,7 +92,7 @@ def gap_of(target: str, kind: Kind, ledgers: list[Ledger], now: float, epoch: fl
     """
     begin, end = max((gap for ledger in ledgers for gap in ledger.gaps(now)), key=_length)
     counts = sum((ledger.counts for ledger in ledgers), Counter[bool]())
-    worth_telling = sorted(
+    listed = sorted(
         gap for ledger in ledgers for gap in ledger.gaps(now) if _length(gap) >= ledger.worth_s
     )
     return GapRow(
@@ -107,34 +103,33 @@ def gap_of(target: str, kind: Kind, ledgers: list[Ledger], now: float, epoch: fl
         ended_at=epoch + end,
         requests=counts.total(),
         failed=counts[False],
-        others=tuple((epoch + first, epoch + last) for first, last in worth_telling),
+        others=tuple((epoch + first, epoch + last) for first, last in listed),
     )
 
 
 #: The target that clients use; writes go through it at the full rate.
 VIP_TARGET = "VIP"
-#: Begins the names of all documents that probes write.
+#: Name prefix of the probes' documents.
 PREFIX = "onebaton-probe-"
 #: Reads, or writes, to one target that may be unanswered at a time. The leader gets four times as
 #: many, through the VIP and its own endpoint, and has to answer its followers as well.
 MAX_UNANSWERED = 3
 #: While no downtime is expected, one of this many requests is sent to a target that answers.
-CALM_FACTOR = 5
-#: Longest sleep, in seconds, after which a thread looks whether it has to end.
+IDLE_FACTOR = 5
+#: Longest sleep, in seconds, before a thread checks whether to stop.
 SLICE_S = 0.1
 #: Seconds that a call may exceed its time limit.
-PATIENCE_S = 1.0
+GRACE_S = 1.0
 #: Seconds that cleaning up may take.
 CLEANING_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeResult:
-    """What a probe saw.
+    """The measurements of a probe.
 
     :param gaps: the VIP's first, then those of members by name; reads before writes.
     :param removed: number of documents that were removed, those of earlier runs included.
-    :param problem: why documents were left behind.
     """
 
     gaps: tuple[GapRow, ...]
@@ -157,14 +152,13 @@ class _Lane:
     unanswered: int = 0
     #: Requests that were skipped since the last one that was sent.
     skipped: int = 0
-    #: Held while the document is created.
-    making: threading.Lock = field(default_factory=threading.Lock)
+    create_lock: threading.Lock = field(default_factory=threading.Lock)
 
 
 class Probe:
     """Probes targets from :meth:`start` to :meth:`stop`.
 
-    :param api: each call ends within ``timeout_s``, and gives up connecting after about 0.5 s: an
+    :param api: each call ends within ``timeout_s``, and stops connecting after about 0.5 s: an
         address without a machine does not answer, and waiting longer would lengthen the gap.
     :param rate_hz: reads a second through each target, and writes through the VIP.
     :param member_write_rate_hz: writes a second through each other target.
@@ -199,11 +193,10 @@ class Probe:
         self._run_prefix = f"{PREFIX}{self._run_began}-{os.urandom(3).hex()}-"
 
     def start(self) -> None:
-        """Begin with the VIP."""
         self.add(VIP_TARGET, self._vip_endpoint)
 
     def follow(self, members: Mapping[str, str]) -> None:
-        """Probe the VIP and exactly these members from now on, also those that do not answer."""
+        """Probe the VIP and exactly these members, including those that do not answer."""
         with self._lock:
             probed = {lane.target for lane in self._lanes if lane.ledger.end is None}
         for name in probed - members.keys() - {VIP_TARGET}:
@@ -212,7 +205,6 @@ class Probe:
             self.add(name, endpoint)
 
     def add(self, name: str, endpoint: str) -> None:
-        """Probe one more target from now on, unless it is probed already."""
         now = self._clock.monotonic()
         with self._lock:
             probed = {lane.target for lane in self._lanes if lane.ledger.end is None}
@@ -228,7 +220,7 @@ class Probe:
                     kind,
                     endpoint,
                     period_s=1 / hz,
-                    ledger=Ledger(now, worth_s=max(WORTH_TELLING_S, 2.5 / hz)),
+                    ledger=Ledger(now, worth_s=max(MIN_LISTED_GAP_S, 2.5 / hz)),
                     due=now + phase / hz,
                 )
                 self._lanes.append(lane)
@@ -240,7 +232,6 @@ class Probe:
                     thread.start()
 
     def remove(self, name: str) -> None:
-        """Stop probing a target."""
         now = self._clock.monotonic()
         with self._lock:
             for lane in self._lanes:
@@ -248,7 +239,7 @@ class Probe:
                     lane.ledger.close(now)
 
     def gaps(self) -> tuple[GapRow, ...]:
-        """The longest gaps so far, ordered as in ``ProbeResult``; one that still lasts ends now."""
+        """The longest gaps, ordered as in ``ProbeResult``; an ongoing gap ends now."""
         now = self._clock.monotonic()
         with self._lock:
             ledgers: dict[tuple[bool, str, Kind], list[Ledger]] = {}
@@ -261,7 +252,6 @@ class Probe:
             )
 
     def stop(self) -> ProbeResult:
-        """Stop all probing, remove the documents, and return what was seen."""
         if self._result is not None:
             return self._result
         now = self._clock.monotonic()
@@ -270,7 +260,7 @@ class Probe:
             for lane in self._lanes:
                 lane.ledger.close(now)
         # A write in progress may still create a document.
-        until = time.monotonic() + self._timeout_s + PATIENCE_S
+        until = time.monotonic() + self._timeout_s + GRACE_S
         for thread in self._threads:
             thread.join(max(0.0, until - time.monotonic()))
         limit_s = CLEANING_S + self._timeout_s
@@ -294,10 +284,9 @@ class Probe:
                 self._ask(lane)
 
     def _take_turn(self, lane: _Lane) -> bool:
-        """Whether the request that is due now is sent."""
         with self._lock:
-            is_calm = not self.expects_downtime and lane.ledger.is_well and not lane.unanswered
-            if is_calm and lane.skipped < CALM_FACTOR - 1:
+            is_calm = not self.expects_downtime and lane.ledger.is_answering and not lane.unanswered
+            if is_calm and lane.skipped < IDLE_FACTOR - 1:
                 lane.skipped += 1
                 lane.ledger.skip(self._clock.monotonic())
                 return False
@@ -320,7 +309,7 @@ class Probe:
 
     def _write(self, lane: _Lane) -> None:
         """Create the lane's document, or change it; returns when the write is acknowledged."""
-        with lane.making:
+        with lane.create_lock:
             if lane.ledger.end is not None:
                 return  # ended while waiting for the lock: a new document would be left behind
             document = lane.document
@@ -350,7 +339,10 @@ class Probe:
             try:
                 for number, name in self._api.documents(endpoint, "onebaton-").items():
                     if time.monotonic() > until:
-                        return removed, f"documents named {PREFIX}… are left: it takes too long"
+                        return (
+                            removed,
+                            f"documents named {PREFIX}… are left: the clean-up timed out",
+                        )
                     if self._is_leftover(name):
                         self._api.delete_document(endpoint, number)
                         removed += 1

@@ -1,4 +1,4 @@
-"""Founding a zone: from nothing, from any prefix, and never over somebody else's."""
+"""Bootstrapping a zone: from nothing, from any prefix, and never over an existing one."""
 
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ from onebaton.rollout.steps.join import Join, Restart
 
 
 def planned(lab: Lab) -> Plan:
-    """The plan from what is seen: where no ``oned`` answers, nobody tells who is a member."""
+    """The plan from what is seen: where no ``oned`` answers, the member list is unknown."""
     world = lab.observe()
     if any(m.oned for m in lab.machines.values()):
         return plan_bootstrap(lab.desired, world)
@@ -76,7 +76,7 @@ def test_the_second_server_is_seeded_from_the_only_one_and_nobody_is_steered():
     assert not any(a.steered for a in plan.steps if isinstance(a, Join | Restart))
 
 
-def test_the_quorum_is_away_while_the_second_joins_and_the_plan_says_so():
+def test_the_quorum_is_lost_while_the_second_joins_and_the_plan_says_so():
     texts = [str(step.during) for step in planned(bare(desired(3)))]
     assert texts[3] == "2 of 2 needed, 1 healthy seen, no quorum"
     assert texts[4] == "2 of 3 needed, 2 healthy seen, survives no further failure"
@@ -88,7 +88,7 @@ def test_the_quorum_is_away_while_the_second_joins_and_the_plan_says_so():
     st.sampled_from(["surge", "one-by-one"]),
     st.dictionaries(st.integers(0, 20), st.integers(0, 9), max_size=8),
 )
-def test_after_any_crashes_the_zone_is_founded_all_the_same(size, strategy, crashes):
+def test_after_any_crashes_the_zone_is_bootstrapped(size, strategy, crashes):
     lab = bare(desired(size, strategy))
     for number in range(60):
         actions = planned(lab).steps
@@ -101,7 +101,7 @@ def test_after_any_crashes_the_zone_is_founded_all_the_same(size, strategy, cras
     assert_founded(lab)
 
 
-def test_a_member_whose_machine_vanished_is_made_again_in_its_place():
+def test_a_member_whose_machine_vanished_is_recreated_in_its_place():
     lab = bare(desired(3))
     found(lab)
     lab.named("z-a3").state = NodeState.VANISHED
@@ -117,10 +117,10 @@ def refusal(lab: Lab) -> str:
     return reason
 
 
-def test_a_zone_of_another_image_is_rolled_and_not_founded():
+def test_a_zone_of_another_image_is_rolled_and_not_bootstrapped():
     with pytest.raises(RefusedError) as refused:
         planned(zone(desired(3)))
-    assert refused.value.details[0].startswith("a zone lives here already: server 0 (z-a1)")
+    assert refused.value.details[0].startswith("a zone already runs here: server 0 (z-a1)")
     assert "onebaton rollout" in refused.value.details[0]
 
 
@@ -130,10 +130,10 @@ def test_nodes_of_another_image_are_not_built_upon():
     lab.desired = desired(3, of=image("6.10.6"))
     with pytest.raises(RefusedError) as refused:
         planned(lab)
-    assert refused.value.details[0].startswith("the node z-a1 is not of this zone")
+    assert refused.value.details[0].startswith("the node z-a1 does not belong to this zone")
 
 
-def test_a_zone_that_sleeps_is_not_founded_again():
+def test_a_zone_that_is_down_is_not_bootstrapped_again():
     """All servers are down, as after a power cut: their databases are all there is."""
     lab = bare(desired(3))
     found(lab)
@@ -145,18 +145,18 @@ def test_a_zone_that_sleeps_is_not_founded_again():
     assert refused.value.details[0].startswith("z-a2 holds the database of a zone")
 
 
-def test_two_members_down_are_not_of_our_making():
+def test_two_members_down_are_refused():
     lab = bare(desired(5))
     found(lab)
     lab.named("z-a4").oned = lab.named("z-a5").oned = False
-    assert refusal(lab).startswith("members of the zone are down that a bootstrap does not")
+    assert refusal(lab).startswith("members of the zone are down, and not because")
 
 
-def test_a_member_that_cannot_be_looked_into_is_left_alone():
+def test_a_member_that_cannot_be_inspected_is_left_alone():
     lab = bare(desired(3))
     found(lab)
     lab.named("z-a3").oned = lab.named("z-a3").ssh = False
-    assert refusal(lab).startswith("members of the zone are down that a bootstrap does not")
+    assert refusal(lab).startswith("members of the zone are down, and not because")
 
 
 def test_a_disabled_zone():
@@ -171,7 +171,7 @@ def test_too_few_addresses():
     assert refusal(lab).startswith("network.generations.a has too few addresses")
 
 
-def test_a_zone_whose_machines_are_switched_off_is_not_founded_anew():
+def test_a_zone_whose_machines_are_switched_off_is_not_bootstrapped_again():
     """As after a restart of their host: nobody answers, and every database is there."""
     lab = bare(desired(3))
     found(lab)
@@ -183,7 +183,7 @@ def test_a_zone_whose_machines_are_switched_off_is_not_founded_anew():
     assert len(refused.value.details) == 3
 
 
-def test_a_zone_is_not_founded_on_a_revoked_image():
+def test_a_zone_is_not_bootstrapped_on_a_revoked_image():
     lab = bare(replace(desired(3), revoked="it has a hole"))
     with pytest.raises(RefusedError) as refused:
         planned(lab)

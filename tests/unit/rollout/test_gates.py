@@ -10,6 +10,8 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.errors import RefusedError, Status
 from onebaton.model import UNKNOWN_SCHEMA, NodeState, Schema, Server, version_key
 from onebaton.planner import plan_roll
+from onebaton.rollout import gates
+from onebaton.rollout.situation import Situation
 
 
 def reasons(lab: Lab) -> list[str]:
@@ -22,9 +24,15 @@ def reasons(lab: Lab) -> list[str]:
 
 
 def only_reason(lab: Lab) -> str:
-    """The single one."""
     (reason,) = reasons(lab)
     return reason
+
+
+def only_gate(lab: Lab) -> gates.Gate:
+    """The one gate that refuses the roll."""
+    situation, reason = Situation(lab.desired, lab.observe()), only_reason(lab)
+    (gate,) = (gate for gate in gates.GATES if reason in map(str, gate(situation)))
+    return gate
 
 
 def advance(lab: Lab, until: str) -> Lab:
@@ -70,13 +78,13 @@ def test_two_leaders():
     world = replace(world, members=(world.members[0], split, world.members[2]))
     with pytest.raises(RefusedError) as refusal:
         plan_roll(lab.desired, world)
-    assert "more than one server says that it leads: z-a1, z-a2." in refusal.value.details[0]
+    assert "more than one server claims to be the leader: z-a1, z-a2." in refusal.value.details[0]
 
 
 def test_a_disabled_zone():
     lab = zone(desired(3))
     lab.enabled = False
-    assert only_reason(lab).startswith("the zone is disabled")
+    assert only_gate(lab) is gates.enabled
 
 
 @pytest.mark.parametrize("mode", ["MASTER", "SLAVE"])
@@ -106,7 +114,7 @@ def test_an_unknown_member_is_unhealthy():
     assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy")
 
 
-def test_an_old_member_that_was_put_away_before_its_time():
+def test_an_old_member_that_was_masked_too_early():
     """Stopped and masked is what our retirement leaves, but nothing has joined yet."""
     lab = zone(desired(3))
     lab.named("z-a2").oned, lab.named("z-a2").masked = False, True
@@ -126,12 +134,13 @@ def test_what_a_retirement_leaves_behind_passes():
     assert plan_roll(lab.desired, lab.observe()).steps[0].id == "retire:1:z-a2"
 
 
-def test_a_follower_that_passed_over_a_record_is_seeded_anew_first():
+def test_a_follower_that_skipped_a_record_is_reseeded_first():
     lab = zone(desired(3))
     lab.named("z-a2").passed_over = 7
-    told = only_reason(lab)
-    assert "the data of z-a2 are not the zone's: record 7 of its logdb" in told
-    assert "`onebaton park z-a2`, then `onebaton unpark z-a2`" in told
+    message = only_reason(lab)
+    assert only_gate(lab) is gates.log_whole
+    assert "record 7 of its logdb" in message
+    assert "`onebaton park z-a2`, then `onebaton unpark z-a2`" in message
 
 
 def test_a_leader_that_passed_over_a_record_does_not_lead_on():
@@ -140,7 +149,7 @@ def test_a_leader_that_passed_over_a_record_does_not_lead_on():
     assert "Restart opennebula.service on it, and wait until another" in only_reason(lab)
 
 
-def test_an_old_follower_that_passed_over_a_record_goes_with_the_others():
+def test_an_old_follower_that_skipped_a_record_goes_with_the_others():
     """Nothing is copied from it, and it is about to go."""
     lab = advance(zone(desired(3)), "join:z-b2")
     lab.named("z-a2").passed_over = 7
@@ -151,7 +160,7 @@ def test_an_old_follower_that_passed_over_a_record_goes_with_the_others():
     assert {server.name for server in lab.servers} == {"z-b1", "z-b2", "z-b3"}
 
 
-def test_a_new_member_that_passed_over_a_record_is_stopped_by_its_operator():
+def test_a_new_member_that_skipped_a_record_is_stopped_by_its_operator():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     new = lab.named("z-b2")
     new.passed_over = 7
@@ -163,7 +172,7 @@ def test_a_new_member_that_passed_over_a_record_is_stopped_by_its_operator():
     assert new.passed_over is None
 
 
-def test_two_that_are_put_away_do_not_pass():
+def test_two_that_are_stopped_and_masked_do_not_pass():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     for name in ("z-a2", "z-a3"):
         lab.named(name).oned, lab.named(name).masked = False, True
@@ -176,7 +185,7 @@ def test_two_new_members_down_do_not_pass():
     assert len(reasons(lab)) == 2
 
 
-def test_a_new_member_that_cannot_be_looked_into_does_not_pass():
+def test_a_new_member_that_cannot_be_inspected_does_not_pass():
     lab = advance(zone(desired(3)), "join:z-b3")
     lab.named("z-b2").oned, lab.named("z-b2").ssh = False, False
     assert "server 4 (z-b2) is unhealthy" in only_reason(lab)
@@ -207,6 +216,7 @@ def test_an_old_leader_that_died_and_is_not_masked_is_no_hand_over():
 def test_a_running_member_that_fell_out_of_the_log_is_stopped_by_its_operator():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b2").index = lab.index - 200_000
+    assert only_gate(lab) is gates.seeds_replaceable
     assert "z-b2 runs on a database that cannot catch up" in only_reason(lab)
     lab.named("z-b2").oned = False
     lab.named("z-b2").index = None
@@ -225,7 +235,8 @@ def test_terms_that_differ():
 def test_a_machine_that_cannot_be_looked_into():
     lab = zone(desired(3))
     lab.named("z-a2").ssh = False
-    assert only_reason(lab).startswith("the machine of z-a2 cannot be looked into")
+    assert only_gate(lab) is gates.machines_seen
+    assert "z-a2" in only_reason(lab)
 
 
 def test_nobody_holds_the_vip():
@@ -318,7 +329,7 @@ def test_steering_at_the_pace_of_heartbeats():
 
 def test_steering_that_would_not_win():
     lab = zone(desired(3, election_timeout_ms=1000))
-    assert only_reason(lab).startswith("the steered election timeout would not win")
+    assert only_gate(lab) is gates.steering
 
 
 def test_a_leader_that_was_steered_itself_can_be_rolled_again():
@@ -339,7 +350,8 @@ def test_a_log_that_outruns_the_seeds():
 def test_secrets_that_cannot_be_read():
     lab = zone(desired(3))
     lab.named("z-a2").secret = None
-    assert only_reason(lab).startswith("the secrets of z-a2 cannot be read")
+    assert only_gate(lab) is gates.secrets_seen
+    assert "z-a2" in only_reason(lab)
 
 
 def test_a_name_that_is_in_use_elsewhere():
@@ -372,11 +384,12 @@ def test_a_removed_server_that_still_runs():
     spec = image("6.9.0")
     node = replace(desired(3, of=spec).specs("b")[0], name="z-x1", address="10.0.0.99")
     lab.machines[node.address] = Machine(node.name, node.address, "6.9.0", node, oned=True)
-    assert only_reason(lab).startswith("oned runs on z-x1, which is not in the zone")
+    assert only_gate(lab) is gates.no_strays
+    assert "z-x1" in only_reason(lab)
 
 
 def test_a_stopped_machine_of_a_new_member_is_not_replaced():
-    """It may hold what others lack; only a machine that is gone for good is made anew."""
+    """It may hold what others lack; only a machine that is permanently gone is re-created."""
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b3").state = NodeState.STOPPED
     assert "server 5 (z-b3) is unhealthy" in only_reason(lab)
@@ -390,7 +403,7 @@ def test_everything_at_once():
     lab.named("z-a3").schema = Schema("6.6.0", "6.6.0")
     assert [reason.split(":")[0] for reason in reasons(lab)] == [
         "the zone is disabled",
-        "a dead server would block the others for ever",
+        "a dead server would block the others forever",
         "server 1 (z-a2) is unhealthy",
         "more than one machine holds the virtual IP",
         "the wanted image has another database schema",
@@ -433,7 +446,7 @@ def test_a_revoked_image_is_refused_before_and_in_the_middle_of_a_roll():
         assert "onebaton abort" in reason
 
 
-def test_an_election_to_a_revoked_image_is_seen_through():
+def test_an_election_to_a_revoked_image_is_completed():
     lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
     hand_over = plan_roll(lab.desired, lab.observe()).steps[0]
     lab.desired = replace(lab.desired, revoked="it has a hole")

@@ -18,7 +18,7 @@ relaxed = settings(
 
 
 def assert_is(lab: Lab, names: set[str]) -> None:
-    """Exactly these serve, level, and knowing each other."""
+    """Exactly these serve, in sync, and knowing each other."""
     assert {s.name for s in lab.servers} == names == {m.name for m in lab.machines.values()}
     for server in lab.servers:
         assert lab.caught_up(server)

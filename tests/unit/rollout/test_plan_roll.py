@@ -32,7 +32,7 @@ def assert_rolled(lab: Lab) -> None:
         assert machine.election_timeout_ms == lab.desired.oned.election_timeout_ms
         assert machine.vip == (server.id == lab.leader)
         others = lab.listed - {server.known_as}
-        # A leader has read the list anew; all others were started knowing it.
+        # A leader has reread the list; all others were started knowing it.
         assert server.id == lab.leader or others <= machine.known
         assert lab.caught_up(server)
 
@@ -100,7 +100,7 @@ def test_seeds_come_from_a_follower():
         assert seed.source != f"z-a{leader + 1}"
 
 
-def test_a_zone_of_somebody_else_is_retired_but_not_destroyed():
+def test_a_zone_of_another_owner_is_retired_but_not_destroyed():
     lab = zone(desired(3), slot=None, first_id=4)
     done = carry_out(lab)
     assert done[:2] == ["provision:z-a1,z-a2,z-a3", "seed:z-a1,z-a2,z-a3"]
@@ -123,8 +123,8 @@ def test_a_roll_back_and_forth_uses_the_slots_in_turn():
     assert_rolled(lab)
 
 
-def test_what_is_in_the_way_is_destroyed_first():
-    """Nodes of an earlier image that was given up before any of them joined."""
+def test_blocking_nodes_are_destroyed_first():
+    """Nodes of an earlier image that was abandoned before any of them joined."""
     lab = zone(desired(3))
     lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.desired = desired(3, of=image("6.10.6"))
@@ -132,7 +132,7 @@ def test_what_is_in_the_way_is_destroyed_first():
     assert_rolled(lab)
 
 
-def test_a_node_that_vanished_before_its_join_is_made_and_seeded_again():
+def test_a_node_that_vanished_before_its_join_is_created_and_seeded_again():
     lab = zone(desired(3))
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
@@ -144,7 +144,7 @@ def test_a_node_that_vanished_before_its_join_is_made_and_seeded_again():
     ]
 
 
-def test_a_seed_that_is_too_old_is_made_again():
+def test_a_seed_that_is_too_old_is_recreated():
     lab = zone(desired(3))
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
@@ -174,7 +174,7 @@ def test_a_leader_of_the_new_generation_makes_the_hand_over_unnecessary():
     assert_rolled(lab)
 
 
-def test_the_wrong_winner_of_the_election_leads_on_and_the_rest_is_put_right():
+def test_the_wrong_winner_of_the_election_leads_on_and_the_roll_completes():
     lab = zone(desired(3))
     lab.winner = "z-b3"
     while plan := plan_roll(lab.desired, lab.observe()).steps:
@@ -199,7 +199,7 @@ def test_a_single_server_is_refused(size, goal):
     with pytest.raises(RefusedError) as refusal:
         plan_roll(lab.desired, lab.observe())
     assert "a zone of one server cannot be rolled" in refusal.value.details[0]
-    assert "planned outage" in refusal.value.details[0]
+    assert "planned downtime" in refusal.value.details[0]
 
 
 def test_a_restart_that_would_cost_the_quorum_is_refused_with_its_arithmetic():
@@ -257,7 +257,7 @@ crashes = st.dictionaries(st.integers(0, 40), st.integers(0, 10), max_size=12)
 
 @relaxed
 @given(labs, crashes)
-def test_after_any_crashes_the_roll_ends_all_the_same(lab, crashes):
+def test_after_any_crashes_the_roll_ends(lab, crashes):
     for number in range(ENOUGH):
         plan = plan_roll(lab.desired, lab.observe())
         if not plan.steps:
@@ -275,7 +275,7 @@ def test_after_any_crashes_the_roll_ends_all_the_same(lab, crashes):
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
 def test_each_action_may_be_interrupted_after_each_of_its_steps(strategy):
-    """Once through, and at every point a branch: crashed there, planned anew, to the end."""
+    """Once through, and at every point a branch: crashed there, planned again, to the end."""
     trunk = zone(desired(3, strategy))
     while planned := plan_roll(trunk.desired, trunk.observe()).steps:
         for carried_out in range(len(trunk.steps(planned[0]))):

@@ -103,7 +103,7 @@ def test_back_and_forth_in_the_same_places():
     assert_swapped(lab, before)
 
 
-def test_a_machine_that_vanished_is_made_anew_first():
+def test_a_machine_that_vanished_is_recreated_first():
     for trace in (True, False):
         lab = of()
         before = list(lab.servers)
@@ -143,7 +143,7 @@ def test_a_leader_that_was_swapped_needs_no_hand_over():
 
 
 @pytest.mark.parametrize("size", [1, 2])
-def test_a_zone_in_which_nobody_can_be_missed(size):
+def test_a_zone_without_a_spare_server(size):
     assert f"a zone of {'one server' if size == 1 else 'two servers'} cannot be swapped" in reasons(
         of(size)
     )
@@ -157,18 +157,18 @@ def test_another_size(goal):
     assert "rollout.strategy to surge" in reasons(lab)
 
 
-def test_machines_of_somebody_else():
+def test_machines_of_another_owner():
     assert "is not in a place of generation" in reasons(of(slot=None))
     lab = of()
     lab.named("z-a2").spec = None
-    assert "the machine of z-a2 is somebody else's" in reasons(lab)
+    assert "the machine of z-a2 is not managed by onebaton" in reasons(lab)
 
 
-def test_another_schema_and_the_way_out():
+def test_another_schema_and_its_remedy():
     lab = zone(replace(next_release(3), strategy="swap"))
-    said = reasons(lab)
-    assert "cannot be swapped" in said
-    assert "Set rollout.strategy to surge" in said
+    message = reasons(lab)
+    assert "cannot be swapped" in message
+    assert "Set rollout.strategy to surge" in message
 
 
 def test_another_server_that_is_down_or_late_or_parked():
@@ -197,7 +197,7 @@ def test_a_machine_that_is_switched_off_may_come_back():
     assert "z-a2" in reasons(lab)
 
 
-def test_a_new_machine_that_is_switched_off_is_not_made_anew():
+def test_a_new_machine_that_is_switched_off_is_not_recreated():
     """It is a member, and may hold what the others do not."""
     lab = of(5)
     while plan_roll(lab.desired, lab.observe()).steps[0].id != "swap:2:z-a3":
@@ -329,7 +329,7 @@ crashes = st.dictionaries(st.integers(0, 40), st.integers(0, 10), max_size=12)
 
 @relaxed
 @given(labs, crashes)
-def test_after_any_crashes_it_ends_all_the_same(lab, crashes):
+def test_after_any_crashes_it_ends(lab, crashes):
     before = list(lab.servers)
     for number in range(ENOUGH):
         plan = plan_roll(lab.desired, lab.observe())
@@ -348,7 +348,7 @@ def test_after_any_crashes_it_ends_all_the_same(lab, crashes):
 
 
 def test_each_action_may_be_interrupted_after_each_of_its_steps():
-    """Once through, and at every point a branch: crashed there, planned anew, to the end."""
+    """Once through, and at every point a branch: crashed there, planned again, to the end."""
     trunk = of()
     before = list(trunk.servers)
     while planned := plan_roll(trunk.desired, trunk.observe()).steps:
@@ -409,7 +409,7 @@ def test_a_harmed_zone_is_refused_or_swapped_safely(lab, before, harm):
 
 
 def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
-    """The next one is stopped before the last one is back, and no gate stands in the way."""
+    """The next one is stopped before the last one is back, and no gate blocks it."""
 
     def swap_unchecked(situation: Situation) -> Choice | None:
         left = [m for m in situation.old if not m.is_leader]

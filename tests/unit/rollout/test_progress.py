@@ -15,9 +15,9 @@ from onebaton.report.status import describe_abort, status_view
 from onebaton.rollout.progress import (
     PendingChanges,
     RolloutRecord,
+    conflicting_rollout,
     goal_of,
     half_done,
-    other_goal,
     replacement_note,
     rollout_note,
 )
@@ -34,7 +34,7 @@ def forward(lab: Lab, steps: int) -> None:
         lab.write(25)
 
 
-def test_it_comes_back_as_it_was_noted():
+def test_a_record_survives_a_round_trip():
     note = rollout_note(MemoryStore())
     assert note.load() is None
     note.save(GOAL)
@@ -58,7 +58,7 @@ def test_each_note_has_a_file_of_its_own():
 
 
 @pytest.mark.parametrize(
-    ("content", "told"),
+    ("content", "message"),
     [
         (b'{"format": 1, "note"', "JSON"),
         (json.dumps({"format": 2, "note": None}).encode(), "this version reads 1"),
@@ -74,13 +74,13 @@ def test_each_note_has_a_file_of_its_own():
         ),
     ],
 )
-def test_what_cannot_be_read_is_no_note(content, told):
+def test_what_cannot_be_read_is_no_note(content, message):
     store = MemoryStore()
     store.write("rollout.json", content)
     with pytest.raises(UnreadableError) as error:
         rollout_note(store).load()
     assert error.value.status == Status.UNREADABLE
-    assert told in " ".join(error.value.details)
+    assert message in " ".join(error.value.details)
     assert "rollout.json" in error.value.message
 
 
@@ -90,10 +90,10 @@ def test_another_image_is_refused_from_the_first_node_to_the_last_old_server(ste
     forward(lab, steps)
     world = lab.observe()
     assert half_done(GOAL, world)
-    assert not [*other_goal(lab.desired, world, GOAL)]
-    (found,) = other_goal(OTHER, world, GOAL)
-    for said in ("onebaton/z:6.10.5", "onebaton/z:6.10.6"):
-        assert said in found.what
+    assert not [*conflicting_rollout(lab.desired, world, GOAL)]
+    (found,) = conflicting_rollout(OTHER, world, GOAL)
+    for name in ("onebaton/z:6.10.5", "onebaton/z:6.10.6"):
+        assert name in found.what
     assert "z-b1" in found.evidence
     assert "onebaton rollout --version 6.10.5" in found.way_out
     assert "onebaton abort" in found.way_out
@@ -101,25 +101,25 @@ def test_another_image_is_refused_from_the_first_node_to_the_last_old_server(ste
 
 def test_the_note_alone_refuses_nothing():
     lab = zone(desired(3))
-    assert not [*other_goal(OTHER, lab.observe(), GOAL)], "no node of it was made"
+    assert not [*conflicting_rollout(OTHER, lab.observe(), GOAL)], "no node of it was made"
     forward(lab, 9)
     assert len(lab.servers) == 3
-    assert not [*other_goal(OTHER, lab.observe(), GOAL)], "all servers run it"
-    assert not [*other_goal(OTHER, lab.observe(), None)]
+    assert not [*conflicting_rollout(OTHER, lab.observe(), GOAL)], "all servers run it"
+    assert not [*conflicting_rollout(OTHER, lab.observe(), None)]
 
 
-def test_after_an_abort_another_image_is_welcome():
+def test_after_an_abort_another_image_is_accepted():
     lab = zone(desired(3))
     forward(lab, 4)
     while plan := plan_abort(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
-    assert not [*other_goal(OTHER, lab.observe(), GOAL)]
+    assert not [*conflicting_rollout(OTHER, lab.observe(), GOAL)]
 
 
 def test_a_cut_over_that_was_prepared_counts_as_well():
     lab = zone(next_release(3))
     forward(lab, 4)
-    (found,) = other_goal(OTHER, lab.observe(), goal_of(lab.desired, 0.0))
+    (found,) = conflicting_rollout(OTHER, lab.observe(), goal_of(lab.desired, 0.0))
     assert "outside of it" in found.evidence
 
 
@@ -132,7 +132,7 @@ def test_what_a_cut_over_left_is_not_half_done():
     assert half_done(GOAL, world) == []
 
 
-def test_the_status_tells_of_it():
+def test_the_status_reports_it():
     lab = zone(desired(3))
     forward(lab, 3)
     vip = Vip("10.0.0.100", 24, "eth0")
@@ -155,21 +155,21 @@ def test_a_swap_is_half_done_while_machines_of_both_images_share_their_places():
         "onebaton/z:6.10.5",
         "onebaton/z:6.10.5",
     ]
-    (found,) = other_goal(OTHER, world, goal)
+    (found,) = conflicting_rollout(OTHER, world, goal)
     assert "onebaton abort" in found.way_out
 
 
 @pytest.mark.parametrize(("begun", "now"), [("swap", "surge"), ("one-by-one", "swap")])
-def test_a_swap_is_not_gone_on_with_beside_the_old_machines_nor_the_other_way_round(begun, now):
+def test_a_swap_is_not_resumed_beside_the_old_machines_nor_the_other_way_round(begun, now):
     lab = zone(desired(3, begun))
     forward(lab, 3)
-    (found,) = other_goal(desired(3, now), lab.observe(), goal_of(lab.desired, 1.5))
+    (found,) = conflicting_rollout(desired(3, now), lab.observe(), goal_of(lab.desired, 1.5))
     assert f"begun as {begun}, and rollout.strategy is {now}" in found.what
     assert f"rollout.strategy to {begun}" in found.way_out
-    assert not [*other_goal(desired(3, begun), lab.observe(), goal_of(lab.desired, 1.5))]
+    assert not [*conflicting_rollout(desired(3, begun), lab.observe(), goal_of(lab.desired, 1.5))]
 
 
-def test_an_operator_is_told_what_is_made_anew():
+def test_the_prompt_shows_what_is_recreated():
     lab = zone(desired(3, "swap"))
     forward(lab, 5)
     former = replace(
@@ -181,7 +181,7 @@ def test_an_operator_is_told_what_is_made_anew():
 
 
 def former_of(given_up: DesiredState, world: World) -> str:
-    """The digest that is given up, once the one to go back to was told from the machines."""
+    """The digest that is abandoned, once the original one was derived from the machines."""
     assert former_digest(given_up, world) == "sha256:6.10.0"
     return given_up.image.digest
 
@@ -194,7 +194,7 @@ def test_there_is_nothing_to_swap_back_to_once_every_machine_is_new():
     assert "onebaton rollout" in str(refusal.value.resolution)
 
 
-def test_an_operator_is_told_what_leaves():
+def test_the_prompt_shows_what_leaves():
     lab = zone(desired(3))
     forward(lab, 4)
     lab.named("z-b1").state = NodeState.VANISHED

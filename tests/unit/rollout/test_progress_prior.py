@@ -39,7 +39,7 @@ PRIOR = CutoverRecord(
         replace(PRIOR, phase=CutoverPhase.SERVED, cut_index=4711, served_at=7.5),
     ],
 )
-def test_it_comes_back_as_it_was_written(last_cutover):
+def test_a_record_survives_a_round_trip(last_cutover):
     store = MemoryStore()
     assert cutover_note(store).load() is None
     cutover_note(store).save(last_cutover)
@@ -57,7 +57,7 @@ def _broken(**change: object) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         (b"", "JSON"),
         (b'{"format": 1, "prior"', "JSON"),
@@ -67,12 +67,12 @@ def _broken(**change: object) -> bytes:
         (_broken(zone=None), "prior.zone"),
     ],
 )
-def test_what_cannot_be_read_is_never_taken_for_no_cut_over(content, said):
+def test_what_cannot_be_read_is_never_taken_for_no_cut_over(content, message):
     store = MemoryStore()
     store.write("cutover.json", content)
     with pytest.raises(UnreadableError) as caught:
         cutover_note(store).load()
     assert caught.value.status is Status.UNREADABLE == 65
-    assert any(said in detail for detail in caught.value.details)
-    # It stays there to be looked at.
+    assert any(message in detail for detail in caught.value.details)
+    # It stays there for inspection.
     assert store.content["cutover.json"] == content

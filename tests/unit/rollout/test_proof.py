@@ -1,4 +1,4 @@
-"""A copy is level when a round is tiny, or as small as rounds get."""
+"""A copy is caught up when a round is tiny, or as small as rounds get."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -35,7 +35,7 @@ def taken(rounds: Sequence[int]) -> int:
         ([3000, 191, 240, 9], 3),
         ([3000, 191, 140, 9], 3),
         ([3000, 191, 100, 60, 9], 5),
-        # Larger again by chance, then as before: nobody runs away.
+        # Larger again by chance, then as before: the zone is not too fast.
         ([200, 500, 480, 9], 3),
     ],
 )
@@ -43,8 +43,8 @@ def test_it_ends_when_a_round_is_as_small_as_it_gets(rounds: list[int], expected
     assert taken(rounds) == expected
 
 
-def test_a_zone_that_runs_away_is_told() -> None:
-    with pytest.raises(StepFailedError, match="z-b1 does not become level with z-a2"):
+def test_a_zone_that_writes_too_fast_is_reported() -> None:
+    with pytest.raises(StepFailedError, match="z-b1 cannot catch up with z-a2"):
         taken([100 * 2**number for number in range(MAX_ROUNDS)])
 
 
@@ -63,7 +63,7 @@ def test_a_hand_over_proves_that_no_write_was_lost() -> None:
     ctx = replace(tool.ctx, frontends=FakeFrontEnds(machines))
     assert prove_nothing_lost(ctx, old, new) == "no acknowledged write lost"
 
-    # Clients were told that these are written. Where one was, the new leader has another record.
+    # These writes were acknowledged. Where one was, the new leader has another record.
     for shown in ("different histories", "z-a1 applied record 4, z-b1 only 3"):
         ours.append(4, ("t", "e", "1"))
         with pytest.raises(StepFailedError, match="z-b1 lacks writes that z-a1 had") as failed:

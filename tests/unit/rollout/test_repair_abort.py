@@ -120,7 +120,7 @@ def test_a_cut_over_that_was_only_prepared_leaves_the_zone_alone(stage: int) -> 
     assert_old(lab, before)
 
 
-def test_a_cut_over_that_was_carried_out_is_taken_back_by_rollback() -> None:
+def test_a_cut_over_that_was_carried_out_is_undone_by_rollback() -> None:
     lab = zone(next_release(3))
     assert forward(lab, 5)[-1] == "cut-over:z-b1"
     assert "onebaton rollback" in reasons(lab)
@@ -128,23 +128,23 @@ def test_a_cut_over_that_was_carried_out_is_taken_back_by_rollback() -> None:
     assert "onebaton rollback" in reasons(lab)
 
 
-def test_a_cut_over_that_was_begun_is_taken_back_by_rollback() -> None:
+def test_a_cut_over_that_was_begun_is_undone_by_rollback() -> None:
     lab = zone(next_release(3))
     forward(lab, 4)
     for step in lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[:2]:
         step()
-    assert "a cut-over is under way" in reasons(lab)
+    assert "a cut-over is in progress" in reasons(lab)
     assert "onebaton rollback" in reasons(lab)
 
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
-def test_there_is_no_way_back_once_an_old_server_of_three_is_retired(strategy) -> None:
+def test_there_is_no_abort_once_an_old_server_of_three_is_retired(strategy) -> None:
     lab = zone(desired(3, strategy))
     for _ in range(30):
         done = forward(lab, 1)
         if done[0].startswith("retire"):
             break
-    assert "could not carry the zone" in reasons(lab)
+    assert "too small to run the zone" in reasons(lab)
     assert "onebaton rollout" in reasons(lab)
 
 
@@ -177,12 +177,12 @@ def test_a_new_leader_is_not_deposed() -> None:
     assert "no older generation" in reasons(lab)
 
 
-def test_a_hand_over_that_was_begun_is_seen_through() -> None:
+def test_a_hand_over_that_was_begun_is_completed() -> None:
     lab = zone(desired(3))
     while not plan_roll(lab.desired, lab.observe()).steps[0].id.startswith("hand-over"):
         forward(lab, 1)
     lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
-    assert "hand-over to the new generation is under way" in reasons(lab)
+    assert "hand-over to the new generation is in progress" in reasons(lab)
 
 
 def test_the_quorum_is_kept_on_the_way() -> None:

@@ -42,7 +42,7 @@ def parked_zone(goal=GOAL) -> Lab:
     return lab
 
 
-def test_there_and_back():
+def test_park_and_unpark():
     lab = zone(GOAL)
     before = lab.copy()
     assert carry_out(lab, plan_park) == ["park:1:z-a2"]
@@ -55,12 +55,12 @@ def test_there_and_back():
     assert plan_roll(GOAL, lab.observe()) == Plan()
 
 
-def test_the_plan_says_what_the_zone_can_bear():
+def test_the_plan_says_what_the_zone_tolerates():
     (step,) = plan_park(GOAL, zone(GOAL).observe(), "z-a2").transitions
     assert str(step.during).startswith("2 of 3 needed, 2 healthy seen, survives no further")
 
 
-def test_out_for_too_long_it_is_seeded_anew():
+def test_out_for_too_long_it_is_reseeded():
     lab = parked_zone()
     lab.write(125_000)
     assert carry_out(lab, plan_unpark) == ["seed:z-a2", "restart:z-a2"]
@@ -73,7 +73,7 @@ def test_other_secrets_are_replaced_by_the_zones():
     assert carry_out(lab, plan_unpark)[0] == "seed:z-a2"
 
 
-def test_one_that_passed_over_a_record_of_the_log_is_seeded_anew():
+def test_one_that_skipped_a_record_of_the_log_is_reseeded():
     lab = zone(GOAL)
     lab.named("z-a2").passed_over = 7
     assert carry_out(lab, plan_park) == ["park:1:z-a2"]
@@ -81,7 +81,7 @@ def test_one_that_passed_over_a_record_of_the_log_is_seeded_anew():
     assert plan_roll(GOAL, lab.observe()) == Plan()
 
 
-def test_nothing_is_copied_from_one_that_passed_over_a_record():
+def test_nothing_is_copied_from_one_that_skipped_a_record():
     lab = parked_zone()
     lab.write(125_000)
     lab.named("z-a3").passed_over = 7
@@ -97,16 +97,16 @@ def test_nothing_is_done_twice():
 
 
 def test_the_leader_is_not_parked():
-    told = reasons(plan_park, zone(GOAL), "z-a1")
-    assert "z-a1 leads the zone" in told
-    assert "Stop opennebula.service on it" in told
+    message = reasons(plan_park, zone(GOAL), "z-a1")
+    assert "z-a1 leads the zone" in message
+    assert "Stop opennebula.service on it" in message
 
 
 def test_it_is_not_parked_where_the_others_have_no_majority():
     lab = zone(GOAL)
     lab.named("z-a3").oned = False
-    told = reasons(plan_park, lab)
-    assert "2 of 3 needed, 1 healthy seen, no quorum" in told
+    message = reasons(plan_park, lab)
+    assert "2 of 3 needed, 1 healthy seen, no quorum" in message
     assert "no quorum" in reasons(plan_park, zone(desired(2, of=image("6.10.0"))))
 
 
@@ -129,7 +129,7 @@ def test_a_name_that_nobody_has():
     assert "z-a1, z-a2, z-a3" in str(error.value.resolution)
 
 
-def test_servers_of_somebody_else_are_parked_as_well():
+def test_servers_of_another_owner_are_parked_as_well():
     lab = zone(desired(3), slot=None)
     lab.do(plan_park(lab.desired, lab.observe(), "one-2").steps[0])
     assert plan_unpark(lab.desired, lab.observe(), "one-2").steps[0].id == "restart:one-2"
@@ -145,7 +145,7 @@ def test_no_rollout_is_begun_meanwhile(goal):
 
 @pytest.mark.parametrize("steps", range(1, 8))
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
-def test_nor_is_one_gone_on_with(strategy, steps):
+def test_nor_is_one_resumed(strategy, steps):
     """Stopped and masked is what a roll leaves that retires it: the note makes the difference."""
     lab = zone(desired(3, strategy))
     for _ in range(steps):
@@ -164,7 +164,7 @@ def test_nor_is_one_gone_on_with(strategy, steps):
     assert lab.elections == 1
 
 
-def test_nor_is_one_given_up():
+def test_nor_is_one_aborted():
     lab = zone(desired(3))
     for _ in range(4):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
@@ -207,7 +207,7 @@ def test_without_a_leader_nobody_comes_back():
     st.sampled_from([0, 1000, 125_000]),
     st.dictionaries(st.integers(0, 12), st.integers(0, 4), max_size=6),
 )
-def test_killed_anywhere_it_goes_on(size, leader, place, meanwhile, crashes):
+def test_killed_anywhere_it_resumes(size, leader, place, meanwhile, crashes):
     goal = desired(size, of=image("6.10.0"))
     lab = zone(goal, leader=leader % size)
     before = list(lab.servers)

@@ -77,7 +77,7 @@ def test_a_suspect_follower():
         "provision:z-a2",
         "seed:z-a2",
         "join:z-a2",
-        "restart:z-a3",  # z-a1 leads, and will read the list anew when it is elected again
+        "restart:z-a3",  # z-a1 leads, and will reread the list when it is elected again
     ]
     assert lab.elections == 0
     assert_replaced(lab, one)
@@ -160,9 +160,9 @@ def test_images_of_machines_on_its_own_disk_are_not_destroyed():
     assert "holds images on its own disk" in refusal.value.details[0]
 
 
-def test_machines_of_somebody_else_and_names_that_nobody_has():
+def test_machines_of_another_owner_and_names_that_nobody_has():
     lab = zone(desired(3), slot=None)
-    with pytest.raises(RefusedError, match="not a machine that onebaton made"):
+    with pytest.raises(RefusedError, match="not a machine that onebaton created"):
         begin_replacement(lab.observe(), "one-2", None)
     with pytest.raises(UsageError):
         begin_replacement(lab.observe(), "z-a7", None)
@@ -180,7 +180,7 @@ def test_a_roll_is_finished_first():
 
 
 def test_the_new_machine_is_not_replaced_again():
-    """The machine is told by its identity: under its name there is another one now."""
+    """The machine is recognised by its identity: under its name there is another one now."""
     lab = of()
     one = begin_replacement(lab.observe(), "z-a2", None)
     carry_out(lab, one)
@@ -195,7 +195,7 @@ def test_the_new_machine_is_not_replaced_again():
     st.sampled_from(["", "down", "gone"]),
     st.dictionaries(st.integers(0, 20), st.integers(0, 4), max_size=8),
 )
-def test_killed_anywhere_it_goes_on(size, leader, place, harm, crashes):
+def test_killed_anywhere_it_resumes(size, leader, place, harm, crashes):
     lab = of(size, leader=leader % size)
     name = f"z-a{place % size + 1}"
     leads = place % size == leader % size

@@ -113,7 +113,7 @@ def test_every_step_is_checked_applied_verified_and_journalled(tmp_path):
     ]
 
 
-def test_a_step_found_done_is_verified_all_the_same(tmp_path):
+def test_a_step_found_done_is_verified(tmp_path):
     world = Letters(["a"])
     world.check = lambda letter: bool(world.letters.remove(letter))
     one = runner(tmp_path, world)
@@ -153,7 +153,7 @@ def test_a_world_that_went_another_way_stops_the_run(tmp_path):
     assert "apply b" not in world.log
 
 
-def test_a_failed_step_can_be_gone_on_with(tmp_path):
+def test_a_failed_step_can_be_resumed(tmp_path):
     world = Letters(["a", "b"], failing={"a": StepFailedError("the machine burnt down")})
     with pytest.raises(StepFailedError):
         runner(tmp_path, world).run()
@@ -175,7 +175,7 @@ def test_a_stop_request_is_honoured_between_two_steps(tmp_path):
     with pytest.raises(InterruptedRunError) as stopped:
         runner(tmp_path, world, stop).run()
     assert world.letters == ["b"]
-    assert stopped.value.resolution == "To go on: onebaton rollout"
+    assert stopped.value.resolution == "To resume: onebaton rollout"
     assert events(tmp_path)[-1] == ("interrupted", "destroy:b")
 
 
@@ -186,7 +186,7 @@ def test_a_second_interrupt_stops_within_a_step(tmp_path):
     assert events(tmp_path)[-1] == ("interrupted", "destroy:a")
 
 
-def test_what_is_asked_before_a_step_decides_and_the_world_is_looked_at_again(tmp_path):
+def test_what_is_asked_before_a_step_decides_and_the_world_is_observed_again(tmp_path):
     world = Letters(["a", "b"])
     asked = iter([Clearance.OBSERVE_AGAIN, Clearance.GO, Clearance.OBSERVE_AGAIN, Clearance.STOP])
     seen = []
@@ -210,7 +210,7 @@ def test_a_world_that_changed_while_it_was_waited_stops_the_run(tmp_path):
         runner(tmp_path, world).run(reached=wait)
 
 
-def test_who_asked_to_stop_is_not_kept_waiting(tmp_path):
+def test_a_stop_request_is_not_kept_waiting(tmp_path):
     world, stop = Letters(["a"]), threading.Event()
     stop.set()
     one = runner(tmp_path, world, stop)
@@ -218,7 +218,7 @@ def test_who_asked_to_stop_is_not_kept_waiting(tmp_path):
         one.run(reached=lambda _world, _plan: pytest.fail("it was asked"))
 
 
-def test_each_step_that_was_tried_is_told(tmp_path):
+def test_each_step_that_was_tried_is_reported(tmp_path):
     world = Letters(["a", "b"], failing={"b": StepFailedError("it burnt")})
     one = runner(tmp_path, world)
     with pytest.raises(StepFailedError):

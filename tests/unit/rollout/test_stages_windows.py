@@ -41,7 +41,7 @@ def test_a_window_is_open_by_the_clock_of_its_place(window, moment, is_open):
     assert Window.parse(window).is_open(at(moment)) == is_open
 
 
-def test_the_next_one_is_told():
+def test_the_next_one_is_reported():
     windows = [Window.parse("Sat 02:00-05:00 Europe/Berlin"), Window.parse("Mon 01:00-02:00 UTC")]
     assert explain_closed(windows, at("2026-11-28T03:00")) is None
     assert explain_closed((), at("2026-11-28T03:00")) is None
@@ -55,7 +55,7 @@ def test_the_next_one_is_told():
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("Saturday 02:00-05:00 UTC", "must be days, times and a time zone"),
         ("Sat 02:00-05:00", "must be days, times and a time zone"),
@@ -65,6 +65,6 @@ def test_the_next_one_is_told():
         ("Sat 02:00-05:00 /etc/passwd", "/etc/passwd is no time zone known here"),
     ],
 )
-def test_what_is_no_window_is_said(text, said):
-    with pytest.raises(ValueError, match=said):
+def test_what_is_no_window_is_reported(text, message):
+    with pytest.raises(ValueError, match=message):
         Window.parse(text)

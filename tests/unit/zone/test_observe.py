@@ -79,8 +79,8 @@ def node(name: str, address: str, state: NodeState = NodeState.RUNNING) -> Node:
 N1, N2, N3 = (node(f"a{i}", f"10.0.0.{10 + i}") for i in (1, 2, 3))
 
 
-def look(cluster: SimulatedCluster, **settings: object) -> World:
-    """An observation of a zone of three, on nodes a1, a2, a3 unless told otherwise."""
+def observe(cluster: SimulatedCluster, **settings: object) -> World:
+    """An observation of a zone of three, on nodes a1, a2, a3 by default."""
     arguments = {
         "frontends": Machines(a1=replace(FACTS, holds_vip=True), a2=FACTS, a3=FACTS),
         "platform": Nodes(N1, N2, N3),
@@ -89,7 +89,7 @@ def look(cluster: SimulatedCluster, **settings: object) -> World:
         "clock": VirtualClock(),
         "rate_interval_s": 0.0,
     } | settings
-    return Observer(cluster.api, **arguments).look()
+    return Observer(cluster.api, **arguments).observe()
 
 
 @pytest.fixture
@@ -120,7 +120,7 @@ def member(world: World, name: str):
 
 
 def test_a_healthy_zone(cluster):
-    world = look(cluster)
+    world = observe(cluster)
     assert [m.server.id for m in world.members] == [0, 1, 2]
     assert [m.health for m in world.members] == [Health.HEALTHY] * 3
     assert [m.problem for m in world.members] == [None] * 3
@@ -138,7 +138,7 @@ def test_a_healthy_zone(cluster):
 def test_calls_grow_with_the_servers_and_no_faster():
     def calls(size: int) -> int:
         cluster = quiet_zone(**{f"n{i}": f"10.0.1.{i}" for i in range(size)})
-        look(cluster)
+        observe(cluster)
         return len(cluster.api.calls)
 
     three, six, twelve = calls(3), calls(6), calls(12)
@@ -149,7 +149,7 @@ def test_no_endpoint_answers(cluster):
     for name in cluster.machines:
         cluster.kill(name)
     with pytest.raises(UnavailableError) as caught:
-        look(cluster)
+        observe(cluster)
     assert "unreachable" in caught.value.message
     assert len(caught.value.details) == 4
     assert VIP in caught.value.details[0]
@@ -157,30 +157,30 @@ def test_no_endpoint_answers(cluster):
 
 
 def test_the_next_endpoint_is_asked_when_the_vip_is_dead(cluster):
-    world = look(cluster, endpoints=[endpoint("10.0.0.99"), endpoint("10.0.0.12")])
+    world = observe(cluster, endpoints=[endpoint("10.0.0.99"), endpoint("10.0.0.12")])
     assert len(world.members) == 3
 
 
-def test_a_vip_that_the_leader_holds_and_nobody_reaches_is_told(cluster):
+def test_a_vip_that_the_leader_holds_and_nobody_reaches_is_reported(cluster):
     nowhere = endpoint("10.0.0.99")
-    assert look(cluster).vip_problem == ""
-    assert nowhere in look(cluster, endpoints=[nowhere, endpoint("10.0.0.12")]).vip_problem
-    # Without the address the leader cannot answer there: that is told by itself.
+    assert observe(cluster).vip_problem == ""
+    assert nowhere in observe(cluster, endpoints=[nowhere, endpoint("10.0.0.12")]).vip_problem
+    # Without the address the leader cannot answer there: that is reported separately.
     bare = Machines(a1=FACTS, a2=FACTS, a3=FACTS)
-    world = look(cluster, endpoints=[nowhere, endpoint("10.0.0.12")], frontends=bare)
+    world = observe(cluster, endpoints=[nowhere, endpoint("10.0.0.12")], frontends=bare)
     assert world.vip_problem == ""
 
 
 def test_a_wrong_password_is_refused(cluster):
     cluster.api.secrets = "oneadmin:wrong"
     with pytest.raises(RefusedError) as caught:
-        look(cluster)
+        observe(cluster)
     assert "authenticated" in caught.value.message
 
 
 def test_one_server_with_other_secrets(cluster):
     server(cluster, "n2").secrets = "oneadmin:another"
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n2").health is Health.UNHEALTHY
     assert "secrets differ" in member(world, "n2").problem
     assert member(world, "n3").health is Health.HEALTHY
@@ -192,7 +192,7 @@ def test_hung_is_unknown_and_costs_one_question(cluster):
             raise UnavailableError("no whole answer within 2 s")
 
     cluster.api.before = hang
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n3").health is Health.UNKNOWN
     assert member(world, "n3").raft is None
     assert member(world, "n3").lag is None
@@ -202,16 +202,16 @@ def test_hung_is_unknown_and_costs_one_question(cluster):
 def test_down_is_seen_over_ssh(cluster):
     cluster.kill("n3")
     down = replace(FACTS, oned_active=False)
-    world = look(cluster, frontends=Machines(a1=FACTS, a2=FACTS, a3=down))
+    world = observe(cluster, frontends=Machines(a1=FACTS, a2=FACTS, a3=down))
     assert member(world, "n3").health is Health.UNHEALTHY
     assert "not running" in member(world, "n3").problem
-    world = look(cluster, frontends=Machines(a3=replace(down, oned_masked=True)))
+    world = observe(cluster, frontends=Machines(a3=replace(down, oned_masked=True)))
     assert "masked" in member(world, "n3").problem
 
 
 def test_neither_ssh_nor_api_is_unknown(cluster):
     cluster.kill("n3")
-    world = look(cluster, frontends=Machines())
+    world = observe(cluster, frontends=Machines())
     assert member(world, "n3").health is Health.UNKNOWN
     assert member(world, "n3").facts is None
 
@@ -230,7 +230,7 @@ def test_neither_ssh_nor_api_is_unknown(cluster):
 def test_an_unhealthy_follower(cluster, change, text):
     for name, value in change.items():
         setattr(server(cluster, "n2"), name, value)
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n2").health is Health.UNHEALTHY
     assert text in member(world, "n2").problem
     assert member(world, "n1").health is Health.HEALTHY
@@ -239,7 +239,7 @@ def test_an_unhealthy_follower(cluster, change, text):
 
 def test_a_follower_with_another_server_list(cluster):
     let_list(cluster, "n2", 1, 2)
-    world = look(cluster)
+    world = observe(cluster)
     assert [m.health for m in world.members] == [Health.HEALTHY, Health.UNHEALTHY, Health.HEALTHY]
     assert "lists the servers 1, 2, the leader lists 0, 1, 2" in member(world, "n2").problem
 
@@ -247,30 +247,30 @@ def test_a_follower_with_another_server_list(cluster):
 @pytest.mark.parametrize(("behind", "health"), [(10, Health.HEALTHY), (11, Health.LAGGING)])
 def test_the_lag_that_is_allowed(cluster, behind, health):
     log(cluster, behind, "n1", "n3")
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n2").lag == behind
     assert member(world, "n2").health is health
 
 
 def test_ahead_of_the_leader_is_no_negative_lag(cluster):
     log(cluster, 5, "n2")
-    assert member(look(cluster), "n2").lag == 0
+    assert member(observe(cluster), "n2").lag == 0
 
 
-def test_lag_is_judged_while_writes_go_on(cluster):
+def test_lag_is_judged_while_writes_continue(cluster):
     """The followers are asked first, then 100 records are written, then the leader is asked."""
     asked = threading.Barrier(3)
     leader, *followers = (endpoint(f"10.0.0.{number}") for number in (11, 12, 13))
 
     def write(method: str, at: str) -> None:
         if method == "zone" and at in followers:
-            asked.wait(5)  # a follower has said its log index by now
+            asked.wait(5)  # a follower has reported its log index by now
         if method == "raft_status" and at == leader:
             asked.wait(5)
             log(cluster, 100, "n1", "n2", "n3")
 
     cluster.api.before = write
-    world = look(cluster)
+    world = observe(cluster)
     assert [m.lag for m in world.members] == [0, 0, 0]
     assert [m.health for m in world.members] == [Health.HEALTHY] * 3
 
@@ -284,23 +284,23 @@ def test_a_follower_that_is_late_for_a_second_is_healthy(cluster):
             log(cluster, 20, "n2")
 
     cluster.api.before = replicate
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n2").health is Health.HEALTHY
 
 
-def test_a_follower_that_stands_still_is_seen_while_writes_go_on(cluster):
+def test_a_follower_that_is_stalled_is_seen_while_writes_continue(cluster):
     def write(_method: str, _endpoint: str) -> None:
         log(cluster, 100, "n1", "n3")
 
     cluster.api.before = write
-    world = look(cluster)
+    world = observe(cluster)
     assert member(world, "n2").health is Health.LAGGING
     assert member(world, "n3").health is Health.HEALTHY
 
 
 def test_no_leader(cluster):
     server(cluster, "n1").state = RaftState.FOLLOWER
-    world = look(cluster, endpoints=list(cluster.endpoints))
+    world = observe(cluster, endpoints=list(cluster.endpoints))
     assert world.leader is None
     assert world.settings is None
     assert {m.health for m in world.members} == {Health.UNHEALTHY}
@@ -310,7 +310,7 @@ def test_no_leader(cluster):
 def test_two_leaders_are_two_leaders(cluster):
     server(cluster, "n2").state = RaftState.LEADER
     server(cluster, "n2").term += 1
-    world = look(cluster)
+    world = observe(cluster)
     assert world.leader is None
     assert [m.server.name for m in world.members if m.is_leader] == ["n1", "n2"]
     assert "2 leaders: n1, n2" in member(world, "n1").problem
@@ -319,12 +319,12 @@ def test_two_leaders_are_two_leaders(cluster):
 
 def test_two_holders_of_the_vip_are_two(cluster):
     both = replace(FACTS, holds_vip=True)
-    assert look(cluster, frontends=Machines(a1=both, a3=both)).vip_holders == ("a1", "a3")
+    assert observe(cluster, frontends=Machines(a1=both, a3=both)).vip_holders == ("a1", "a3")
 
 
 def test_the_leaders_list_counts_when_the_first_to_answer_is_behind(cluster):
     let_list(cluster, "n2", 0, 1)
-    world = look(cluster, endpoints=[endpoint("10.0.0.12")])
+    world = observe(cluster, endpoints=[endpoint("10.0.0.12")])
     assert [m.server.id for m in world.members] == [0, 1, 2]
     assert len(world.zone.servers) == 3
     assert member(world, "n2").health is Health.UNHEALTHY
@@ -332,13 +332,13 @@ def test_the_leaders_list_counts_when_the_first_to_answer_is_behind(cluster):
 
 def test_a_disabled_zone(cluster):
     cluster.enabled = False
-    assert not look(cluster).zone.enabled
+    assert not observe(cluster).zone.enabled
 
 
 def test_nodes_that_are_no_members(cluster):
     spare, gone = node("b1", "10.0.0.21"), node("b2", "10.0.0.22", NodeState.VANISHED)
     machines = Machines(b1=replace(FACTS, holds_vip=True), a1=FACTS)
-    world = look(cluster, frontends=machines, platform=Nodes(N1, spare, gone))
+    world = observe(cluster, frontends=machines, platform=Nodes(N1, spare, gone))
     assert set(world.node_facts) == {"b1"}
     assert world.vip_holders == ("b1",)
     assert member(world, "n2").node is None
@@ -352,10 +352,10 @@ def test_nodes_that_are_no_members(cluster):
     ]
 
 
-def test_a_machine_of_somebody_else_with_a_nodes_name(cluster):
+def test_a_machine_of_another_owner_with_a_nodes_name(cluster):
     """The server n2 runs elsewhere, and a node that is no member is called n2 too."""
     namesake = node("n2", "10.0.0.21")
-    world = look(
+    world = observe(
         cluster,
         frontends=Machines(n2=replace(FACTS, holds_vip=True)),
         platform=Nodes(namesake),
@@ -366,7 +366,7 @@ def test_a_machine_of_somebody_else_with_a_nodes_name(cluster):
 
 def test_records_per_second(cluster):
     clock = VirtualClock(on_sleep=lambda _: log(cluster, 40, "n1"))
-    world = look(cluster, clock=clock, rate_interval_s=0.5)
+    world = observe(cluster, clock=clock, rate_interval_s=0.5)
     assert world.read_at == clock.monotonic() - 0.5
     assert world.records_per_second == pytest.approx(80.0)
     assert clock.monotonic() == 0.5
@@ -381,7 +381,7 @@ def test_an_answer_past_the_deadline_is_unknown(cluster):
 
     cluster.api.before = hang
     try:
-        world = look(cluster, deadline_s=0.2)
+        world = observe(cluster, deadline_s=0.2)
     finally:
         over.set()
     assert member(world, "n3").health is Health.UNKNOWN
@@ -398,7 +398,7 @@ def test_a_list_that_comes_with_the_next_heartbeat_is_the_leaders(cluster):
             let_list(cluster, "n2", 0, 1, 2)
 
     clock = VirtualClock(100.0, heartbeat)
-    assert member(look(cluster, clock=clock), "n2").health is Health.HEALTHY
+    assert member(observe(cluster, clock=clock), "n2").health is Health.HEALTHY
     assert clock.now() <= 101.0
 
 
@@ -434,18 +434,20 @@ def new_candidate() -> SimulatedCluster:
 @pytest.mark.parametrize("phase", list(CutoverPhase))
 def test_the_record_of_a_cut_over_is_part_of_the_world(cluster, phase):
     last_cutover = replace(PRIOR, phase=phase)
-    world = look(cluster, last_cutover=last_cutover)
+    world = observe(cluster, last_cutover=last_cutover)
     assert world.last_cutover == last_cutover
     assert world.leader is not None
     assert world.zone.servers == OLD.servers
 
 
-def test_while_cutting_over_nobody_but_the_vip_speaks_for_the_zone():
+def test_while_cutting_over_only_the_vip_answers_for_the_zone():
     """The new server answers at its own address; the old ones are stopped."""
     cluster = new_candidate()
     spare = node("b1", "10.0.0.21")
     machines = Machines(b1=FACTS, a1=replace(FACTS, oned_active=False, oned_masked=True))
-    world = look(cluster, last_cutover=PRIOR, frontends=machines, platform=Nodes(N1, N2, N3, spare))
+    world = observe(
+        cluster, last_cutover=PRIOR, frontends=machines, platform=Nodes(N1, N2, N3, spare)
+    )
     assert world.zone == OLD
     assert [m.server for m in world.members] == list(OLD.servers)
     assert world.leader is None
@@ -458,7 +460,7 @@ def test_while_cutting_over_nobody_but_the_vip_speaks_for_the_zone():
 
 
 def test_the_new_zone_is_the_zone_once_it_answers_at_the_vip():
-    world = look(
+    world = observe(
         quiet_zone(b1=NEW.address), last_cutover=PRIOR, platform=Nodes(node("b1", "10.0.0.21"))
     )
     assert [m.server.name for m in world.members] == ["b1"]
@@ -468,7 +470,7 @@ def test_the_new_zone_is_the_zone_once_it_answers_at_the_vip():
 @pytest.mark.parametrize("phase", [CutoverPhase.SERVED, CutoverPhase.FINAL])
 def test_a_zone_that_is_down_after_a_cut_over_is_unreachable_and_not_the_old_one(phase):
     with pytest.raises(UnavailableError):
-        look(SimulatedCluster([]), last_cutover=replace(PRIOR, phase=phase), endpoints=[VIP])
+        observe(SimulatedCluster([]), last_cutover=replace(PRIOR, phase=phase), endpoints=[VIP])
 
 
 def test_a_stand_by_that_is_held_does_not_speak_for_the_zone():
@@ -476,5 +478,5 @@ def test_a_stand_by_that_is_held_does_not_speak_for_the_zone():
     cluster = new_candidate()
     list_alone(server(cluster, "b1").database, NEW)
     with pytest.raises(UnavailableError) as caught:
-        look(cluster, endpoints=[VIP, NEW.endpoint])
+        observe(cluster, endpoints=[VIP, NEW.endpoint])
     assert any("a new server that no zone lists yet" in text for text in caught.value.details)

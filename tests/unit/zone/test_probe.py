@@ -55,7 +55,7 @@ class Scene:
         return documents_of(self.leader)
 
     def put(self, documents: dict[int, str]) -> None:
-        """Somebody else creates these documents; an empty name deletes one."""
+        """Another client creates these documents; an empty name deletes one."""
         for number, name in documents.items():
             self.cluster.raft.append(self.leader, (DOCUMENTS, str(number), name))
 
@@ -140,7 +140,7 @@ def test_an_outage_is_measured_to_one_period():
         assert found(scene, VIP_TARGET, "write").failed == 11
 
 
-def test_reads_go_on_while_writes_are_refused():
+def test_reads_continue_while_writes_are_refused():
     with running() as scene:
         scene.run(2)
         scene.leader.state = RaftState.CANDIDATE
@@ -162,7 +162,7 @@ def test_a_slow_answer_hides_no_gap():
 
 
 def test_a_hang_does_not_outlast_its_end_while_requests_are_left():
-    """Hung for 0.2 s: later requests are good long before the hung ones are given up."""
+    """Hung for 0.2 s: later requests are good long before the hung ones time out."""
     with running() as scene:
         scene.outage(VIP, 2.0, 2.2, scene.hang)
         scene.run(8)
@@ -234,7 +234,7 @@ def test_it_follows_the_zone():
 
 
 def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
-    """What ends for good is no gap of the zone; what clients go on with is watched throughout."""
+    """A removed target is no gap; the address that clients keep using is probed throughout."""
     with running(n1=N1, n2=N2) as scene:
         watch = ServerProbe(scene.probe)
         scene.run(2)
@@ -295,7 +295,7 @@ def test_from_the_start_to_the_first_good_answer_counts():
         assert 3.0 <= gap.longest_s <= 3.1
 
 
-def test_a_document_removed_by_somebody_is_replaced():
+def test_a_document_removed_externally_is_replaced():
     with running() as scene:
         scene.run(2)
         scene.put(dict.fromkeys(scene.documents, ""))
@@ -362,7 +362,7 @@ def test_cleaning_goes_through_any_server_that_accepts_it():
     assert scene.documents == {}
 
 
-def test_what_cannot_be_cleaned_up_is_said():
+def test_what_cannot_be_cleaned_up_is_reported():
     scene = Scene()
     scene.start()
     scene.run(1)
@@ -376,7 +376,7 @@ def test_what_cannot_be_cleaned_up_is_said():
 
 def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
     monkeypatch.setattr("onebaton.zone.probe.CLEANING_S", 0.2)
-    monkeypatch.setattr("onebaton.zone.probe.PATIENCE_S", 0.1)
+    monkeypatch.setattr("onebaton.zone.probe.GRACE_S", 0.1)
     scene = Scene()
     over = threading.Event()
     api = quiet_zone().api
@@ -392,7 +392,7 @@ def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
     assert result.problem is not None
 
 
-def test_no_document_is_made_after_the_end():
+def test_no_document_is_created_after_the_end():
     """Writes that waited for the first one's document would leave theirs behind."""
     api, made, over = quiet_zone().api, [], threading.Event()
 

@@ -89,7 +89,7 @@ def test_only_what_was_acknowledged_ends_a_gap():
     assert gap(ledger(0.0, [(5.0, False)], 10.0)).longest_s == 10.0
 
 
-def test_each_gap_worth_telling_is_kept_with_its_times():
+def test_each_gap_long_enough_is_kept_with_its_times():
     made = Ledger(0.0, worth_s=0.5)
     for at in (0.1, 0.2, 1.0, 1.1, 3.0):
         made.take(at, is_good=True)

@@ -19,10 +19,7 @@ FIRST_TERM = 1
 def start_outside(
     ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, steered: bool
 ) -> None:
-    """Begin to start a waiting server that the zone does not list yet.
-
-    :param servers: the zone's servers after all joins.
-    """
+    """Begin to start an unlisted waiting server; ``servers`` is the list after all joins."""
     ctx.configure(host, server.id, servers, steered=steered)
     ctx.frontends.start_waiting(host, server, term=FIRST_TERM, future=servers)
 
@@ -33,8 +30,8 @@ def is_waiting_as(
     """Whether :func:`start_outside` was called with these arguments, and the server still waits."""
     facts = ctx.frontends.facts(host)
     known, expected = (
-        {one.partition("#")[0] for one in names}
-        for names in (facts.known_servers, (one.known_as for one in servers))
+        {name.partition("#")[0] for name in names}
+        for names in (facts.known_servers, (peer.known_as for peer in servers))
     )
     return (
         facts.waiting in (WaitingState.STARTING, WaitingState.READY)
@@ -62,7 +59,7 @@ def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Serve
             raise StepFailedError(
                 f"the zone calls {host.name} server {given}, and it was started as "
                 f"{server.id}: the zone's servers were changed meanwhile",
-                resolution="It was stopped. Run the same command again: it resumes from there.",
+                resolution="The server was stopped. Run the same command again to resume.",
             )
     except StepFailedError:
         ctx.frontends.cut_off_leader(host, drain_s=0.0)
@@ -84,5 +81,5 @@ def _require_ready(ctx: StepContext, server: Server, term: int) -> None:
     raise StepFailedError(
         f"{server.name} is not ready to follow the leader, and was not listed",
         details=[f"seen: {seen}", f"needed: server {server.id}, in term {term} at most"],
-        resolution="It was stopped. Run the same command again: it starts the server again.",
+        resolution="The server was stopped. Run the same command again to restart it.",
     )

@@ -29,8 +29,8 @@ from onebaton.waiting import Pending
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier
 #: ones reach every follower (12 to 18 ms a record), so that none is ahead of the chosen server.
 DRAIN_S = 0.2
-#: How many records the chosen server may lack when that begins: so many arrive in that time.
-LEVEL_RECORDS = 8
+#: How many records the chosen server may lack when the drain begins: so many arrive during it.
+IN_SYNC_RECORDS = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,11 +38,8 @@ class HandOver(Step):
     """Kill the old leader, so that the chosen server wins the one election of a roll.
 
     OpenNebula has no call that transfers leadership. SIGKILL loses no data, and is quicker than a
-    stop, which refuses requests at once but takes 6 s. What a stop would also do, release the
-    virtual IP and the lock, is done in its place. The old leader is masked and stays listed; the
-    next step retires it.
-
-    :param to_server: name of the server and of its node.
+    stop, which refuses requests at once but takes 6 s. The step releases the virtual IP and the
+    lock, as a stop would. The old leader is masked and stays listed; the next step retires it.
     """
 
     stage = "handed-over"
@@ -62,8 +59,6 @@ class HandOver(Step):
         return situation.quorum if is_stopped else situation.quorum.stopping()
 
     def world_after(self, situation: Situation) -> World:
-        """The successor leads in the next term, and all but the old leader follow."""
-
         def moved(member: Member) -> Member:
             if member.server.id == self.from_server.id:
                 return stopped_member(member)
@@ -82,8 +77,8 @@ class HandOver(Step):
         """Refuse unless all databases are equal.
 
         They are compared once more, because the last of the old ones is lost with the old leader. A
-        server that fails to apply a record marks it as applied all the same, and an earlier run
-        that found a difference may simply have been started again.
+        server that fails to apply a record marks it as applied anyway, and an earlier run that
+        found a difference may simply have been started again.
         """
         if self._is_begun(ctx, world):
             return
@@ -93,20 +88,17 @@ class HandOver(Step):
         on_all(others, partial(require_parity, ctx, new.host))
 
     def _is_begun(self, ctx: StepContext, world: World) -> bool:
-        """Whether the new server leads, or the old one is stopped and masked.
-
-        An earlier run did that, and only the election has to be waited for.
-        """
+        """Whether an earlier run has stopped the old leader, so that only the election is left."""
         if leads(ctx, member_named(world, self.to_server).server):
             return True
         old = ctx.frontends.facts(host_of(world, self.from_server))
         return old.oned_masked and not old.oned_active and not old.holds_vip
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Refuse unless the old server leads, and all others take its records."""
+        """Refuse unless the old server leads, and all others receive its records."""
         if self._is_begun(ctx, world):
             return False
-        # A follower that stands still looks healthy until something is written.
+        # A stalled follower looks healthy until something is written.
         write_once(ctx, ctx.vip_endpoint)
         index = require_leads(ctx, self.from_server).log_index
         for member in world.members:
@@ -119,7 +111,7 @@ class HandOver(Step):
                 f"{self.to_server} is in term {own.term}, the leader in {ahead.term}"
             )
         # Refuse instead of waiting: meanwhile the maintenance window may close, and operations may
-        # begin that the hand-over would kill.
+        # begin that the hand-over would abort.
         if ahead.log_index - own.log_index > ctx.gates.max_lag_records:
             raise RefusedError(
                 f"{self.to_server} is {ahead.log_index - own.log_index} records behind"
@@ -137,10 +129,10 @@ class HandOver(Step):
         def poll() -> bool | Pending:
             ahead = require_leads(ctx, self.from_server)
             lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
-            return True if lag <= LEVEL_RECORDS else Pending(f"{lag} records behind")
+            return True if lag <= IN_SYNC_RECORDS else Pending(f"{lag} records behind")
 
         ctx.wait_for(
-            f"{self.to_server} to be level with {self.from_server.name}",
+            f"{self.to_server} to catch up with {self.from_server.name}",
             poll,
             timeout_s=ctx.timeouts.catch_up_s,
             interval_s=0.1,
@@ -197,8 +189,7 @@ def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str 
         f"{new.name} lacks writes that {old.name} had acknowledged",
         details=details,
         resolution=f"Only the database on {old.name} has these writes. Save it before you run any "
-        "other command, as root on that machine: mariadb-dump --single-transaction "
-        f"{ctx.database} > FILE. {old.name} was parked, so that no rollout destroys it. To go "
-        f"on, drop its database, then `onebaton unpark {old.name}`, and run the same command "
-        "again.",
+        f"other command, as root on that machine: mariadb-dump --single-transaction {ctx.database} "
+        f"> FILE. {old.name} was parked, so that no rollout destroys it. To resume, drop its "
+        f"database, then `onebaton unpark {old.name}`, and run the same command again.",
     )

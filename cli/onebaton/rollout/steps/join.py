@@ -3,7 +3,7 @@
 A listed server weakens the quorum until it is caught up, and a server that starts slowly forces
 elections. So every server is started as a waiting server (:mod:`onebaton.rollout.steps.admission`),
 and a new one is listed only when it is ready. All new servers are started together, and each is
-told of those that will join later.
+informed of those that will join later.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class Join(Step):
 
     :param steered: give it the shorter election timeout, so that it wins the one election.
     :param source: name of the machine that the log is copied from.
-    :param later: nodes that will join after it; it is told of them at its start.
+    :param later: nodes that will join after it; it is informed of them at its start.
     :param together: whether those are seeded, and are started at the same time.
     """
 
@@ -83,12 +83,10 @@ class Join(Step):
         return f"join {self.node}" + (", steered to lead" if self.steered else "")
 
     def quorum_during(self, situation: Situation) -> Quorum:
-        """A server that is added counts as a voter that is down."""
         is_listed = any(s.name == self.node and situation.member_of(s) for s in situation.targets)
         return situation.quorum if is_listed else situation.quorum.adding()
 
     def world_after(self, situation: Situation) -> World:
-        """It follows, and the servers that were told of it know it."""
         world, spec = situation.world, spec_named(situation, self.node)
         member = situation.member_of(spec)
         seeded = situation.facts_of(spec) or booted(situation)
@@ -97,7 +95,7 @@ class Join(Step):
         if member is None or seeded.has_no_voting_peers:
             joining = ((s.name, situation.desired.endpoint(s.address)) for s in (spec, *self.later))
             coming = servers_to_come([m.server for m in others], (Server(-1, *s) for s in joining))
-            server, known = coming[0], known_in(world) | {one.known_as for one in coming}
+            server, known = coming[0], known_in(world) | {peer.known_as for peer in coming}
         else:
             server = member.server
             known = seeded.known_servers if seeded.oned_active else known_in(world)
@@ -125,7 +123,6 @@ class Join(Step):
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Start it if it does not run, complete its log, list it, wait until it is caught up."""
         restart = self._restart(world)
         if restart is not None:
             restart.apply(ctx, world)
@@ -156,7 +153,7 @@ class Join(Step):
         ctx.reporter.note(f"{host.name} is caught up {waited:.1f} s after it was listed")
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Check that it accepts writes, and that its tables equal the source's.
+        """Check that the server accepts writes, and that its tables equal the source's.
 
         The write comes first, because a server that was just started applies no records until
         something new is committed. If the tables differ it is stopped and stays listed; the next
@@ -182,7 +179,6 @@ class Join(Step):
     def _coming(
         self, ctx: StepContext, leader: Server, host: SshTarget, listed: Sequence[Server]
     ) -> tuple[Server, ...]:
-        """This server and the later ones, as the zone will list them."""
         version = ctx.api.version(leader.endpoint)
         term = require_leads(ctx, leader).term
         places = [(host.name, host.address), *((spec.name, spec.address) for spec in self.later)]
@@ -193,27 +189,26 @@ class Join(Step):
         )
 
     def _starting(self, world: World) -> list[SshTarget]:
-        """Its machine, and those that are started at the same time."""
         names = (self.node, *(spec.name for spec in self.later if self.together))
         return [host_named(world, name) for name in names]
 
     def _start_together(
         self, ctx: StepContext, world: World, listed: Sequence[Server], coming: Sequence[Server]
     ) -> None:
-        """Start it outside of the zone, together with the later ones if they are seeded."""
+        """Start the server outside of the zone, together with the later ones if they are seeded."""
         leading, source = leader_of(world).host, host_named(world, self.source)
         servers = (*listed, *coming)
-        its = {server.name: server for server in coming}
+        by_name = {server.name: server for server in coming}
 
         def prepare(host: SshTarget) -> None:
             # An interrupted run may have left it running.
             if ctx.frontends.facts(host).oned_active:
                 ctx.frontends.cut_off_leader(host, drain_s=0.0)
-            prepare_start(ctx, leading, source, host, its[host.name], outside=True)
+            prepare_start(ctx, leading, source, host, by_name[host.name], outside=True)
 
         def start(host: SshTarget) -> None:
             steered = self.steered and host.name == self.node
-            start_outside(ctx, host, its[host.name], servers, steered=steered)
+            start_outside(ctx, host, by_name[host.name], servers, steered=steered)
 
         hosts = self._starting(world)
         on_all(hosts, prepare)
@@ -222,7 +217,7 @@ class Join(Step):
 
 
 def _watching(ctx: StepContext, world: World, host: SshTarget) -> StepContext:
-    """A site whose waits end as soon as a zone's second server fails: the zone is down then."""
+    """A context whose waits end as soon as a zone's second server fails: the zone is down then."""
 
     def watch() -> None:
         try:
@@ -239,7 +234,7 @@ def _watching(ctx: StepContext, world: World, host: SshTarget) -> StepContext:
 
 
 def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
-    """A member that was told of the joined server at its start, in this term, now knows it."""
+    """A member that was informed of the joined server at its start, in this term, now knows it."""
     term = situation.leader.raft.term if situation.leader and situation.leader.raft else None
     foreseen = replace(joined, foreseen_in=term).known_as
     if member.facts is None or foreseen not in member.facts.known_servers:
@@ -256,7 +251,7 @@ def _others_listed(ctx: StepContext, leader: Server, host: SshTarget) -> tuple[S
     to it. So it has to be deleted, and added again.
     """
     servers = ctx.api.zone(leader.endpoint).servers
-    unheard = [one for one in servers if one.endpoint == ctx.endpoint(host.address)]
+    unheard = [peer for peer in servers if peer.endpoint == ctx.endpoint(host.address)]
     for server in unheard:
         ctx.frontends.cut_off_leader(host, drain_s=0.0)
         ctx.api.delete_server(leader.endpoint, server.id)
@@ -277,15 +272,15 @@ def _require_followed(ctx: StepContext, leader: Server, source: SshTarget) -> No
         raise RefusedError(
             f"{leader.name} leads in term {term}, and {source.name} is in term "
             f"{follower.term}: there was an election",
-            resolution="Run the same command again: it plans anew from what it sees.",
+            resolution="Run the same command again to plan from the current state.",
         )
 
 
 def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
-    """Note on the machines that the joined server knows the zone, and which members know it.
+    """Record on the machines that the joined server knows the zone, and which members know it.
 
-    Members that were told of it at their start may have forgotten it: a server that stands for
-    election reads its list anew. So it is noted only for those that are still in the same term.
+    Members that were informed of it at their start may have forgotten it: a server that stands for
+    election rereads its list. So it is recorded only for those that are still in the same term.
     """
     leader = leader_of(world).server
     term = require_leads(ctx, leader).term
@@ -295,7 +290,7 @@ def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
     own = next(server for server in listed if server.address == host.address)
     for member in world.members:
         known = member.facts.known_servers if member.facts is not None else frozenset()
-        if not any(f"@{host.address}#" in one for one in known):
+        if not any(f"@{host.address}#" in name for name in known):
             continue
         wait_listed_by(ctx, member.host, own)
         if ctx.api.raft_status(ctx.endpoint(member.host.address)).term == term:
@@ -309,7 +304,6 @@ class Restart(FollowerStep):
     It was parked or swapped, or its join was interrupted. Or it runs, and does not know the servers
     that joined after its start, or needs another election timeout.
 
-    :param steered: give it the shorter election timeout.
     :param source: name of the machine that the log is copied from: a follower, if there is one.
     """
 
@@ -340,11 +334,10 @@ class Restart(FollowerStep):
         return with_member(situation.world, self.server, back)
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Stop it if it needs a restart, start it as a waiting server, and admit it.
+        """Stop the server if it needs a restart, start it as a waiting server, and admit it.
 
         The log is copied in bulk before that. The leader remembers where the server stopped, and
-        would send all those records again, one by one: ``reset_server`` makes it continue from now
-        on.
+        would send all those records again, one by one: ``reset_server`` makes it skip them.
         """
         leader, source = leader_of(world), host_named(world, self.source)
         host, timeout_ms = host_of(world, self.server), ctx.timeout_ms(steered=self.steered)
@@ -380,7 +373,6 @@ class Restart(FollowerStep):
         ctx.frontends.admit(host, term=term)
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Check that it is caught up, accepts writes, and has equal tables; then unpark it."""
         host = host_of(world, self.server)
         wait_caught_up(ctx, leader_of(world).server, self.server)
         wait_write_through(ctx, host.name, self.server.endpoint)
@@ -393,9 +385,9 @@ class Restart(FollowerStep):
 class ResetElectionTimeout(Step):
     """Write the usual election timeout into ``oned.conf``, for the next start.
 
-    ``oned`` is not restarted, because that would be an election. The databases that only a
-    cut-over needed are dropped too, on all nodes: the zone is redundant by now. If the node leads,
-    the note of the servers that it knows is updated: it read their list when it was elected.
+    ``oned`` is not restarted, because that would be an election. The databases that only a cut-over
+    needed are dropped too, on all nodes: the zone is redundant by now. If the node leads, the
+    record of its known servers is updated: it read their list when it was elected.
     """
 
     node: str

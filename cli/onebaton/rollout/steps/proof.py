@@ -1,7 +1,6 @@
-"""Checks that steps make: who leads, which machines reach each other, which databases are equal.
+"""Checks for steps: who leads, which machines reach each other, which databases are equal.
 
-``require_…`` raises StepFailedError if something is not so; ``wait_…`` waits for it, and raises
-DeadlineError if that takes too long.
+``require_…`` raises StepFailedError if a check fails; ``wait_…`` raises DeadlineError on timeout.
 """
 
 import uuid
@@ -32,8 +31,8 @@ from onebaton.waiting import Pending
 from onebaton.zone.probe import CHECK_PREFIX
 
 #: How often a comparison with a stopped copy is repeated while the source has records pending.
-MAX_LOOKS = 12
-#: Seconds that the vendor's hook spends with one virtual IP before it takes the next.
+MAX_COMPARISONS = 12
+#: Seconds that the vendor's hook spends on each virtual IP.
 HOOK_S = 10.0
 
 
@@ -46,10 +45,12 @@ def _require_reached(ctx: StepContext, leader: SshTarget, host: SshTarget, serve
 
     def poll() -> bool | Pending:
         # The new machine first: it announces its address, which another one may have had before.
-        for one, other in ((host, leader), (leader, host)):
-            silent = ctx.frontends.unreached(one, other, ports)
+        for sender, receiver in ((host, leader), (leader, host)):
+            silent = ctx.frontends.unreached(sender, receiver, ports)
             if silent:
-                return Pending(f"{other.name} does not answer {one.name} on port {_join(silent)}")
+                return Pending(
+                    f"{receiver.name} does not answer {sender.name} on port {_join(silent)}"
+                )
         return True
 
     try:
@@ -94,7 +95,6 @@ def _join(ports: Sequence[int]) -> str:
 
 
 def leads(ctx: StepContext, server: Server) -> bool:
-    """Whether a server answers, and says that it leads."""
     try:
         return ctx.api.raft_status(server.endpoint).state is RaftState.LEADER
     except (RefusedError, UnavailableError):
@@ -116,7 +116,6 @@ def wait_leads(ctx: StepContext, server: Server, *, interval_s: float = 0.5) -> 
 
 
 def wait_leads_alone(ctx: StepContext, host: SshTarget) -> None:
-    """Wait until a zone's only server leads, holds the virtual IP, and accepts a write."""
     endpoint = ctx.endpoint(host.address)
     woken_at: float | None = None
 
@@ -143,17 +142,16 @@ def wait_leads_alone(ctx: StepContext, host: SshTarget) -> None:
 
 
 def require_stopped_and_masked(host: SshTarget, facts: FrontEndFacts) -> None:
-    """Check that ``oned`` is stopped and masked, and that the machine holds no virtual IP."""
     if facts.oned_active or not facts.oned_masked or facts.holds_vip:
         raise StepFailedError(
             f"{host.name} is not seen stopped and masked without the virtual IP",
-            resolution=f"Stop and mask opennebula.service on {host.name}, take the virtual IP "
-            "off, then run the same command again.",
+            resolution=f"Stop and mask opennebula.service on {host.name}, remove the virtual IP, "
+            "then run the same command again.",
         )
 
 
 def wait_caught_up(ctx: StepContext, leader: Server, member: Server) -> None:
-    """Wait until a member is seen caught up several times in a row.
+    """Wait until a member is observed caught up several times in a row.
 
     That is: it is in the leader's term, and lacks no more records than the gate allows, compared
     with the leader's index that was read *before* its own.
@@ -191,10 +189,7 @@ def wait_caught_up(ctx: StepContext, leader: Server, member: Server) -> None:
 
 
 def wait_for_slow_followers(ctx: StepContext, world: World) -> bool:
-    """Wait for followers that run, but lag or answered too late, as they do on a busy machine.
-
-    :returns: whether there were any, and all have caught up.
-    """
+    """Wait for followers that lag on a busy machine; ``True`` if any did and all caught up."""
     leader, slow = world.leader, [member.server for member in world.members if _is_slow(member)]
     if leader is None or not slow:
         return False
@@ -226,7 +221,6 @@ def _has_list(ctx: StepContext, server: Server, listed: Sequence[Server]) -> boo
 
 
 def wait_listed_by(ctx: StepContext, host: SshTarget, server: Server) -> None:
-    """Wait until a machine's own copy of the zone's list has a server."""
     endpoint = ctx.endpoint(host.address)
     ctx.wait_for(
         f"{host.name} to list {server.name}",
@@ -254,13 +248,9 @@ def wait_write_through(
 
 
 def write_once(ctx: StepContext, endpoint: str) -> None:
-    """Create a document through an endpoint, and delete it through the virtual IP.
-
-    :raises UnavailableError: if there is no answer.
-    :raises ZoneRefusal: if the answer is a refusal.
-    """
+    """Create a document through an endpoint, and delete it through the virtual IP."""
     document = ctx.api.create_document(endpoint, f"{CHECK_PREFIX}{uuid.uuid4().hex[:12]}")
-    # Retried if it is refused, for instance in an election: otherwise the document would stay.
+    # Retried after a refusal, e.g. in an election; otherwise the document would remain.
     ctx.wait_for(
         "the write to be undone",
         lambda: ctx.api.delete_document(ctx.vip_endpoint, document),
@@ -270,13 +260,11 @@ def write_once(ctx: StepContext, endpoint: str) -> None:
 
 
 def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
-    """Wait until the expected machine, and no other, holds the zone's virtual IPs."""
-
     def poll() -> bool | Pending:
         world = ctx.observe()
         holders, missing = world.vip_holders, world.missing_vips
         if holders == (expected.name,) and missing:
-            return Pending(f"{', '.join(missing)} is still to come")
+            return Pending(f"{', '.join(missing)} is still missing")
         return holders == (expected.name,) or Pending(
             f"held by {', '.join(holders) or 'no machine'}"
         )
@@ -285,20 +273,18 @@ def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
     ctx.wait_for(
         f"the virtual IP {addresses} to be on {expected.name} alone",
         poll,
-        # The vendor's hook takes them one after the other.
         timeout_s=ctx.timeouts.election_s + HOOK_S * (len(ctx.vips) - 1),
     )
 
 
 def require_same_secrets(ctx: StepContext, source: SshTarget, *targets: SshTarget) -> None:
-    """Compare the secrets of nodes: a listed server with others deposes the leader
-    (docs/opennebula.md, "Secrets")."""
+    """A listed server with other secrets deposes the leader (docs/opennebula.md, "Secrets")."""
     digests = on_all([source, *targets], ctx.frontends.secret_digest)
     for target in targets:
         if digests[source] is None or digests[target] != digests[source]:
             raise StepFailedError(
                 f"the secrets in /var/lib/one/.one of {target.name} are not those of {source.name}",
-                resolution="Run the same command again: it seeds the node anew.",
+                resolution="Run the same command again to reseed the node.",
             )
 
 
@@ -319,8 +305,8 @@ def require_good_source(ctx: StepContext, world: World, source: SshTarget) -> No
         ctx,
         leader.host,
         source,
-        resolution=f"Nothing was copied from {source.name}. Have it seeded anew: `onebaton park "
-        f"{source.name}`, drop its database, then `onebaton unpark {source.name}`.",
+        resolution=f"Nothing was copied from {source.name}. Reseed it: "
+        f"`onebaton park {source.name}`, drop its database, then `onebaton unpark {source.name}`.",
     )
 
 
@@ -329,28 +315,30 @@ def require_parity(
 ) -> None:
     """Compare two databases, table by table, when both have applied the log up to the same index.
 
-    :param resolution: what to do if they differ; by default, for a new node.
-    :raises TablesDifferError: if a table differs.
+    :param resolution: of the TablesDifferError; by default, the remedy for a new node.
     """
 
     def poll() -> bool | Pending:
-        (one, ours), (other, theirs) = ctx.frontends.checksums_at_equal_index(source, target)
-        if one.last_applied != other.last_applied:
+        (source_at, ours), (target_at, theirs) = ctx.frontends.checksums_at_equal_index(
+            source, target
+        )
+        if source_at.last_applied != target_at.last_applied:
             # In a quiet zone, the one that is behind moves on only with the next write.
             write_once(ctx, ctx.vip_endpoint)
             return Pending(
-                f"{source.name} at {one.last_applied}, {target.name} at {other.last_applied}"
+                f"{source.name} at {source_at.last_applied}, {target.name} at "
+                f"{target_at.last_applied}"
             )
         differing = differing_tables(ours, theirs)
         if differing:
             raise TablesDifferError(
                 f"the databases of {source.name} and {target.name} differ at log index "
-                f"{one.last_applied}",
+                f"{source_at.last_applied}",
                 details=[f"tables: {', '.join(differing)}"],
                 resolution=resolution
                 or (
                     f"{target.name} must not lead. Stop and mask opennebula.service there if it "
-                    "runs, drop its database, then run the same command again: it is seeded anew."
+                    "runs, drop its database, then run the same command again to reseed it."
                 ),
             )
         return True
@@ -389,13 +377,11 @@ def require_parity_brought(
     before the record was marked as applied, it holds more than its index says. So a difference
     counts only if no record was pending, or if the same table differs every time.
 
-    :param target: name of the copy, for messages.
     :param bring: applies the log to the copy, up to an index.
     :param read: returns position and checksums of the copy.
-    :param but: tables that are not compared.
     """
     equal = {*but}
-    for look in range(MAX_LOOKS):
+    for attempt in range(MAX_COMPARISONS):
         position, ours = ctx.frontends.table_checksums(source)
         bring(position.last_applied)
         reached, theirs = read()
@@ -410,7 +396,7 @@ def require_parity_brought(
         if not differing:
             return
         settled = position.last_index == position.last_applied
-        if settled or look == MAX_LOOKS - 1:
+        if settled or attempt == MAX_COMPARISONS - 1:
             raise StepFailedError(
                 f"{target} was seeded wrongly: it differs from {source.name} at log index "
                 f"{position.last_applied}",
@@ -420,41 +406,38 @@ def require_parity_brought(
 
 
 def differing_tables(ours: Mapping[str, int | None], theirs: Mapping[str, int | None]) -> list[str]:
-    """Names of the tables whose checksums differ, or that only one side has."""
     return sorted(t for t in ours.keys() | theirs.keys() if ours.get(t) != theirs.get(t))
 
 
-#: The log is copied in rounds until one has no more records than this; Raft brings the rest.
+#: The log is copied in rounds until one has no more records than this; Raft replicates the rest.
 SMALL_ROUND_RECORDS = 20
 MAX_ROUNDS = 10
 #: A round that has at least this share of the one before is as small as rounds get: each holds what
 #: was written during the one before.
 NO_SMALLER = 0.7
 #: A round with more than this many times the records of the one before: the zone writes too fast.
-RUNS_AWAY = 1.5
+RUNAWAY_FACTOR = 1.5
 
 
 def until_caught_up(
     bring: Callable[[], int], *, tiny: int, source: SshTarget, host: SshTarget, slow: str
 ) -> None:
-    """Copy log records in rounds, until a round is tiny or rounds do not become smaller.
+    """Copy log records in rounds, until a round has at most ``tiny`` or rounds stop shrinking.
 
-    :param bring: does one round, and returns how many records it had.
-    :param tiny: the most records of a tiny round.
-    :param slow: what is too slow for this zone, for the message.
-    :raises StepFailedError: if the zone writes faster than records are copied.
+    :param bring: runs one round, and returns its number of records.
+    :param slow: what is too slow for this zone, for the error if rounds keep growing.
     """
     before: int | None = None
     for _ in range(MAX_ROUNDS):
         records = bring()
         if records <= tiny:
             return
-        if before is not None and NO_SMALLER * before <= records <= RUNS_AWAY * before:
+        if before is not None and NO_SMALLER * before <= records <= RUNAWAY_FACTOR * before:
             return
         before = records
     raise StepFailedError(
-        f"{host.name} does not become level with {source.name}: the zone writes faster than {slow}",
-        resolution="Run the same command again when there is less to write.",
+        f"{host.name} cannot catch up with {source.name}: the zone writes faster than {slow}",
+        resolution="Run the same command again under a lower write load.",
     )
 
 
@@ -467,11 +450,7 @@ def prepare_start(
     *,
     outside: bool = False,
 ) -> None:
-    """Check that a seeded node can be started as a server of the zone; this ships the log too.
-
-    :param leading: the leader's machine.
-    :param outside: see :func:`ship_until_caught_up`.
-    """
+    """Check that a seeded node can start as a server of the zone, and ship the log to it."""
     _require_reached(ctx, leading, host, server)
     require_same_secrets(ctx, source, host)
     require_parity_before_start(ctx, source, host, outside=outside)
@@ -480,10 +459,9 @@ def prepare_start(
 def ship_until_caught_up(
     ctx: StepContext, source: SshTarget, host: SshTarget, *, outside: bool = False
 ) -> int:
-    """Copy the log from one machine to another, in rounds (:func:`until_caught_up`).
+    """Ship the log in rounds (:func:`until_caught_up`), and return the number of records.
 
     :param outside: the zone does not list the node yet, and it keeps its own list of servers.
-    :returns: how many records were copied.
     """
     total = 0
 
@@ -515,15 +493,13 @@ def require_parity_before_start(
         read=lambda: ctx.frontends.table_checksums(host),
         but={"zone_pool"} if outside else (),
         resolution=(
-            "It does not run, and does no harm. Drop its database, then run the same command "
-            "again: it seeds the node anew."
+            "The server is not running, so the zone is unaffected. Drop its database, then run the "
+            "same command again to reseed it."
         ),
     )
 
 
 def wait_has_record(ctx: StepContext, server: Server, index: int) -> None:
-    """Wait until a server's log reaches this index."""
-
     def poll() -> bool | Pending:
         reached = ctx.api.raft_status(server.endpoint).log_index
         return reached >= index or Pending(f"it is at {reached}")

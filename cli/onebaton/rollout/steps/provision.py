@@ -21,7 +21,7 @@ from onebaton.rollout.steps.step import (
     host_named,
     nodes_wanted,
     with_facts,
-    with_nodes_made,
+    with_new_nodes,
     without_nodes,
 )
 from onebaton.waiting import Pending
@@ -46,18 +46,14 @@ class Provision(Step):
         return f"provision {places} from {short_name(self.nodes[0].image)}"
 
     def world_after(self, situation: Situation) -> World:
-        return with_nodes_made(situation, situation.world, self.nodes)
+        return with_new_nodes(situation, situation.world, self.nodes)
 
     def check(self, ctx: StepContext, world: World) -> bool:
         running = {n.spec for n in ctx.platform.nodes() if n.state is NodeState.RUNNING}
         return not running.issuperset(self.nodes)
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Give the platform one list of the nodes that are there and those that are wanted.
-
-        The platform replaces nodes that vanished, but not those that are only switched off, so
-        these are destroyed first.
-        """
+        """Destroy stopped nodes first: the platform replaces only nodes that vanished."""
         nodes = ctx.platform.nodes()
         stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
         if off := stopped & {spec.name for spec in self.nodes}:
@@ -65,7 +61,6 @@ class Provision(Step):
         ctx.platform.apply(nodes_wanted(nodes, made=self.nodes))
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Wait until every node has booted, answers over ssh, and runs its database."""
         names = {spec.name for spec in self.nodes}
         hosts = [node.host for node in ctx.platform.nodes() if node.spec.name in names]
         on_all(hosts, partial(ctx.frontends.wait_ready, timeout_s=ctx.timeouts.boot_s))
@@ -98,7 +93,7 @@ class Seed(Step):
         def seeded(facts: FrontEndFacts) -> FrontEndFacts:
             return replace(
                 facts,
-                # A copy that was migrated ahead is discarded, and the stand-by on it stopped.
+                # A copy that was pre-migrated is discarded, and the stand-by on it stopped.
                 oned_active=facts.oned_active and facts.ahead is None,
                 ahead=None,
                 database=source.database,
@@ -109,10 +104,7 @@ class Seed(Step):
         return with_facts(situation.world, self.targets, seeded)
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Stop what runs on the targets, then copy.
-
-        A copy that was migrated ahead is discarded: its cut-over never happened, or is over.
-        """
+        """Stop the targets and copy. Pre-migrated copies are obsolete here, and discarded."""
         source = host_named(world, self.source)
         targets = [host_named(world, name) for name in self.targets]
         require_good_source(ctx, world, source)
@@ -134,8 +126,6 @@ class Seed(Step):
 
 @dataclass(frozen=True, slots=True)
 class Destroy(Step):
-    """Destroy nodes that are not in the zone."""
-
     names: tuple[str, ...]
 
     @property
@@ -157,15 +147,12 @@ class Destroy(Step):
         return bool(self._left(ctx))
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Give the platform the list of nodes that stay.
-
-        The list may be empty only if the zone runs on machines that are not ours.
-        """
+        """Keep the other nodes; none may be left only if the zone runs on foreign machines."""
         kept = nodes_wanted(ctx.platform.nodes(), gone=self.names)
         if not kept and not ctx.observe().members:
             raise RefusedError(
                 "this would destroy every node of the cluster",
-                resolution="See `onebaton status`. To give the whole zone up: `onebaton destroy`.",
+                resolution="See `onebaton status`. To remove the whole zone: `onebaton destroy`.",
             )
         ctx.platform.apply(kept)
 

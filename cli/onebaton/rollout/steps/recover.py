@@ -25,17 +25,14 @@ def find_recovery(world: World) -> "Recover | None":
     match world.members:
         case (only,) if only.raft is None and only.facts is not None and not only.facts.oned_masked:
             return Recover(only.server, None)
-        case (one, other) if (leader := world.stalled_leader) is not None:
-            return Recover(leader.server, (other if leader is one else one).server)
+        case (first, second) if (leader := world.stalled_leader) is not None:
+            return Recover(leader.server, (second if leader is first else first).server)
     return None
 
 
 @dataclass(frozen=True, slots=True)
 class Recover(Step):
-    """Restart a leader that has no quorum, as the only server of its zone.
-
-    :param failed: the other server; ``None`` if an interrupted run has removed it already.
-    """
+    """Restart a leader without a quorum alone; ``failed`` is ``None`` if already removed."""
 
     is_urgent = True
     server: Server
@@ -50,7 +47,7 @@ class Recover(Step):
         return f"restore the quorum: {self.server.name} leads{without}"
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Refuse if another server might lead, or if the zone does take writes.
+        """Refuse if another server might lead, or if the zone does accept writes.
 
         This machine may merely be unable to reach the second server.
         """

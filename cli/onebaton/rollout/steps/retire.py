@@ -26,7 +26,7 @@ from onebaton.rollout.steps.step import (
     stopped_member,
     with_member,
     with_members,
-    with_nodes_made,
+    with_new_nodes,
     without_nodes,
 )
 from onebaton.waiting import Pending
@@ -85,8 +85,6 @@ class Fence(FollowerStep):
     In this order, because its ``oned`` may still run, and would force elections once it is deleted.
     It may also have confirmed records that another server lacks: these are waited for. The server
     can come back only on a new machine.
-
-    :param node: name of its machine.
     """
 
     node: str
@@ -113,7 +111,7 @@ class Fence(FollowerStep):
         if self._is_there(ctx):
             raise RefusedError(
                 f"{self.node} is not seen gone: {self.server.name} stays in the zone",
-                resolution="Look at what the platform holds of it, then run the command again.",
+                resolution="Check the machine on the platform, then run the same command again.",
             )
         leader = leader_of(world).server
         require_leads(ctx, leader)
@@ -139,7 +137,7 @@ def _wait_unlisted(ctx: StepContext, world: World, server: Server) -> None:
         state = ctx.api.raft_status(leader.endpoint).state
         if state is not RaftState.LEADER:
             return Pending(f"{leader.name} is {state.name.lower()}")
-        listed = {one.id for one in ctx.api.zone(leader.endpoint).servers}
+        listed = {peer.id for peer in ctx.api.zone(leader.endpoint).servers}
         return Pending("still listed") if server.id in listed else True
 
     ctx.wait_for(f"{server.name} to be out of the zone", poll, timeout_s=ctx.timeouts.election_s)
@@ -149,8 +147,8 @@ def _wait_unlisted(ctx: StepContext, world: World, server: Server) -> None:
 class Park(FollowerStep):
     """Take a server out of service: stop and mask it, and leave it listed under its id.
 
-    Before that, a note is written on its machine: without one, a stopped and masked server looks as
-    if an interrupted roll was about to retire it.
+    Before that, a marker is written on its machine: without one, a stopped and masked server looks
+    as if an interrupted roll was about to retire it.
     """
 
     @property
@@ -187,8 +185,6 @@ class Swap(FollowerStep):
     """Stop a server, and replace its machine by a new one with the same name and address.
 
     The server stays listed; a seed and a join bring it back under the same id.
-
-    :param node: the new machine.
     """
 
     node: NodeSpec
@@ -199,19 +195,19 @@ class Swap(FollowerStep):
 
     def __str__(self) -> str:
         return (
-            f"swap server {self.server.id} ({self.server.name}): stop it, and make its machine "
-            f"anew from {short_name(self.node.image)}"
+            f"swap server {self.server.id} ({self.server.name}): stop it, and re-create its "
+            f"machine from {short_name(self.node.image)}"
         )
 
     def world_after(self, situation: Situation) -> World:
         world = with_member(situation.world, self.server, stopped_member)
-        return with_nodes_made(situation, world, (self.node,))
+        return with_new_nodes(situation, world, (self.node,))
 
     def apply(self, ctx: StepContext, world: World) -> None:
         """Stop the server, check that others have all its data, and replace the machine.
 
-        A machine that did not answer over ssh before is destroyed without a stop: so it surely
-        cannot vote any more.
+        A machine that did not answer over ssh before is destroyed without a stop, which guarantees
+        that it cannot vote.
         """
         host = host_of(world, self.server)
         _wait_held_by_others(ctx, leader_of(world).server, self.server)
@@ -236,8 +232,8 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
     """Wait until the other servers that have all the leader's records are a majority.
 
     Until then a confirmed write may be on a majority only because this server has it: its database
-    must not be destroyed, and without it the zone may take no writes. Another server whose disk is
-    full still answers, and is only a few records behind.
+    must not be destroyed, and without it the zone may accept no writes. Another server whose disk
+    is full still answers, and is only a few records behind.
     """
     servers = ctx.api.zone(leader.endpoint).servers
     others = [server for server in servers if server.id != leaving.id]
@@ -246,7 +242,7 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
 
     def poll() -> bool | Pending:
         term = require_leads(ctx, leader).term
-        holding = [one.name for one in others if _holds(ctx, one, term, index)]
+        holding = [peer.name for peer in others if _holds(ctx, peer, term, index)]
         if len(holding) >= needed:
             return True
         return Pending(f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must")
@@ -260,7 +256,6 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
 
 
 def _holds(ctx: StepContext, server: Server, term: int, index: int) -> bool:
-    """Whether a server leads or follows in this term, and has the record."""
     try:
         own = ctx.api.raft_status(server.endpoint)
     except OnebatonError:

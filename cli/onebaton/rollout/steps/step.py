@@ -1,9 +1,8 @@
 """The base class of all steps, and what they have in common.
 
-A step is one change of the zone: how it is planned, done, and verified. It names nodes and servers
-by what is known before it runs, so never by the id of a server that has yet to join: the leader
-gives that. Two steps are equal if they make the same change, even if they copy data from another
-machine.
+A step names nodes and servers by what is known before it runs, so never by the id of a server that
+has yet to join: the leader assigns that. Two steps are equal if they make the same change, even if
+they copy data from another machine.
 """
 
 from __future__ import annotations
@@ -42,25 +41,21 @@ from onebaton.waiting import Pending, T, wait_for
 
 #: FEDERATION/SERVER_ID of a server that runs alone, outside of any Raft group.
 SOLO_ID = -1
-#: What to do if the world is not as a step needs it.
-AGAIN = "Run the same command again: it plans anew from what it sees."
+AGAIN = "Run the same command again to plan from the current state."
 
 
 @dataclass(frozen=True, slots=True)
 class StepContext:
-    """What steps work with: the interfaces to one cluster, and its limits.
+    """The ports and limits that steps work with.
 
     :param vips: the zone's virtual IPs; clients write through the first.
-    :param port: TCP port of ``oned``.
     :param credentials: returns user and password for a new zone.
     :param steered_timeout_ms: election timeout of the server that is to lead next.
-    :param standby: what a cut-over does on the new nodes.
-    :param cutover_note: where the record of a cut-over is kept.
     :param database: name of the zone's database, for messages.
     :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
-    :param max_outage_s: a cut-over that takes longer is taken back, if it still can be.
+    :param max_outage_s: a cut-over that takes longer is rolled back, if it still can be.
     :param require_lock: raises LockedError if another run took the lock of this one.
-    :param watch: called between two looks of every wait; what it raises ends the wait.
+    :param watch: called between two polls of every wait; an exception ends the wait.
     """
 
     api: ZoneApi
@@ -89,7 +84,6 @@ class StepContext:
 
     @property
     def vip_endpoint(self) -> str:
-        """Where clients talk to the zone."""
         return self.endpoint(self.vips[0].address)
 
     def timeout_ms(self, *, steered: bool) -> int:
@@ -107,10 +101,7 @@ class StepContext:
         *,
         steered: bool = False,
     ) -> None:
-        """Write a machine's ``oned.conf``; see :meth:`FrontEnds.configure`.
-
-        :param steered: with the shorter election timeout, so that it is elected next.
-        """
+        """Write ``oned.conf``; ``steered`` sets the shorter election timeout, to win next."""
         self.frontends.configure(
             host,
             server_id=server_id,
@@ -127,10 +118,10 @@ class StepContext:
         interval_s: float = 0.5,
         through_refusals: bool = False,
     ) -> T:
-        """As :func:`onebaton.waiting.wait_for`; a server that does not answer is asked again.
+        """As :func:`onebaton.waiting.wait_for`; a server that does not answer is retried.
 
-        :param through_refusals: also ask again if a server refuses, as all do during an election.
-            Otherwise a refusal (for instance of a wrong password) ends the wait.
+        :param through_refusals: also retry if a server refuses, as all do during an election.
+            Otherwise a refusal, e.g. of a wrong password, ends the wait.
         """
         retried = (UnavailableError, ZoneRefusal) if through_refusals else (UnavailableError,)
 
@@ -149,10 +140,10 @@ class StepContext:
 
 
 class Step(ABC):
-    """One change of the zone.
+    """One change of the zone: its prediction, execution and verification.
 
     ``quorum_during`` and ``world_after`` are for the planner and talk to no machine; the other
-    methods carry the step out. Their ``world`` is the observation that the step begins with.
+    methods execute the step. Their ``world`` is the observation that the step begins with.
     """
 
     __slots__ = ()
@@ -171,41 +162,38 @@ class Step(ABC):
 
     @abstractmethod
     def __str__(self) -> str:
-        """What it does, in words."""
+        """A description for the operator."""
 
     def quorum_during(self, situation: Situation) -> Quorum:
         """The quorum at the worst moment of this step."""
         return situation.quorum
 
     def world_after(self, situation: Situation) -> World:
-        """The world as it should look after this step.
+        """The predicted world after this step.
 
-        Only the planner uses it, to find the steps that follow; the runner observes again after
-        each step. A step that is always planned alone does not need it.
+        Only the planner uses it, so a step that is always planned alone does not need it.
         """
         return situation.world
 
     def compare(self, ctx: StepContext, world: World) -> None:  # noqa: B027 - most steps have none
-        """Make checks that may take minutes, before the run waits for a maintenance window."""
+        """Run checks that may take minutes, before the run waits for a maintenance window."""
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Whether it is still needed; changes nothing.
+        """Whether the step is still needed: an interrupted run may have completed it. Read-only.
 
-        An interrupted run may have done all of it already.
-
-        :raises RefusedError: if it must not be done now.
+        :raises RefusedError: if the step is not safe now.
         """
         return True
 
     @abstractmethod
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Do it. It must be possible to repeat this after a crash at any point."""
+        """Make the change. Must be safe to retry after a crash at any point."""
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         """Wait until everything is as the next step needs it.
 
         :returns: what was proved, in a few words for the report's first line.
-        :raises DeadlineError: if that takes too long.
+        :raises DeadlineError: on timeout.
         """
         return None
 
@@ -221,7 +209,6 @@ class FollowerStep(Step):
         return situation.quorum if is_down else situation.quorum.stopping()
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Refuse if this server leads, or if the expected leader does not."""
         leader = leader_of(world).server
         require_leads(ctx, leader)
         if self.server.id == leader.id:
@@ -237,23 +224,20 @@ def is_needed(step: Step, ctx: StepContext, world: World, *, again: str) -> bool
         raise RefusedError(
             f"the next step must not be taken now: {error.message}",
             details=[f"the step: {step}", *error.details],
-            resolution=f"See whether the zone is healthy (`onebaton status`). Then this plans anew "
-            f"and goes on: {again}",
+            resolution=f"Check `onebaton status`. To plan again and resume: {again}",
         ) from error
 
 
 def leader_of(world: World) -> Member:
-    """The member that leads; raises RefusedError if there is none."""
     if world.leader is None:
         raise RefusedError(
             "the zone has no leader, or more than one",
-            resolution="Look at it with `onebaton status`.",
+            resolution="Check `onebaton status`.",
         )
     return world.leader
 
 
 def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:
-    """Raise a RefusedError if this server does not lead any more; otherwise return its status."""
     status = ctx.api.raft_status(leader.endpoint)
     if status.state is not RaftState.LEADER:
         raise RefusedError(
@@ -264,7 +248,6 @@ def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:
 
 
 def member_named(world: World, name: str) -> Member:
-    """The member on the machine of this name; raises RefusedError if there is none."""
     for member in world.members:
         if member.host.name == name:
             return member
@@ -272,7 +255,6 @@ def member_named(world: World, name: str) -> Member:
 
 
 def host_named(world: World, name: str) -> SshTarget:
-    """The machine of this name, member or not; raises RefusedError if there is none."""
     hosts = {node.spec.name: node.host for node in world.nodes}
     hosts |= {member.host.name: member.host for member in world.members}
     if name not in hosts:
@@ -305,21 +287,17 @@ class Stopwatch:
         self.ctx.reporter.note(f"{what}: {seconds:.1f} s")
 
     def since(self, begin: float, what: str) -> None:
-        """Note a part that began at ``begin`` (monotonic seconds) and ends now."""
         self.note(what, self.ctx.clock.monotonic() - begin)
 
 
 # Helpers for world_after
 
-#: Stand for a time, and for a machine's identity, that are not known yet.
-SOME_TIME, SOME_MACHINE = 0.0, "to be made"
+#: Placeholders for a time and a machine identity that are not known yet.
+SOME_TIME, SOME_MACHINE = 0.0, "to be created"
 
 
 def servers_to_come(listed: Iterable[Server], joining: Iterable[Server]) -> tuple[Server, ...]:
-    """Give servers that are to join the ids that they will get from the leader.
-
-    Each id is one above the highest in the list (docs/opennebula.md, "Calls").
-    """
+    """Predict ids: each is one above the highest listed (docs/opennebula.md, "Calls")."""
     next_id = 1 + max((server.id for server in listed), default=-1)
     return tuple(replace(server, id=number) for number, server in enumerate(joining, next_id))
 
@@ -334,7 +312,6 @@ def known_in(world: World) -> frozenset[str]:
 
 
 def with_members(world: World, members: Iterable[Member]) -> World:
-    """The world with these members and no others."""
     ordered = tuple(sorted(members, key=lambda m: m.server.id))
     servers = tuple(sorted(m.server for m in ordered))
     return replace(world, members=ordered, zone=replace(world.zone, servers=servers))
@@ -348,7 +325,6 @@ def with_member(world: World, server: Server, change: Callable[[Member], Member]
 def with_facts(
     world: World, names: Iterable[str], change: Callable[[FrontEndFacts], FrontEndFacts]
 ) -> World:
-    """The world with the facts of some machines changed, members or not."""
     chosen = set(names)
     outside = {n: change(f) if n in chosen else f for n, f in world.node_facts.items()}
     inside = chosen - outside.keys()
@@ -362,7 +338,7 @@ def with_facts(
 def nodes_wanted(
     nodes: Iterable[Node], *, made: Iterable[NodeSpec] = (), gone: Container[str] = ()
 ) -> tuple[NodeSpec, ...]:
-    """The list to give to the platform, so that it makes and destroys these nodes and no others.
+    """The list to give to the platform, so that it creates and destroys these nodes and no others.
 
     Nodes that vanished are left out, and the platform forgets them. If they were listed, it would
     create them again from their old image, with an empty disk.
@@ -381,8 +357,7 @@ def without_nodes(world: World, names: Container[str] = ()) -> World:
     return replace(world, nodes=nodes, members=members, node_facts=facts)
 
 
-def with_nodes_made(situation: Situation, world: World, specs: Sequence[NodeSpec]) -> World:
-    """The world with new machines for these nodes, members or not."""
+def with_new_nodes(situation: Situation, world: World, specs: Sequence[NodeSpec]) -> World:
     world = without_nodes(world, {spec.name for spec in specs})
     made = {spec.address: Node(spec, NodeState.RUNNING, SOME_MACHINE) for spec in specs}
     members = tuple(
@@ -398,7 +373,6 @@ def with_nodes_made(situation: Situation, world: World, specs: Sequence[NodeSpec
 
 
 def booted(situation: Situation) -> FrontEndFacts:
-    """The facts of a node right after its first boot."""
     return FrontEndFacts(
         oned_active=False,
         oned_masked=False,
@@ -417,7 +391,6 @@ def booted(situation: Situation) -> FrontEndFacts:
 def running(
     situation: Situation, facts: FrontEndFacts, *, server_id: int, steered: bool
 ) -> FrontEndFacts:
-    """The facts of a node after its ``oned`` was started as a server of the zone."""
     desired = situation.desired
     return replace(
         facts,
@@ -432,12 +405,10 @@ def running(
 
 
 def stopped(facts: FrontEndFacts) -> FrontEndFacts:
-    """The facts of a node after its ``oned`` was stopped and masked."""
     return replace(facts, oned_active=False, oned_masked=True, oned_enabled=False, holds_vip=False)
 
 
 def stopped_member(member: Member) -> Member:
-    """A member after its ``oned`` was stopped and masked."""
     facts = member.facts and stopped(member.facts)
     return replace(member, health=Health.UNHEALTHY, raft=None, lag=None, facts=facts)
 
@@ -464,7 +435,6 @@ def leading_alone(
 
 
 def following(situation: Situation, server_id: int) -> RaftStatus:
-    """The Raft status of a follower that has the leader's whole log."""
     leader = situation.leader
     if leader is None or leader.raft is None:
         return RaftStatus(server_id, RaftState.FOLLOWER, 1, -1, 0, 0, 1, -1)
