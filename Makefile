@@ -43,11 +43,11 @@ help: ## Show this help
 setup: programs $(STAMP) ## Install what is needed, by name; say what is missing
 
 programs:
-	@tests/setup.sh programs
+	@scripts/setup.sh programs
 
-$(STAMP): pyproject.toml tests/setup.sh
-	@tests/setup.sh packages $(PACKAGES)
-	@tests/setup.sh python $(PYTHON) $(VENV)
+$(STAMP): pyproject.toml scripts/setup.sh
+	@scripts/setup.sh packages $(PACKAGES)
+	@scripts/setup.sh python $(PYTHON) $(VENV)
 	@touch $@
 
 bake: setup ## Bake an image            (VERSION=7.4.0 CONFIG=cluster.yaml)
@@ -96,7 +96,7 @@ lint: setup ## ruff, mypy --strict, import-linter, shellcheck
 	@$(BIN)/ruff format --check .
 	@MYPYPATH=cli $(BIN)/mypy -p onebaton
 	@cd cli && ../$(BIN)/lint-imports ../pyproject.toml
-	@find cli packer terraform templates tests -name '*.sh' \
+	@find cli packer scripts terraform templates tests -name '*.sh' \
 	    -exec shellcheck --severity=warning --external-sources --source-path=SCRIPTDIR {} +
 
 unit: setup ## The unit tests alone
@@ -159,5 +159,5 @@ release: setup ## Build wheel, sdist and their checksums in dist/
 	@cd $(DIST) && sha256sum -- * | tee SHA256SUMS
 
 clean: ## Remove the demo's machines and everything built here
-	@tests/setup.sh clean
+	@scripts/setup.sh clean
 	@rm -rf $(VENV) .cache dist .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache
