@@ -4,8 +4,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-# Many CI images set this. Each of the hundreds of commands that the tests start would then compile
-# the whole package again.
+# Many CI images set this, and each of the hundreds of commands that the tests start would then
+# recompile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
 CONFIG ?= cluster.yaml
@@ -20,14 +20,11 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 ONEBATON := $(BIN)/onebaton
-STAMP := $(VENV)/.installed
-
-# What Debian 12 has. mariadb-server-core is the server without a service: tests run it.
-PACKAGES := podman runc iptables containernetworking-plugins packer mmdebstrap \
-            openssh-client zstd dpkg-dev python3-venv mariadb-server-core mariadb-client \
-            python3-mysqldb busybox-static chromium git curl jq shellcheck tcpdump restic \
-            libvirt-clients libvirt-daemon qemu-system-x86 qemu-utils e2fsprogs dosfstools \
-            mtools syslinux syslinux-common fdisk systemd-boot-efi
+SETUP := scripts/setup.sh
+# Tools that Debian lacks are installed here. A tool that is already on PATH takes precedence.
+TOOLS := .cache/tools
+export PATH := $(PATH):$(CURDIR)/$(TOOLS)/bin
+export PYTHON VENV TOOLS
 
 args = --config $(CONFIG) $(if $(VERSION),--version $(VERSION))
 # Tables that may lose rows in a cut-over, by name.
@@ -35,129 +32,144 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 
 until = $(if $(UNTIL),--until $(UNTIL))
 
-.PHONY: help programs setup check bake plan rehearse rollout continue rollback finalize status doctor drift verify demo test test-faults test-kvm test-real test-schedules unit lint bench docs release clean
+.PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
+    verify demo test test-faults test-kvm test-real test-schedules unit lint bench docs release \
+    clean needs-python needs-operator needs-bake needs-demo needs-unit needs-lint needs-docs \
+    needs-release
+# Two installations must not run at once.
+.NOTPARALLEL:
 
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-setup: programs $(STAMP) ## Install what is needed, by name; say what is missing
+setup: ## Install everything for development and tests (other targets install what they need)
+	@$(SETUP) tests
+	@$(SETUP) python dev
 
-programs:
-	@scripts/setup.sh programs
+needs-python:
+	@$(SETUP) python
 
-$(STAMP): pyproject.toml scripts/setup.sh
-	@scripts/setup.sh packages $(PACKAGES)
-	@scripts/setup.sh python $(PYTHON) $(VENV)
-	@touch $@
+needs-operator: needs-python
+	@$(SETUP) operator $(CONFIG)
 
-bake: setup ## Bake an image            (VERSION=7.4.0 CONFIG=cluster.yaml)
+needs-bake: needs-python
+	@$(SETUP) operator $(CONFIG) bake
+
+needs-demo: needs-python
+	@$(SETUP) demo
+
+# Python packages only, so these need no root.
+needs-unit needs-lint needs-docs needs-release:
+	@$(SETUP) python $(@:needs-%=%)
+
+bake: needs-bake ## Bake an image (VERSION=7.4.0 CONFIG=cluster.yaml)
 	@$(ONEBATON) bake $(args)
 
-check: setup ## Check the configuration        (CONFIG=cluster.yaml)
+check: needs-operator ## Validate the configuration (CONFIG=cluster.yaml)
 	@$(ONEBATON) config check $(args)
 
-# With PLAN a plan that was written is what was asked for, whatever it holds.
-plan: setup ## Show what a rollout would do; status 3 when there is something (PLAN=plan.json MARKDOWN=plan.md)
+# With PLAN the goal is to write the plan, so pending changes (status 3) are a success.
+plan: needs-operator ## Show the rollout plan; status 3 if changes are pending (PLAN=plan.json MARKDOWN=plan.md)
 	@$(ONEBATON) plan $(args) $(losses) $(if $(PLAN),--out $(PLAN)) $(if $(MARKDOWN),--markdown $(MARKDOWN)) \
 	    $(if $(PLAN),|| [ $$? -eq 3 ])
 
-rehearse: setup ## Try a change of the schema on a copy (ACCEPT="document_pool …")
+rehearse: needs-operator ## Rehearse a schema migration on a copy of the database (ACCEPT="document_pool …")
 	@$(ONEBATON) rehearse $(args) $(losses)
 
-rollout: setup ## Roll the zone onto the image (VERSION=… CONFIG=… UNTIL=stage; PLAN=plan.json: that plan and no other)
+rollout: needs-operator ## Upgrade the zone to the image (VERSION=… CONFIG=… UNTIL=stage PLAN=plan.json)
 	@$(ONEBATON) rollout $(args) $(losses) $(until) $(if $(PLAN),--plan $(PLAN))
 
-continue: setup ## Approve the stage that a rollout waits before, and go on (AS=name)
+continue: needs-operator ## Approve the pending stage and resume the rollout (AS=name)
 	@$(ONEBATON) continue $(args) $(losses) $(until) $(if $(AS),--as $(AS))
 
-rollback: setup ## Take the last cut-over back (YES=1: do not ask)
+rollback: needs-operator ## Roll back the last cut-over (YES=1 skips the prompt)
 	@$(ONEBATON) rollback --config $(CONFIG) $(if $(YES),--yes)
 
-finalize: setup ## Give up the generation that a cut-over left (YES=1: do not ask)
+finalize: needs-operator ## Destroy the old generation that a cut-over kept (YES=1 skips the prompt)
 	@$(ONEBATON) finalize --config $(CONFIG) $(if $(YES),--yes)
 
-status: setup ## Show the zone and its nodes
+status: needs-operator ## Show the zone and its nodes
 	@$(ONEBATON) status --config $(CONFIG)
 
-doctor: setup ## Is the zone fit for a rollout? Status 4 when it is not
+doctor: needs-operator ## Check that the zone is ready for a rollout; status 4 if it is not
 	@$(ONEBATON) doctor $(args)
 
-drift: setup ## Is everything as configured? Status 3 when it is not
+drift: needs-operator ## Compare the zone with its configuration; status 3 on drift
 	@$(ONEBATON) drift $(args)
 
-verify: setup ## Does the cloud work? Status 1 when it does not
+verify: needs-operator ## Check that the cloud works; status 1 if it does not
 	@$(ONEBATON) verify --config $(CONFIG) $(losses)
 
-demo: setup ## The main job on this machine: bake, bootstrap, roll under writes
+demo: needs-demo ## Run a rolling upgrade under write load, in containers with a stand-in for OpenNebula
 	@$(BIN)/python -m tests.e2e.demo
 
-lint: setup ## ruff, mypy --strict, import-linter, shellcheck
+lint: needs-lint ## Run ruff, mypy --strict, import-linter and shellcheck
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@MYPYPATH=cli $(BIN)/mypy -p onebaton
 	@cd cli && ../$(BIN)/lint-imports ../pyproject.toml
-	@find cli packer scripts terraform templates tests -name '*.sh' \
-	    -exec shellcheck --severity=warning --external-sources --source-path=SCRIPTDIR {} +
+	@find cli examples packer scripts terraform templates tests -name '*.sh' \
+	    -exec $(BIN)/shellcheck --severity=warning --external-sources --source-path=SCRIPTDIR {} +
 
-unit: setup ## The unit tests alone
+unit: needs-unit ## Run the unit tests (Python only, no root)
 	@$(BIN)/pytest tests/unit -q
 
 SEEDS ?= 0:20000
-test-schedules: setup ## Simulated rollouts with faults falling on them (SEEDS=first:last)
+test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS=first:last)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
 
-# Whole zones run two at a time: on two cores a third makes all of them slow. The other tests with
-# real programs wait for half of their time, so three run at once.
+# Whole zones run two at a time: on two cores a third slows all of them down. The other tests with
+# real tools spend half of their time waiting, so three run at once.
 REAL = tests/contract tests/integration tests/standin
 USUAL = -m "not long" --no-loadscope-reorder --durations 10 --durations-min 20
-# Judges what the other tests asked of AWS, so it comes after them.
-RIGHTS = tests/integration/test_rights.py
+# Checks the AWS calls that the other tests recorded, so it runs after them.
+PERMISSIONS = tests/integration/test_rights.py
 PARTS = .cache/test-parts
-# $(call part,NAME,ARGUMENTS): one run of pytest. If it fails, the next part runs all the same.
+# $(call part,NAME,ARGUMENTS): one run of pytest. A failure does not stop the next part.
 part = $(BIN)/pytest $(2) | tee $(PARTS)/$(1) || touch $(PARTS)/failed
-# What failed in any part, the closing line of each, and their sum.
-TOLD = /^(FAILED|ERROR) tests/ { print } \
+# Prints the failures and the last line of each part, then the totals.
+SUMMARY = /^(FAILED|ERROR) tests/ { print } \
     /^=+ .* in [0-9.]+s/ { print; gsub(",", ""); for (i = 3; i < NF; i++) n[$$i] += $$(i - 1) } \
     END { print n["passed"] + 0 " passed, " n["failed"] + n["error"] + n["errors"] " failed" }
-tell = awk '$(TOLD)' $(PARTS)/*; test ! -e $(PARTS)/failed
+summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
-test: lint ## Lint, then all tests: unit, simulated, contract, integration, end to end
+test: setup lint ## Lint, then run the unit, simulation, contract, integration and end-to-end tests
 	@rm -rf .cache/aws-calls $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,unit,tests/unit tests/simulation -n 2 --no-loadscope-reorder)
 	@$(call part,zones,tests/e2e -n 2 $(USUAL))
-	@$(call part,real,$(REAL) --ignore $(RIGHTS) -n 3 $(USUAL))
-	@$(call part,rights,$(RIGHTS))
-	@$(tell)
+	@$(call part,real,$(REAL) --ignore $(PERMISSIONS) -n 3 $(USUAL))
+	@$(call part,permissions,$(PERMISSIONS))
+	@$(summarize)
 
-test-faults: setup ## Real faults in two zones of this machine, then the tests that are too long for `make test`
+test-faults: setup ## Inject real faults into two local zones, then run the tests too long for `make test`
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)
 	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
-	@$(tell)
+	@$(summarize)
 
-test-kvm: setup ## Roll a zone of three emulated virtual machines; no other target runs it
+test-kvm: setup ## Upgrade a zone of three emulated virtual machines; not part of any other target
 	@$(BIN)/pytest tests/kvm --capture=no
 
 # The tests share one zone, so the first failure ends the run.
-test-real: setup ## The acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL)
+test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL)
 	@$(BIN)/python -m tests.real.packages
 	@$(BIN)/pytest tests/real --exitfirst --verbose --durations 0 --durations-min 20
 
-bench: setup ## Ratios measured in one run
+bench: setup ## Run the benchmarks
 	@for bench in tests/bench/bench_*.py; do \
 	    $(BIN)/python -m "tests.bench.$$(basename "$$bench" .py)"; done
 
-docs: setup ## Build the site in .cache/site; a broken link fails
+docs: needs-docs ## Build the documentation site in .cache/site; fails on a broken link
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
 	@echo "built: .cache/site/index.html"
 
 DIST ?= dist
 release: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
-release: setup ## Build wheel, sdist and their checksums in dist/
+release: needs-release ## Build the wheel, the sdist and their checksums in dist/
 	@rm -rf $(DIST)
 	@$(BIN)/hatchling build --directory $(DIST)
 	@cd $(DIST) && sha256sum -- * | tee SHA256SUMS
 
-clean: ## Remove the demo's machines and everything built here
-	@scripts/setup.sh clean
+clean: ## Remove the demo's machines, installed tools and build output
+	@$(SETUP) clean
 	@rm -rf $(VENV) .cache dist .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache

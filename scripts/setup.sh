@@ -1,54 +1,178 @@
 #!/usr/bin/env bash
-# Installs what the Makefile's targets need, by name, and says what is missing.
+# Installs the prerequisites of the Makefile's targets. Exits with 69 if it cannot.
+#
+#   setup.sh python [EXTRA]         onebaton in $VENV, with an extra of pyproject.toml
+#   setup.sh operator CONFIG [bake] the tools for the configured platform, and for baking its images
+#   setup.sh demo                   the tools for a zone of containers on this machine
+#   setup.sh tests                  the tools for all tests
+#   setup.sh clean                  destroys the zones of the demo and the tests
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-say() { printf 'setup: %s\n' "$*" >&2; }
+: "${PYTHON:=python3}" "${VENV:=.venv}" "${TOOLS:=.cache/tools}" "${APT_DIRECTORY:=/etc/apt}"
+PATH=$PATH:$(realpath --canonicalize-missing "$TOOLS/bin")
 
-packages() {
-    local missing=() name
-    for name in "$@"; do
-        dpkg-query -W -f '${Status}\n' "$name" 2>/dev/null | grep -q '^install ok' || missing+=("$name")
-    done
-    [ ${#missing[@]} -eq 0 ] && return 0
-    if ! command -v apt-get >/dev/null || [ "$(id -u)" -ne 0 ]; then
-        say "these Debian packages are missing: ${missing[*]}"
-        say "install them (as root, on Debian 12), then run the same command again"
-        exit 69
-    fi
-    say "installing Debian packages: ${missing[*]}"
-    export DEBIAN_FRONTEND=noninteractive
-    apt-get update -qq
-    apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-}
+# Packages of Debian 12.
+COMMON=(openssh-client zstd)
+CONTAINERS=(podman runc iptables containernetworking-plugins)
+LIBVIRT=(libvirt-clients mtools dosfstools)
+DISKS=(dosfstools e2fsprogs fdisk mtools qemu-utils syslinux syslinux-common systemd-boot-efi)
+DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap)
+# mariadb-server-core is the server without a service: the tests start it.
+TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
+    libvirt-daemon mariadb-client mariadb-server-core python3-mysqldb qemu-system-x86 restic tcpdump)
 
-python() {
-    local interpreter=$1 venv=$2
-    "$interpreter" -c 'import sys; sys.exit(sys.version_info < (3, 11))' || {
-        say "Python 3.11 or newer is needed; $("$interpreter" --version) was found"
-        exit 69
-    }
-    [ -x "$venv/bin/python" ] || "$interpreter" -m venv "$venv"
-    say "installing Python packages into $venv"
-    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --use-pep517 \
-        --editable '.[dev]'
-}
+log() { printf 'setup: %s\n' "$@" >&2; }
+has() { command -v "$1" >/dev/null; }
+can_use_apt() { has apt-get && [ "$(id -u)" -eq 0 ]; }
 
-# Terraform is in none of the registries used here: it has to be on the machine.
-programs() {
-    command -v terraform >/dev/null && return 0
-    say "Terraform >= 1.5 is missing, and no Debian package holds it"
-    say "put the vendor's 'terraform' program on PATH, then run the same command again"
+fail() {
+    log "$@"
     exit 69
 }
 
-clean() {
+install_packages() {
+    local missing=() name
+    for name in $(printf '%s\n' "$@" | sort -u); do
+        [[ $(dpkg-query -W -f '${Status}' "$name" 2>/dev/null) == *'ok installed'* ]] ||
+            missing+=("$name")
+    done
+    [ ${#missing[@]} -gt 0 ] || return 0
+    can_use_apt || fail "these Debian packages are missing: ${missing[*]}" \
+        "Install them (as root, on Debian 12), then run the same command again."
+    log "installing Debian packages: ${missing[*]}"
+    apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" \
+        >/dev/null
+}
+
+create_venv() {
+    # Debian ships the part of venv that installs pip as a package of its own.
+    if ! "$PYTHON" -c 'import ensurepip' 2>/dev/null; then
+        can_use_apt || fail "$PYTHON is missing or cannot create virtual environments" \
+            "Install the Debian package python3-venv, then run the same command again."
+        install_packages python3-venv
+    fi
+    "$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
+        fail "Python 3.11 or newer is required; found $("$PYTHON" --version)" \
+            "Select another interpreter: make PYTHON=python3.11"
+    "$PYTHON" -m venv "$VENV"
+}
+
+is_installed() { [ "$VENV/.installed-$1" -nt pyproject.toml ]; }
+
+install_python() {
+    local extra=${1:-}
+    # The extra dev includes all others.
+    if is_installed "${extra:-base}" || is_installed dev; then
+        return 0
+    fi
+    [ -x "$VENV/bin/pip" ] || create_venv
+    log "installing onebaton${extra:+[$extra]} into $VENV"
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --use-pep517 \
+        --editable ".${extra:+[$extra]}"
+    touch "$VENV/.installed-base" "$VENV/.installed-${extra:-base}"
+}
+
+# install_from_conda_forge PACKAGE EXECUTABLE. Needs no root, and uses no other channel.
+install_from_conda_forge() {
+    local conda prefix
+    conda=$(type -P micromamba || type -P mamba || type -P conda) || return 1
+    prefix=$(realpath --canonicalize-missing "$TOOLS/$1")
+    log "installing $1 from conda-forge into $TOOLS"
+    rm -rf "$prefix"
+    "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge \
+        "$1" >&2 || return 1
+    mkdir -p "$TOOLS/bin"
+    ln -sf "../$1/bin/$2" "$TOOLS/bin/$2"
+}
+
+# The steps of https://opentofu.org/docs/intro/install/deb
+install_opentofu_from_apt() {
+    local keys=$APT_DIRECTORY/keyrings repository=https://packages.opentofu.org/opentofu/tofu
+    local list=$APT_DIRECTORY/sources.list.d/opentofu.list
+    local download=(curl --proto '=https' --tlsv1.2 --fail --silent --show-error --location)
+    install_packages ca-certificates curl gnupg
+    log "adding OpenTofu's signed repository as $list"
+    install -d -m 0755 "$keys"
+    {
+        "${download[@]}" https://get.opentofu.org/opentofu.gpg >"$keys/opentofu.gpg" &&
+            "${download[@]}" "$repository/gpgkey" |
+            gpg --no-tty --batch --dearmor >"$keys/opentofu-repo.gpg"
+    } || fail "OpenTofu's signing keys could not be downloaded" \
+        "Put 'terraform' or 'tofu' on PATH, then run the same command again."
+    echo "deb [signed-by=$keys/opentofu.gpg,$keys/opentofu-repo.gpg] $repository/any/ any main" \
+        >"$list"
+    chmod a+r "$keys/opentofu.gpg" "$keys/opentofu-repo.gpg" "$list"
+    install_packages tofu
+}
+
+# Debian 12 has neither Terraform nor OpenTofu.
+install_terraform() {
+    if has terraform || has tofu || install_from_conda_forge opentofu tofu; then
+        return 0
+    fi
+    can_use_apt || fail "neither Terraform nor OpenTofu is on PATH" \
+        "Install one of them or micromamba, or run the same command as root."
+    install_opentofu_from_apt
+}
+
+install_for_operator() {
+    local config=$1 purpose=${2:-} settings platform terraform restic packages=("${COMMON[@]}")
+    # The command itself reports an invalid configuration.
+    settings=$("$VENV/bin/python" - "$config" 2>/dev/null <<'PYTHON'
+import pathlib, sys
+from onebaton.config.load import load
+config = load(pathlib.Path(sys.argv[1]), files=False, examples=True)
+print(config.platform.kind, config.backup is not None, config.terraform)
+PYTHON
+    ) || return 0
+    read -r platform restic terraform <<<"$settings"
+    case $platform in
+        podman) packages+=("${CONTAINERS[@]}") ;;
+        kvm) packages+=("${LIBVIRT[@]}") ;;
+    esac
+    case $purpose:$platform in
+        bake:aws) packages+=(packer) ;;
+        bake:podman) packages+=(packer mmdebstrap) ;;
+        bake:*) packages+=(packer mmdebstrap "${CONTAINERS[@]}" "${DISKS[@]}") ;;
+    esac
+    [ "$restic" = False ] || packages+=(restic)
+    # The tools may come from elsewhere, and onebaton names each one that it misses.
+    if can_use_apt; then
+        install_packages "${packages[@]}"
+    fi
+    has "$terraform" || install_terraform
+}
+
+install_for_tests() {
+    install_packages "${TESTS[@]}"
+    install_terraform
+    # Neither Debian 12 nor a wheel on PyPI contains actionlint.
+    has actionlint || install_from_conda_forge actionlint actionlint ||
+        log "actionlint is not on PATH: its test will be skipped"
+}
+
+destroy_zones() {
     local config
-    [ -x .venv/bin/onebaton ] || return 0
+    [ -x "$VENV/bin/onebaton" ] || return 0
     for config in .cache/*/cluster.yaml; do
         [ -e "$config" ] || continue
-        .venv/bin/onebaton destroy --yes --config "$config"
+        "$VENV/bin/onebaton" destroy --yes --config "$config"
     done
 }
 
-"$@"
+case ${1:-} in
+    python) install_python "${@:2}" ;;
+    operator) install_for_operator "${@:2}" ;;
+    demo)
+        install_packages "${DEMO[@]}"
+        install_terraform
+        ;;
+    tests) install_for_tests ;;
+    clean) destroy_zones ;;
+    *)
+        log "usage: setup.sh python [EXTRA] | operator CONFIG [bake] | demo | tests | clean"
+        exit 2
+        ;;
+esac

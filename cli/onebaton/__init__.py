@@ -1,3 +1,3 @@
-"""onebaton: replace an OpenNebula control plane, never upgrade it in place."""
+"""onebaton upgrades high-availability OpenNebula front-ends by replacing them."""
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
