@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# Calls GitHub's API: api METHOD PATH [curl's arguments…]. To be sourced.
+# Calls GitHub's API: api METHOD PATH [CURL_ARGUMENT…]. Source this file.
 #
 # GITHUB_TOKEN is never in an argument, where every process of the machine could read it.
 api() {
   local method=$1 path=$2 retry=(--retry 3)
   shift 2
-  # A comment that was posted twice is worse than none.
+  # A retry could post a comment twice.
   if [ "$method" = POST ]; then
     retry=()
   fi

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Comments on a pull request, or updates the comment of before: comment.sh NUMBER MARKER FILE
+# Comments on a pull request, or updates the earlier comment: comment.sh NUMBER MARKER FILE
 #
 # The comment is found by its marker, among those that the workflows' own token wrote. A marker
-# in anybody else's comment is ignored.
+# in another user's comment is ignored.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=api.sh
 . "$(dirname "$0")/api.sh"

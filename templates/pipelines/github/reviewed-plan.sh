@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Fetches the plan that was reviewed: reviewed-plan.sh WORKFLOW ARTEFACT
+# Fetches the reviewed plan: reviewed-plan.sh WORKFLOW ARTIFACT
 #
-# That is the artefact of the head of the pull request that was merged as GITHUB_SHA. Prints
-# pull=NUMBER and leaves plan.json; refuses (status 4) where nobody reviewed a plan.
+# That is the artifact of the head of the pull request that was merged as GITHUB_SHA. Prints
+# pull=NUMBER and writes plan.json. Exits with 4 if there is no reviewed plan.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=api.sh
 . "$(dirname "$0")/api.sh"
 
-workflow=$1 artefact=$2
+workflow=$1 artifact=$2
 refuse() {
   printf 'refused: %s\n' "$1" >&2
-  printf 'Open a pull request: its plan, once it is merged, is what runs.\n' >&2
+  printf 'Open a pull request. Merging it applies its plan.\n' >&2
   exit 4
 }
 
@@ -32,7 +32,7 @@ if [ -z "$merged" ]; then
 fi
 pull=${merged% *} head=${merged#* }
 
-# The newest run counts: a plan that was made anew replaces those before it.
+# The newest run counts: its plan replaces earlier ones.
 run=$(api GET "actions/workflows/$workflow/runs?event=pull_request&head_sha=$head&per_page=100" |
   jq --raw-output --arg repository "$GITHUB_REPOSITORY" --arg head "$head" \
     '[.workflow_runs[] | select(.head_sha == $head and .event == "pull_request"
@@ -45,20 +45,20 @@ if [ "${run#* }" != success ]; then
   refuse "the newest run of $workflow for the head $head of pull request $pull: ${run#* }"
 fi
 run=${run% *}
-id=$(api GET "actions/runs/$run/artifacts?name=$artefact&per_page=100" |
-  jq --raw-output --arg name "$artefact" \
+id=$(api GET "actions/runs/$run/artifacts?name=$artifact&per_page=100" |
+  jq --raw-output --arg name "$artifact" \
     '[.artifacts[] | select(.name == $name and (.expired | not))] | sort_by(.created_at)
      | last | select(. != null) | .id')
 if [ -z "$id" ]; then
-  refuse "run $run of pull request $pull has no artefact $artefact, or it has expired"
+  refuse "run $run of pull request $pull has no artifact $artifact, or it has expired"
 fi
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-api GET "actions/artifacts/$id/zip" --output "$folder/artefact.zip"
-python3 -m zipfile --extract "$folder/artefact.zip" "$folder"
-if [ ! -f "$folder/plan.json" ]; then
-  refuse "the artefact $artefact of run $run holds no plan.json"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+api GET "actions/artifacts/$id/zip" --output "$directory/artifact.zip"
+python3 -m zipfile --extract "$directory/artifact.zip" "$directory"
+if [ ! -f "$directory/plan.json" ]; then
+  refuse "the artifact $artifact of run $run contains no plan.json"
 fi
-mv "$folder/plan.json" plan.json
+mv "$directory/plan.json" plan.json
 printf 'the plan of pull request %s, head %s, run %s\n' "$pull" "$head" "$run" >&2
 printf 'pull=%s\n' "$pull"

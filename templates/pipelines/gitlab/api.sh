@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Calls GitLab's API: api METHOD PATH [curl's arguments…]. To be sourced.
+# Calls GitLab's API: api METHOD PATH [CURL_ARGUMENT…]. Source this file.
 #
-# With ONEBATON_GITLAB_TOKEN if there is one, else with the job's own token, which may do less.
+# Uses ONEBATON_GITLAB_TOKEN if it is set, else the job's token, which has fewer permissions.
 # Neither is in an argument, where every process of the machine could read it.
 api() {
   local method=$1 path=$2 header retry=(--retry 3)
@@ -11,7 +11,7 @@ api() {
   else
     header="JOB-TOKEN: $CI_JOB_TOKEN"
   fi
-  # A comment that was posted twice is worse than none.
+  # A retry could post a comment twice.
   if [ "$method" = POST ]; then
     retry=()
   fi

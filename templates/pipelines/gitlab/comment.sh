@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Comments on a merge request, or updates the comment of before: comment.sh NUMBER MARKER FILE
+# Comments on a merge request, or updates the earlier comment: comment.sh NUMBER MARKER FILE
 #
 # The comment is found by its marker, among those of the token's own user. The job's token may
 # not comment: without ONEBATON_GITLAB_TOKEN there is none, and the plan is a link in the merge

@@ -1,36 +1,36 @@
 #!/usr/bin/env bash
-# Opens a merge request that changes one file, or renews the one of before:
+# Opens a merge request that changes one file, or updates the existing one:
 # propose.sh BRANCH TITLE TEXT FILE
 #
-# TEXT is a file with the description, FILE the changed one.
+# TEXT is a file with the description, FILE is the changed file.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=api.sh
 . "$(dirname "$0")/api.sh"
 
 branch=$1 title=$2 text=$3 file=$4
 if [ -z "${ONEBATON_GITLAB_TOKEN:-}" ]; then
-  echo "there can be no merge request: ONEBATON_GITLAB_TOKEN is not set" >&2
+  echo "cannot open a merge request: ONEBATON_GITLAB_TOKEN is not set" >&2
   exit 69
 fi
 project=projects/$CI_PROJECT_ID
-# Prints one field of the answer to a request with this body.
-ask() {
-  local answer
-  answer=$(api "$2" "$project/$3" --header 'Content-Type: application/json' --data-binary @-) ||
-    { printf '%s\n' "$answer" >&2; return 1; }
-  jq --raw-output "$1" <<< "$answer"
+# request FILTER METHOD PATH: sends standard input, and prints one field of the response.
+request() {
+  local response
+  response=$(api "$2" "$project/$3" --header 'Content-Type: application/json' --data-binary @-) ||
+    { printf '%s\n' "$response" >&2; return 1; }
+  jq --raw-output "$1" <<< "$response"
 }
 
 # A fork may have a branch of this name, too.
 number=$(api GET "$project/merge_requests?state=opened&source_branch=$branch" |
   jq --raw-output --arg own "$CI_PROJECT_ID" \
     '[.[] | select((.source_project_id | tostring) == $own)][0].iid // empty')
-held=''
+proposed_blob=''
 if [ -n "$number" ]; then
-  held=$(api GET "$project/repository/files/${file//\//%2F}?ref=$branch" | jq --raw-output .blob_id)
+  proposed_blob=$(api GET "$project/repository/files/${file//\//%2F}?ref=$branch" | jq --raw-output .blob_id)
 fi
 # A new commit would need another plan and another approval.
-if [ "$held" != "$(git hash-object -- "$file")" ]; then
+if [ "$proposed_blob" != "$(git hash-object -- "$file")" ]; then
   action=create
   if git cat-file -e "$CI_COMMIT_SHA:$file" 2> /dev/null; then
     action=update
@@ -39,7 +39,7 @@ if [ "$held" != "$(git hash-object -- "$file")" ]; then
     --arg action "$action" --arg path "$file" --rawfile content "$file" \
     '{branch: $branch, start_sha: $start, force: true, commit_message: $message,
       actions: [{action: $action, file_path: $path, content: $content}]}' |
-    ask '"committed \(.id)"' POST repository/commits
+    request '"committed \(.id)"' POST repository/commits
 fi
 
 body=$(jq --null-input --arg title "$title" --rawfile text "$text" --arg branch "$branch" \
@@ -47,7 +47,7 @@ body=$(jq --null-input --arg title "$title" --rawfile text "$text" --arg branch 
     target_branch: $target, remove_source_branch: true}')
 if [ -n "$number" ]; then
   jq '{title, description}' <<< "$body" |
-    ask '"renewed \(.web_url)"' PUT "merge_requests/$number"
+    request '"updated \(.web_url)"' PUT "merge_requests/$number"
 else
-  ask '"opened \(.web_url)"' POST merge_requests <<< "$body"
+  request '"opened \(.web_url)"' POST merge_requests <<< "$body"
 fi

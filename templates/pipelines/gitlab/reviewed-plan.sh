@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Fetches the plan that was reviewed: reviewed-plan.sh JOB
+# Fetches the reviewed plan: reviewed-plan.sh JOB
 #
-# That is the artefact of JOB for the head of the merge request that was merged as
-# CI_COMMIT_SHA. Prints the merge request's number and leaves plan.json; refuses (status 4) where
-# nobody reviewed a plan.
+# That is the artifact of JOB for the head of the merge request that was merged as
+# CI_COMMIT_SHA. Prints the merge request's number and writes plan.json. Exits with 4 if there is
+# no reviewed plan.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=api.sh
 . "$(dirname "$0")/api.sh"
@@ -11,7 +11,7 @@ set -euo pipefail
 job=$1
 refuse() {
   printf 'refused: %s\n' "$1" >&2
-  printf 'Open a merge request: its plan, once it is merged, is what runs.\n' >&2
+  printf 'Open a merge request. Merging it applies its plan.\n' >&2
   exit 4
 }
 
@@ -19,7 +19,7 @@ rm -f plan.json plan.commit
 merged=''
 for attempt in 1 2 3 4 5 6; do
   found=$(api GET "projects/$CI_PROJECT_ID/repository/commits/$CI_COMMIT_SHA/merge_requests") || {
-    printf 'GitLab does not tell merge requests to this token: set ONEBATON_GITLAB_TOKEN\n' >&2
+    printf 'this token may not list merge requests: set ONEBATON_GITLAB_TOKEN\n' >&2
     exit 69
   }
   merged=$(jq --raw-output --arg sha "$CI_COMMIT_SHA" --arg branch "$CI_COMMIT_BRANCH" \

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs onebaton into a folder of its own: install.sh FOLDER
+# Installs onebaton into a virtual environment: install.sh DIRECTORY
 #
-# requirements.txt beside this script says where each package comes from, and its hash. Nothing else
+# requirements.txt beside this script lists the source and the hash of each package. Nothing else
 # is installed, and nothing is built, as that would fetch more. Without the file the machine's own
-# onebaton is taken.
+# onebaton is used.
 set -euo pipefail
 
 requirements=$(dirname "$0")/requirements.txt
@@ -15,7 +15,7 @@ if [ -e "$requirements" ]; then
 elif ! command -v onebaton > /dev/null; then
   printf 'onebaton is not on this machine, and there is no %s to install it from\n' \
     "$requirements" >&2
-  printf 'docs/pipelines.md of onebaton shows how that file is made.\n' >&2
+  printf 'docs/pipelines.md of onebaton shows how to generate that file.\n' >&2
   exit 69
 fi
 onebaton version

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Examines the zone, looks for drift, and restores the newest backup into a clone if backups and clones
-# are configured; night.md tells all. Changes nothing in the zone.
+# Checks the zone's health and drift, and restores the newest backup into a clone if backups and
+# clones are configured. Writes the results to night.md. Changes nothing in the zone.
 #
-# Ends with the status of the first that found something.
+# Exits with the first non-zero status of these commands.
 #
 # ONEBATON_CONFIG  the cluster's configuration
 # ONEBATON_DRILL   false: restore no backup
@@ -14,7 +14,7 @@ if [ "${ONEBATON_DRILL:-true}" != false ] &&
 then
   commands+=(drill)
 fi
-worst=0
+first_failure=0
 : > night.md
 for command in "${commands[@]}"; do
   status=0
@@ -24,9 +24,9 @@ for command in "${commands[@]}"; do
     printf '### onebaton %s (status %d)\n\n' "$command" "$status"
     printf '~~~~text\n%s\n~~~~\n\n' "$(tail -c 100000 night.log)"
   } >> night.md
-  if [ "$worst" -eq 0 ]; then
-    worst=$status
+  if [ "$first_failure" -eq 0 ]; then
+    first_failure=$status
   fi
 done
 rm -f night.log
-exit "$worst"
+exit "$first_failure"

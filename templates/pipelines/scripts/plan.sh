@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Plans the rollout: plan.json is what may run, plan.md the comment on it.
+# Plans the rollout: writes the plan to plan.json and its comment to plan.md.
 #
-# ONEBATON_ZONE    name of the zone; the comment is found again by it
+# ONEBATON_ZONE    name of the zone; identifies the comment
 set -euo pipefail
 
 rm -f plan.json plan.md plan.log
@@ -9,7 +9,7 @@ status=0
 onebaton plan --plain --out plan.json --markdown plan.md > plan.log 2>&1 || status=$?
 cat plan.log
 case $status in
-  # 3: there is something to do.
+  # 3: changes are pending.
   0 | 3) exit 0 ;;
 esac
 rm -f plan.json

@@ -2,7 +2,7 @@
 # Bakes an image. If a package in it is newer than on the nodes, a pull request proposes the rollout:
 # it lists these packages, and shows the plan.
 #
-# All packages are listed in a file beside the configuration. That is what the pull request changes.
+# All packages are listed in a file beside the configuration. The pull request changes that file.
 #
 # ONEBATON_CONFIG  the cluster's configuration
 # ONEBATON_ZONE    name of the zone
@@ -14,16 +14,16 @@ onebaton rebake --plain --packages "$packages" > newer.txt || status=$?
 cat newer.txt
 case $status in
   0) exit 0 ;;
-  3) ;; # There are newer ones.
+  3) ;; # Newer packages exist.
   *) exit "$status" ;;
 esac
 changed=$(git status --porcelain -- "$packages")
 if [ -z "$changed" ]; then
-  echo "a pull request with them was merged, but the nodes do not run them: continue its rollout, or"
+  echo "these packages were merged, but the nodes do not run them: resume that rollout, or"
   echo "open another pull request for this cluster"
   exit 3
 fi
-# If there can be no plan now, plan.md says why.
+# If planning fails, plan.md contains the reason.
 bash "$here/plan.sh" || true
 {
   printf '~~~~text\n%s\n~~~~\n\n' "$(head -c 10000 newer.txt)"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs a command that changes the zone, and tells how it went: rollout.sh COMMAND [ARGUMENT…]
+# Runs a command that changes the zone, and reports the result: rollout.sh COMMAND [ARGUMENT…]
 #
-# report.md is the comment, report.html the whole report if the run came so far as to have one.
+# report.md is the comment, and report.html is the full report if the run saved one.
 # A rollout that waits for an approval (status 3) has not failed.
 #
-# ONEBATON_ZONE  name of the zone; the comment is found again by it
-# RUN_URL        where this run of the pipeline is looked at
+# ONEBATON_ZONE  name of the zone; identifies the comment
+# RUN_URL        link to this pipeline run
 set -euo pipefail
 
 rm -f report.md report.html report.json before.json rollout.log
@@ -19,18 +19,18 @@ set -e
 newest report.json
 
 case $status in
-  0) outcome="came to its end" ;;
-  3) outcome="waits for an approval: \`onebaton continue\`" ;;
+  0) outcome="finished" ;;
+  3) outcome="is waiting for approval: \`onebaton continue\`" ;;
   4) outcome="was refused; nothing more was changed" ;;
   *) outcome="failed (status $status)" ;;
 esac
 {
   printf '<!-- onebaton-report zone=%s -->\n' "$ONEBATON_ZONE"
-  # shellcheck disable=SC2016 # those are Markdown's
+  # shellcheck disable=SC2016 # the backticks are Markdown
   printf '### `onebaton %s` on zone %s %s\n\n' "$1" "$ONEBATON_ZONE" "$outcome"
-  printf '[The whole run, with its report](%s)\n\n' "$RUN_URL"
+  printf '[Full log and report](%s)\n\n' "$RUN_URL"
 } > report.md
-# What refused before its first step has no report: the newest one is of another run.
+# A run that was refused before its first step has no report: the newest one is another run's.
 if [ -e report.json ] && ! cmp -s before.json report.json; then
   onebaton report last --format html --out report.html > /dev/null
   onebaton report last --format md --out report.body.md > /dev/null

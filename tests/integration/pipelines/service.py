@@ -1,4 +1,4 @@
-"""The part of a code host's API that the workflows call, on loopback: GitHub's and GitLab's."""
+"""A fake of the GitHub and GitLab API endpoints that the pipeline scripts call, on loopback."""
 
 import json
 import re
@@ -10,23 +10,23 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
-from tests.integration.pipelines.machine import git
+from tests.integration.pipelines.runner import git
 
 REPOSITORY = "cloud/zones"
-#: How many a page holds, whatever is asked for: pages have to be turned.
+#: Items per page, regardless of the request.
 PAGE = 100
 
 
 @dataclass
 class Service:
-    """What the host holds.
+    """The state of the code host.
 
     :ivar origin: the repository.
-    :ivar tokens: header and value that let in, and the name of the user they stand for.
+    :ivar tokens: user names by the header and value that authenticate them.
     :ivar comments: of one pull request, each with ``id``, ``author`` and ``body``.
-    :ivar files: artefacts: by id of GitHub, by ref, job and path of GitLab.
+    :ivar files: artifacts, by id (GitHub) or by ref, job and path (GitLab).
     :ivar proposed: pull requests that were opened through the API.
-    :ivar leaked: what was let through to the store of artefacts, which must get no token.
+    :ivar leaked: token headers that reached the artifact store, which must get none.
     """
 
     origin: Path
@@ -34,7 +34,7 @@ class Service:
     comments: list[dict] = field(default_factory=list)
     pulls: list[dict] = field(default_factory=list)
     runs: list[dict] = field(default_factory=list)
-    artefacts: list[dict] = field(default_factory=list)
+    artifacts: list[dict] = field(default_factory=list)
     files: dict[object, bytes] = field(default_factory=dict)
     requests: list[tuple[str, str]] = field(default_factory=list)
     proposed: list[dict] = field(default_factory=list)
@@ -46,19 +46,19 @@ class Service:
         return f"http://127.0.0.1:{self.port}"
 
     def user(self, headers) -> str | None:
-        """Whose request it is."""
+        """The authenticated user, if any."""
         known = ((headers.get(name), user) for (name, _), user in self.tokens.items())
         values = {value: user for (_, value), user in self.tokens.items()}
         return next((user for value, user in known if values.get(value) == user), None)
 
     def write(self, author: str, body: str) -> dict:
-        """A comment of somebody."""
+        """Add a comment."""
         comment = {"id": 1000 + len(self.comments), "author": author, "body": body}
         self.comments.append(comment)
         return comment
 
     def by(self, author: str) -> list[str]:
-        """Bodies of somebody's comments."""
+        """The bodies of an author's comments."""
         return [c["body"] for c in self.comments if c["author"] == author]
 
     def commit_file(self, parent: str, path: str, content: str, message: str) -> str:
@@ -134,7 +134,7 @@ def route(
         match = re.fullmatch(pattern, request)
         if match:
             return answer(service, user, match, query, json.loads(body) if body else {})
-    return 404, {"message": f"no such thing: {request}"}
+    return 404, {"message": f"not found: {request}"}
 
 
 def _page(items: list, query: dict[str, str]) -> list:
@@ -181,15 +181,15 @@ def _runs(service, _user, match, query, _body):
     return 200, {"workflow_runs": found}
 
 
-def _artefacts(service, _user, match, query, _body):
+def _artifacts(service, _user, match, query, _body):
     found = [
-        a for a in service.artefacts if a["run"] == int(match["run"]) and a["name"] == query["name"]
+        a for a in service.artifacts if a["run"] == int(match["run"]) and a["name"] == query["name"]
     ]
     return 200, {"artifacts": found}
 
 
 def _zip(service, _user, match, _query, _body):
-    # Another host, as the real one has it.
+    # GitHub redirects to another host too.
     return 302, f"http://localhost:{service.port}/blob/{match['id']}"
 
 
@@ -240,7 +240,7 @@ def _propose(service, _user, _match, _query, body):
     return 201, service.proposed[-1]
 
 
-def _renew(service, _user, _match, _query, body):
+def _update_proposal(service, _user, _match, _query, body):
     service.proposed[-1] |= body
     return 200, service.proposed[-1]
 
@@ -252,7 +252,7 @@ GITHUB = (
     (rf"PATCH {_REPO}/issues/comments/(?P<id>\d+)", _patch),
     (rf"GET {_REPO}/commits/(?P<sha>\w+)/pulls", _pulls),
     (rf"GET {_REPO}/actions/workflows/(?P<workflow>[\w.-]+)/runs", _runs),
-    (rf"GET {_REPO}/actions/runs/(?P<run>\d+)/artifacts", _artefacts),
+    (rf"GET {_REPO}/actions/runs/(?P<run>\d+)/artifacts", _artifacts),
     (rf"GET {_REPO}/actions/artifacts/(?P<id>\d+)/zip", _zip),
     (rf"GET {_REPO}/contents/(?P<path>.+)", _blob),
     (rf"POST {_REPO}/git/trees", _tree),
@@ -262,7 +262,7 @@ GITHUB = (
     (rf"PATCH {_REPO}/git/refs/(?P<ref>.+)", _move_ref),
     (rf"GET {_REPO}/pulls", _proposed),
     (rf"POST {_REPO}/pulls", _propose),
-    (rf"PATCH {_REPO}/pulls/7", _renew),
+    (rf"PATCH {_REPO}/pulls/7", _update_proposal),
 )
 
 # GitLab
@@ -323,18 +323,18 @@ GITLAB = (
     (r"GET /projects/42/repository/files/(?P<path>[^/]+)", _blob),
     (r"GET /projects/42/merge_requests", _opened),
     (r"POST /projects/42/merge_requests", _propose),
-    (r"PUT /projects/42/merge_requests/7", _renew),
+    (r"PUT /projects/42/merge_requests/7", _update_proposal),
     (r"GET /projects/42/jobs/artifacts/(?P<ref>[^/]+)/raw/(?P<path>[\w.]+)", _raw),
 )
 
 
 @contextmanager
 def serving(service: Service) -> Iterator[Service]:
-    """The service on loopback; gone when the block is left."""
+    """Serve on loopback for the duration of the block."""
     handler = type("Bound", (Handler,), {"service": service})
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
     service.port = server.server_address[1]
-    thread = threading.Thread(target=server.serve_forever, daemon=True)
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
     thread.start()
     try:
         yield service
