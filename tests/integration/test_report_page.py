@@ -1,11 +1,11 @@
-"""The report's page in a real browser: no network, dark and light, and by the keyboard alone."""
+"""The HTML report in a browser: no network access, both colour schemes, keyboard navigation."""
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-from tests.integration.chromium import Chromium, chromium
+from playwright.sync_api import Page
+from tests.integration.chromium import Tab, open_in_chromium
 
 from onebaton.report.kept import render
 from onebaton.views import GapRow, ReportView, SampleRow, StageRow, StepRow
@@ -40,26 +40,25 @@ VIEW = ReportView(
 
 
 @pytest.fixture(scope="module")
-def page(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def tab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tab]:
     file = tmp_path_factory.mktemp("report") / "report.html"
     file.write_text(render(VIEW, "html"))
-    return file
+    with open_in_chromium(file) as tab:
+        yield tab
 
 
-@pytest.fixture(scope="module")
-def browser(page: Path) -> Iterator[Chromium]:
-    with chromium(page.parent) as one:
-        one.open(page)
-        yield one
+@pytest.fixture
+def page(tab: Tab) -> Page:
+    return tab.page
 
 
-def colour(browser: Chromium, what: str, of: str) -> tuple[int, ...]:
-    text = browser.run(f"getComputedStyle(document.querySelector({what!r})).{of}")
+def colour(page: Page, what: str, of: str) -> tuple[int, ...]:
+    text = page.evaluate(f"getComputedStyle(document.querySelector({what!r})).{of}")
     return tuple(map(int, re.findall(r"\d+", text)[:3]))
 
 
-def contrast(one: tuple[int, ...], other: tuple[int, ...]) -> float:
-    """Of two colours, as WCAG 2.2 has it."""
+def contrast(first: tuple[int, ...], second: tuple[int, ...]) -> float:
+    """The contrast ratio of WCAG 2.2."""
 
     def luminance(rgb: tuple[int, ...]) -> float:
         parts = [c / 255 for c in rgb]
@@ -68,24 +67,23 @@ def contrast(one: tuple[int, ...], other: tuple[int, ...]) -> float:
         )
         return 0.2126 * red + 0.7152 * green + 0.0722 * blue
 
-    light, dark = sorted((luminance(one), luminance(other)), reverse=True)
+    light, dark = sorted((luminance(first), luminance(second)), reverse=True)
     return (light + 0.05) / (dark + 0.05)
 
 
-def test_it_asks_for_nothing_but_itself(browser, page):
-    assert browser.requests() == [page.as_uri()]
-    problems = [e for e in browser.events if e.get("method") == "Log.entryAdded"]
-    assert problems == []
-    assert browser.run("document.images.length + document.scripts.length") == 0
-    heading = browser.run("document.querySelector('h1').textContent")
+def test_the_page_loads_nothing_else(tab, page):
+    assert tab.requests == [page.url]
+    assert tab.console == []
+    assert page.evaluate("document.images.length + document.scripts.length") == 0
+    heading = page.evaluate("document.querySelector('h1').textContent")
     assert heading == f"{VIEW.title}, one election, writes out for 1.3 s"
 
 
-def test_it_is_read_in_the_light_and_in_the_dark(browser):
-    pages = {}
+def test_contrast_is_sufficient_in_both_colour_schemes(page):
+    backgrounds = {}
     for scheme in ("light", "dark"):
-        browser.prefer(scheme)
-        pages[scheme] = colour(browser, "body", "backgroundColor")
+        page.emulate_media(color_scheme=scheme)
+        backgrounds[scheme] = colour(page, "body", "backgroundColor")
         for what, of, behind, least in (
             ("body", "color", "body", 7.0),
             (".dim", "color", "body", 4.5),
@@ -100,17 +98,17 @@ def test_it_is_read_in_the_light_and_in_the_dark(browser):
             (".healthy", "stroke", "svg", 3.0),
             (".needed", "stroke", "svg", 3.0),
         ):
-            ratio = contrast(colour(browser, what, of), colour(browser, behind, "backgroundColor"))
+            ratio = contrast(colour(page, what, of), colour(page, behind, "backgroundColor"))
             assert ratio >= least, (scheme, what, ratio)
-    assert sum(pages["light"]) > 3 * 200
-    assert sum(pages["dark"]) < 3 * 60
+    assert sum(backgrounds["light"]) > 3 * 200
+    assert sum(backgrounds["dark"]) < 3 * 60
 
 
-def test_nothing_is_red_where_nothing_failed(browser):
+def test_nothing_is_red_where_nothing_failed(page):
     for scheme in ("light", "dark"):
-        browser.prefer(scheme)
-        red = browser.run("getComputedStyle(document.body).getPropertyValue('--failed')")
-        shown = browser.run(
+        page.emulate_media(color_scheme=scheme)
+        red = page.evaluate("getComputedStyle(document.body).getPropertyValue('--failed')")
+        shown = page.evaluate(
             "[...document.querySelectorAll('main *:not(.key i)')].flatMap((e) => "
             "((s) => [s.color, s.fill, s.stroke, s.backgroundColor])(getComputedStyle(e)))"
         )
@@ -118,19 +116,19 @@ def test_nothing_is_red_where_nothing_failed(browser):
         assert "rgb({}, {}, {})".format(*values) not in shown, scheme
 
 
-def test_the_keyboard_reaches_everything_in_its_order(browser):
-    browser.run("document.activeElement.blur()")
+def test_the_keyboard_reaches_everything_in_order(page):
+    page.evaluate("document.activeElement.blur()")
     reached = []
     for _ in range(40):
-        browser.press("Tab", 9)
-        name = browser.run(
+        page.keyboard.press("Tab")
+        name = page.evaluate(
             "((e) => e === document.body ? '' : e.getAttribute('aria-label') || "
             "e.textContent.trim() || e.tagName)(document.activeElement)"
         )
         if not name or (reached and name == reached[0]):
             break
         if name.startswith(("Steps", "Longest", "Leader and", "Stages")):
-            outline = browser.run("getComputedStyle(document.activeElement).outlineStyle")
+            outline = page.evaluate("getComputedStyle(document.activeElement).outlineStyle")
             assert outline == "solid"
         reached.append(name)
     pictures = [name for name in reached if "summary" not in name]
@@ -144,16 +142,14 @@ def test_the_keyboard_reaches_everything_in_its_order(browser):
     assert positions == sorted(positions)
     summaries = ["Steps (5)", "Longest times without an answer", "Leader and quorum", "Stages"]
     assert [name for name in reached if name in summaries] == summaries
-    # The last one is shut; it opens by a key.
-    assert not browser.run("document.activeElement.parentElement.open") or reached[-1] != "Stages"
-    browser.run("[...document.querySelectorAll('summary')].at(-1).focus()")
-    before = browser.run("document.activeElement.parentElement.open")
-    browser.press(" ", 32)
-    assert browser.run("document.activeElement.parentElement.open") != before
+    # The last section is collapsed, and a key expands it.
+    assert not page.evaluate("document.activeElement.parentElement.open") or reached[-1] != "Stages"
+    page.evaluate("[...document.querySelectorAll('summary')].at(-1).focus()")
+    before = page.evaluate("document.activeElement.parentElement.open")
+    page.keyboard.press("Space")
+    assert page.evaluate("document.activeElement.parentElement.open") != before
 
 
-def test_it_fits_a_narrow_screen_without_scrolling_the_page(browser):
-    narrow = {"width": 420, "height": 800, "deviceScaleFactor": 1, "mobile": False}
-    browser.ask("Emulation.setDeviceMetricsOverride", **narrow)
-    assert browser.run("document.documentElement.scrollWidth") <= 420
-    browser.ask("Emulation.clearDeviceMetricsOverride")
+def test_the_page_fits_a_narrow_screen(page):
+    page.set_viewport_size({"width": 420, "height": 800})
+    assert page.evaluate("document.documentElement.scrollWidth") <= 420
