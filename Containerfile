@@ -1,4 +1,4 @@
-# onebaton with all programs that it needs (docs/install.md): podman build --tag onebaton .
+# onebaton with all the tools that it needs (docs/install.md): podman build --tag onebaton .
 ARG DEBIAN=docker.io/library/debian:12-slim
 # Debian does not have Terraform.
 ARG TERRAFORM=docker.io/hashicorp/terraform:1.11
@@ -13,7 +13,7 @@ RUN apt-get update \
         dosfstools e2fsprogs fdisk libvirt-clients mtools qemu-utils syslinux syslinux-common \
         systemd-boot-efi \
     && rm -rf /var/lib/apt/lists/*
-# Containers in this one must not have addresses of the network that it is in itself.
+# Nested containers need a subnet that differs from this container's.
 RUN sed -i 's/"10\.88\./"10.98./' /etc/cni/net.d/87-podman-bridge.conflist
 COPY --from=terraform /bin/terraform /usr/local/bin/
 RUN --mount=type=bind,target=/src \

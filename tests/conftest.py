@@ -1,4 +1,4 @@
-"""What all tests share: several processes run them, and tests of one zone stay in one process."""
+"""Shared test setup. Tests run in several processes; the tests of one zone stay in one."""
 
 import os
 import shutil
@@ -12,16 +12,16 @@ from xdist.scheduler import LoadScopeScheduling
 
 from onebaton.errors import OnebatonError
 
-# xdist gives its processes a screen's width; commands are to write logs, as in a pipeline.
+# xdist sets a terminal width, but commands must write plain logs, as in a pipeline.
 os.environ.pop("COLUMNS", None)
-# Collecting garbage is a third of what Terraform and its providers do.
+# Garbage collection takes a third of the time of Terraform and its providers.
 os.environ.setdefault("GOGC", "400")
 
 #: Needs real OpenNebula packages, and is collected only when it is named: ``make test-real``.
 collect_ignore = ["real"]
 
-#: How much of each line of an error a failed test shows, in characters: a command may be a script.
-SHOWN = 300
+#: Limit for each line of an error in a test report: a command may be a whole script.
+MAX_LINE_LENGTH = 300
 
 #: Files of ``tests/e2e`` with zones of their own: the longest ones, never both at the same time.
 ZONES_OF_THEIR_OWN = ("test_clone", "test_cutover")
@@ -29,10 +29,10 @@ ZONES_OF_THEIR_OWN = ("test_clone", "test_cutover")
 FAULTS_WITH_OWN_ZONE = ("test_cut", "test_kept_generation", "test_slow_start")
 
 
-class ByPlace(LoadScopeScheduling):
-    """One file, one process; one zone of several files, one process as well.
+class ZoneScheduling(LoadScopeScheduling):
+    """Keeps a file, or the files that share a zone, in one process.
 
-    Each process has a zone for faults, and every test of them finds it healthy.
+    Each process has its own zone for fault tests, which is healthy when a test starts.
     """
 
     def _split_scope(self, nodeid: str) -> str:
@@ -45,29 +45,29 @@ class ByPlace(LoadScopeScheduling):
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ByPlace:
-    """How tests are dealt out where several processes run them."""
-    return ByPlace(config, log)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ZoneScheduling:
+    """Distribute the tests over the processes."""
+    return ZoneScheduling(config, log)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(
     call: pytest.CallInfo[None],
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """An error of ours is more than its message; what a program said comes before its script."""
+    """Add the details and the resolution of an ``OnebatonError`` to the report."""
     report = yield
     error = call.excinfo.value if call.excinfo is not None else None
     if isinstance(error, OnebatonError):
-        told = [error.message, *error.details, error.resolution or ""]
-        short = [part if len(part) <= SHOWN else f"{part[:SHOWN]} […]" for part in told]
-        report.sections.append(("What the error tells", "\n".join(short)))
+        lines = [error.message, *error.details, error.resolution or ""]
+        short = [s if len(s) <= MAX_LINE_LENGTH else f"{s[:MAX_LINE_LENGTH]} […]" for s in lines]
+        report.sections.append(("Error details", "\n".join(short)))
     return report
 
 
 @pytest.fixture(scope="session")
 def aws_calls() -> Path:
-    """Folder in which each part of this process's tests notes what was asked of AWS."""
-    folder = RECORDED / os.environ.get("PYTEST_XDIST_WORKER", "one")
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
-    return folder
+    """The directory in which this process's tests record their AWS calls."""
+    directory = RECORDED / os.environ.get("PYTEST_XDIST_WORKER", "one")
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True)
+    return directory
