@@ -112,7 +112,7 @@ lint: needs-lint ## Run ruff, mypy --strict, import-linter and shellcheck
 	    -exec $(BIN)/shellcheck --severity=warning --external-sources --source-path=SCRIPTDIR {} +
 
 unit: needs-unit ## Run the unit tests (Python only, no root)
-	@$(BIN)/pytest tests/unit -q
+	@$(BIN)/pytest tests/unit -q -n 2 --no-loadscope-reorder
 
 SEEDS ?= 0:20000
 test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS=first:last)
