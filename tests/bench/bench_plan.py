@@ -85,7 +85,7 @@ def calls_of(size: int) -> int:
 
 def seconds_of(config: Path, rounds: int) -> list[tuple[float, float]]:
     """Seconds of each plan, and those of Terraform in it."""
-    program = shutil.which("terraform")
+    program = shutil.which("terraform") or shutil.which("tofu")
     assert program
     found = []
     with tempfile.TemporaryDirectory() as folder:

@@ -1,5 +1,6 @@
 """Where Terraform gets its AWS provider on this machine: a mirror, or the registry."""
 
+import contextlib
 import functools
 import os
 import shutil
@@ -7,6 +8,8 @@ import subprocess
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
+
+from onebaton.platform.terraform import find_executable
 
 ROOT = Path(__file__).parents[2]
 #: What Terraform itself looks into on Linux (its documentation, Implied Local Mirror Directories).
@@ -56,6 +59,20 @@ def mirrors() -> list[Path]:
     return [folder for folder in found if (folder / PROVIDER).is_dir()]
 
 
+def link_for_opentofu(mirror: Path) -> Path:
+    """Return a mirror that has the provider under the name of either tool's registry."""
+    linked = CACHE / "mirror"
+    for package in (mirror / PROVIDER).glob("*"):
+        # A mirror holds archives or VERSION/PLATFORM directories. Only these may be links.
+        for target in package.iterdir() if package.is_dir() else [package]:
+            for registry in ("registry.terraform.io", "registry.opentofu.org"):
+                link = linked / registry / target.relative_to(mirror / PROVIDER.parts[0])
+                link.parent.mkdir(parents=True, exist_ok=True)
+                with contextlib.suppress(FileExistsError):
+                    link.symlink_to(target)
+    return linked
+
+
 @functools.cache
 def aws_provider() -> Provider:
     """Where the provider comes from: the settings of this machine, a mirror, or the registry."""
@@ -69,8 +86,8 @@ def aws_provider() -> Provider:
         new = settings.with_suffix(f".{os.getpid()}")
         new.write_text(
             "provider_installation {\n"
-            f'  filesystem_mirror {{\n    path    = "{mirror}"\n'
-            '    include = ["registry.terraform.io/*/*"]\n  }\n}\n'
+            f'  filesystem_mirror {{\n    path    = "{link_for_opentofu(mirror)}"\n'
+            "  }\n}\n"
         )
         new.replace(settings)
         versions = sorted(entry.name for entry in (mirror / PROVIDER).iterdir())
@@ -88,7 +105,7 @@ def problem() -> str | None:
 
     What a mirror of this machine lacks is no reason to skip a test: it fails, and says so.
     """
-    if shutil.which("terraform") is None:
+    if shutil.which(find_executable()) is None:
         return "terraform is not on PATH"
     if own_settings() is None and mirrors():
         return None
@@ -96,7 +113,7 @@ def problem() -> str | None:
         for path in (ROOT / "terraform" / "aws").glob("*.tf"):
             shutil.copy(path, folder)
         done = subprocess.run(
-            ["terraform", "init", "-input=false", "-no-color"],
+            [find_executable(), "init", "-input=false", "-no-color"],
             check=False,
             cwd=folder,
             env={**os.environ, **aws_provider().env},

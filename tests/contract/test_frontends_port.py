@@ -316,7 +316,7 @@ def test_a_server_that_does_not_wait_is_not_admitted(port, two):
 def test_a_waiting_server_that_ends_is_masked(lab, port, two):
     with lab.broken_oned(two):
         start_outside(lab)
-        with pytest.raises(StepFailedError, match="ended instead of starting"):
+        with pytest.raises(StepFailedError, match="exited during startup"):
             port.wait_admissible(two, timeout_s=TIMEOUT_S)
     assert lab.read_unit(two) == {"masked"}
     assert port.facts(two).waiting is None
@@ -470,7 +470,7 @@ def test_shipping_replaces_the_server_list_unless_it_is_kept(lab, port, one, two
 
 
 def test_a_start_that_fails_or_takes_too_long_is_an_error(lab, port, two):
-    with lab.broken_oned(two), pytest.raises(StepFailedError, match="ended instead of starting"):
+    with lab.broken_oned(two), pytest.raises(StepFailedError, match="exited during startup"):
         port.start(two, timeout_s=TIMEOUT_S)
     lab.wait_for(lambda: lab.read_unit(two) == {"enabled"}, "the end of the failed start")
     with lab.slow_oned(two):

@@ -95,7 +95,7 @@ def test_a_store_that_removes_nothing_is_told(objects):
         return app(environ, start)
 
     objects.faults = for_ever(keeps)
-    with pytest.raises(UnavailableError, match="does not go away") as raised:
+    with pytest.raises(UnavailableError, match="cannot be deleted") as raised:
         there.clear()
     assert "zones/lab/seeds/r/000001" in raised.value.details[0]
 

@@ -242,7 +242,7 @@ def test_a_failed_migration_is_not_continued(lab, port, old, new):
     seed(lab)
     with lab.broken_migrator(new), pytest.raises(StepFailedError):
         port.upgrade(new, timeout_s=TIMEOUT_S)
-    with pytest.raises(RefusedError, match="did not end well"):
+    with pytest.raises(RefusedError, match="did not complete"):
         port.upgrade(new, timeout_s=TIMEOUT_S)
 
 
@@ -273,7 +273,7 @@ def test_a_server_is_not_started_after_the_cut_over_was_aborted(lab, port, new):
     for _ in TWICE:
         port.give_up(new)
         assert port.is_given_up(new)
-    with pytest.raises(RefusedError, match="was given up"):
+    with pytest.raises(RefusedError, match="was aborted"):
         port.start(new)
     assert lab.read_unit(new) == set()
     assert port.open_decision(new) == port.open_decision(new) != ""
@@ -404,13 +404,13 @@ def test_a_differing_row_is_still_found_after_an_empty_batch(lab, port, old, new
 
 
 def test_a_server_is_not_held_with_another_configuration(lab, new):
-    with pytest.raises(StepFailedError, match="not the one to be held"):
+    with pytest.raises(StepFailedError, match="the stand-by's settings"):
         hold(lab, election_ms=ELECTION_MS + 1)
     assert not lab.frontends.facts(new).oned_active
 
 
 def test_a_start_that_fails_or_takes_too_long_leaves_only_the_fence(lab, port, new):
-    with lab.broken_oned(new), pytest.raises(StepFailedError, match="ended instead of starting"):
+    with lab.broken_oned(new), pytest.raises(StepFailedError, match="exited during startup"):
         hold(lab)
     with pytest.raises(RefusedError, match="is held on"):
         port.settle(new)
@@ -418,7 +418,7 @@ def test_a_start_that_fails_or_takes_too_long_leaves_only_the_fence(lab, port, n
         hold(lab, timeout_s=1)
     assert lab.read_unit(new) == set()
     assert read_stage(lab) is PremigrationStage.MIGRATED
-    assert_nothing_is_released(lab, "does not run any more")
+    assert_nothing_is_released(lab, "is not running")
 
 
 def test_a_held_server_answers_only_on_its_node(lab, port, old, new):
@@ -466,7 +466,7 @@ def test_a_held_server_is_restarted_with_a_changed_configuration(lab, new):
 
 def test_a_server_that_an_operator_restarted_is_not_released(lab, new):
     lab.restart_oned(new)
-    assert_nothing_is_released(lab, "started anew")
+    assert_nothing_is_released(lab, "was restarted")
     lab.configure(new, lab.server(new))
     assert hold(lab)
 
@@ -512,7 +512,7 @@ def test_an_old_server_starts_again_unless_that_was_cancelled(lab, port, old, ne
 
 
 def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new):
-    with pytest.raises(RefusedError, match="was given up"):
+    with pytest.raises(RefusedError, match="was aborted"):
         port.release(new, server=lab.server(new))
     facts = lab.frontends.facts(new)
     assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
@@ -543,9 +543,9 @@ def test_a_released_server_is_neither_held_nor_migrated_again(lab, port, new):
         hold(lab)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}
     lab.frontends.stop(new, mask=True, timeout_s=TIMEOUT_S)
-    with pytest.raises(RefusedError, match="may have taken writes"):
+    with pytest.raises(RefusedError, match="may have accepted writes"):
         port.begin(new, timeout_s=TIMEOUT_S)
-    assert_nothing_is_released(lab, "does not run any more")
+    assert_nothing_is_released(lab, "is not running")
     port.start(new)
     lab.wait_leading(new)
 

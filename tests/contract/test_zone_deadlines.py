@@ -86,7 +86,7 @@ def test_every_call_keeps_its_deadline(behaviour):
         messages = list(pool.map(refusal, CALLS))
     for message in messages:
         assert endpoint in message
-        assert "no whole answer within 0.6 s" in message
+        assert "no complete answer within 0.6 s" in message
 
 
 @pytest.mark.parametrize("behaviour", BEHAVIOURS)
@@ -108,7 +108,7 @@ def test_an_answer_to_another_question():
     pool = next(c for c in replayed if c["method"] == "one.hostpool.info")["response"].encode()
     with loopback.misbehaving(loopback.answers(pool)) as endpoint:
         for call in ("version", "raft_status", "zone", "settings", "documents", "create_document"):
-            with pytest.raises(UnavailableError, match="is not what one"):
+            with pytest.raises(UnavailableError, match="unexpected answer to one"):
                 CALLS[call](api(), endpoint)
 
 
@@ -123,10 +123,10 @@ def test_connecting_has_a_deadline_of_its_own():
 def test_refused_and_no_url(caplog):
     for endpoint, text in (
         (loopback.closed(), "the connection was refused"),
-        ("https://127.0.0.1/RPC2", "that is no http URL"),
-        ("ftp://127.0.0.1/", "that is no http URL"),
-        ("n1", "that is no http URL"),
-        ("http://127.0.0.1:port/RPC2", "that is no"),
+        ("https://127.0.0.1/RPC2", "not an http URL"),
+        ("ftp://127.0.0.1/", "not an http URL"),
+        ("n1", "not an http URL"),
+        ("http://127.0.0.1:port/RPC2", " URL"),
     ):
         with pytest.raises(UnavailableError) as caught:
             api().zone(endpoint)

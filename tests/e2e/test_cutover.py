@@ -189,14 +189,14 @@ def test_a_migrator_that_numbers_rows_is_found_out_and_the_plain_way_is_taken(cu
     rehearsal.show("rehearse with a migrator that numbers rows")
     assert rehearsal.status == 0, rehearsal.err
     assert "migrated ahead: not proved: " in unfolded(rehearsal.out)
-    assert "vm_pool: other contents" in unfolded(rehearsal.out)
-    assert "a rollout will take: the plain way" in unfolded(rehearsal.out)
+    assert "vm_pool: contents differ" in unfolded(rehearsal.out)
+    assert "a rollout will take: the offline migration" in unfolded(rehearsal.out)
     plan = run(cut.command("plan", *ACCEPTED))
     plan.show("plan")
     assert plan.status == CHANGES, plan.err
-    assert "the plain way" in unfolded(plan.out)
+    assert "offline migration" in unfolded(plan.out)
     _, notes = cut_over(cut, NEXT)
-    assert any("the cut (plain way)" in note for note in notes)
+    assert any("the cut (offline migration)" in note for note in notes)
 
 
 def test_it_is_taken_back_and_what_is_lost_is_listed(cut: Lab):

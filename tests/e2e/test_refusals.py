@@ -243,5 +243,6 @@ def path_without(folder: Path, *programs: str) -> dict[str, str]:
     ],
 )
 def test_a_missing_program(zone: Lab, tmp_path: Path, program: str, words: list[str]):
-    outcome = refused(zone, zone.command(*words), env=path_without(tmp_path / "bin", program))
+    hidden = (program, "tofu") if program == "terraform" else (program,)
+    outcome = refused(zone, zone.command(*words), env=path_without(tmp_path / "bin", *hidden))
     expect(outcome, UNAVAILABLE, program, "PATH")

@@ -175,7 +175,7 @@ def test_a_roll_that_is_interrupted_and_killed_loses_nothing(zone: Lab):
             stopped.show("rollout, stopped by ^C")
             assert stopped.status == INTERRUPTED
             assert "every step before it is complete" in stopped.err
-            assert f"→ To go on: onebaton rollout --config {zone.folder}/cluster" in stopped.err
+            assert f"→ To resume: onebaton rollout --config {zone.folder}/cluster" in stopped.err
             assert "] join " not in stopped.err
             assert listed(zone) == zone.size
             secrets.learn()

@@ -36,7 +36,7 @@ def heal_diverged(lab: Lab) -> None:
         told = run(lab.command("plan"))
         told.show(f"{name} passed over a record")
         assert told.status == REFUSED, told.err
-        assert f"the data of {name} are not the zone's" in told.err
+        assert f"the data of {name} diverged from the zone's" in told.err
         if f"onebaton park {name}" not in told.err:
             lab.sh(address, "systemctl stop opennebula")
             continue

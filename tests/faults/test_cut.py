@@ -42,7 +42,7 @@ from tests.faults.trial import DEADLINE, FAILED, REFUSED, UNAVAILABLE, Trial, to
 pytestmark = [pytest.mark.faults]
 
 #: What is said, whatever the reason.
-TAKEN_BACK = "the cut-over failed and was taken back; the old generation serves"
+TAKEN_BACK = "the cut-over failed and was rolled back; the old generation serves"
 #: Longer than a cut-over takes here, and shorter than the migrator sleeps.
 MAX_OUTAGE_S, SLEEP_S = 15, 600
 #: What old servers need after that to ask, to start and to elect one of them.
@@ -120,7 +120,7 @@ def test_the_last_batch_leaves_other_rows_than_the_old_leader_has(cut: Trial):
     spoil = "mariadb opennebula_warm -e 'UPDATE document_pool SET uid = 7'"
     with writes(cut.lab) as seen:
         outcome = fails_after(cut, FROZEN, lambda: cut.lab.sh(cut.new(1), spoil))
-        is_taken_back(cut, seen, outcome, "left other rows", "document_pool")
+        is_taken_back(cut, seen, outcome, "differ from", "document_pool")
     require_nothing_lost(cut, seen)
 
 
@@ -129,14 +129,14 @@ def test_an_old_follower_has_a_record_that_the_leader_lacks(cut: Trial):
     with writes(lab) as seen, rollout(cut) as command, contextlib.ExitStack() as fault:
         with command.frozen_at("started", "cut-over:"):
             fault.enter_context(record_of_its_own(lab, follower))
-        is_taken_back(cut, seen, command.finish(), "other databases hold what its own lacks")
+        is_taken_back(cut, seen, command.finish(), "other databases hold records that it lacks")
     require_nothing_lost(cut, seen)
 
 
 def test_the_held_server_dies_right_before_its_release(cut: Trial):
     with writes(cut.lab) as seen:
         outcome = fails_after(cut, MIGRATED, lambda: kill_server(cut.lab, cut.new(1)))
-        is_taken_back(cut, seen, outcome, "oned does not run any more on flc-b1")
+        is_taken_back(cut, seen, outcome, "oned is not running on flc-b1")
     require_nothing_lost(cut, seen)
 
 
@@ -149,7 +149,7 @@ def test_the_plain_way_the_new_server_does_not_start(cut: Trial):
             "--cut",
             "plain",
         )
-        is_taken_back(cut, seen, outcome, "oned on flc-b1 ended instead of starting")
+        is_taken_back(cut, seen, outcome, "oned on flc-b1 exited during startup")
     require_nothing_lost(cut, seen)
 
 
@@ -240,7 +240,7 @@ def test_killed_in_the_outage_and_not_run_again(cut: Trial):
         lab.require_none_lost([leader], seen.traffic)
         if version == OLD:
             with rollout(cut, config=brief) as command:
-                told(command.finish(), FAILED, TAKEN_BACK, "the run that did it died")
+                told(command.finish(), FAILED, TAKEN_BACK, "its run died")
         else:
             lab.onebaton("rollout")
             wait_whole(lab, "b")

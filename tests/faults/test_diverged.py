@@ -35,7 +35,7 @@ def test_a_server_that_passed_over_a_record(zone: Trial):
         "UPDATE document_pool SET name = 'unconfirmed' ORDER BY oid DESC LIMIT 1",
     )
     assert list(diverged(zone.lab).values()) == [changed]
-    zone.rollout_fails(REFUSED, "are not the zone's", "onebaton unpark")
+    zone.rollout_fails(REFUSED, "diverged from the zone's", "onebaton unpark")
     assert zone.lab.containers() == containers
     heal_diverged(zone.lab)
     zone.require_unchanged(writes, containers)

@@ -54,7 +54,7 @@ def test_a_follower_whose_last_batch_fails_is_seeded_from_the_new_leader(kept: T
     with writes(lab) as seen, migrator_trap(lab, kept.new(2), BROKEN) as arm:
         outcome = fails_after(kept, FROZEN, arm)
     assert outcome.status == OK, outcome.err
-    assert f"the copy on {kept.node(2)} cannot be used" in outcome.err
+    assert f"the copy on {kept.node(2)} is unusable" in outcome.err
     wait_whole(lab, "b")
     assert lab.problems(seen.traffic, generation="b", version=NEXT, kept="a") == []
 
@@ -86,7 +86,7 @@ def test_a_follower_whose_last_batch_fails_is_seeded_from_the_new_leader(kept: T
         ),
         pytest.param(
             ("systemctl stop mariadb", "systemctl start mariadb"),
-            "cannot be brought back as it was",
+            "cannot be restored",
             id="MariaDB stopped",
         ),
     ],
@@ -120,8 +120,8 @@ def test_a_rollback_that_fails_goes_on_with_a_majority(kept: Trial):
     lab = kept.lab
     with server_does_not_start(lab, kept.old(3)):
         with server_does_not_start(lab, kept.old(2)):
-            told(confirmed(kept, "rollback"), FAILED, "cannot be brought back: 1 of 3")
-        told(confirmed(kept, "finalize"), REFUSED, "nothing can be made final yet")
+            told(confirmed(kept, "rollback"), FAILED, "cannot be restored: 1 of 3")
+        told(confirmed(kept, "finalize"), REFUSED, "cannot be finalized yet")
         outcome = confirmed(kept, "rollback")
     assert outcome.status == OK, outcome.err
     assert f"{lab.name}-a3 could not be started" in outcome.err

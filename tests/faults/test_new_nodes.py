@@ -74,7 +74,7 @@ def test_a_new_node_with_another_secret(zone: Trial):
         with zone.rollout() as command:
             with command.frozen_at("started", f"join:{zone.node(1)}"):
                 change_secret(zone.lab, zone.new(1))
-            told(command.finish(), FAILED, "secrets", zone.node(1), "seeds the node anew")
+            told(command.finish(), FAILED, "secrets", zone.node(1), "to reseed the node")
         assert len(zone.lab.servers()) == zone.lab.size
         zone.rollout_ends()
     zone.require_end(writes)

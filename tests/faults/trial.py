@@ -396,7 +396,7 @@ class Trial:
     def _again_after(self, outcome: Outcome) -> None:
         told(outcome, (REFUSED, UNAVAILABLE, DEADLINE))
         self.served()
-        if "are not the zone's" in outcome.err:
+        if "diverged from the zone's" in outcome.err:
             heal_diverged(self.lab)
         time.sleep(PAUSE_S)
 

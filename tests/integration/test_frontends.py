@@ -199,8 +199,8 @@ def test_virtual_machines_are_compared_with_what_hypervisors_run(lab, one, two):
     finally:
         lab.sh(one, "mariadb opennebula -e 'DELETE FROM vm_pool; DELETE FROM host_pool'")
     assert told == (
-        f"{gone} does not answer: nobody knows which virtual machines run there",
-        f"virtual machine 5 runs on {two.address}; OpenNebula says on {gone}",
+        f"{gone} does not answer: its virtual machines are unknown",
+        f"virtual machine 5 runs on {two.address}; OpenNebula expects it on {gone}",
     )
 
 
@@ -230,7 +230,7 @@ def test_a_dump_that_breaks_off_is_not_accepted(lab, one, two, status):
     try:
         with pytest.raises(StepFailedError, match="could not be seeded") as caught:
             lab.frontends.seed(one, [two], timeout_s=30)
-        assert f"{two.name}: the dump broke off" in caught.value.details[0]
+        assert f"{two.name}: the dump is truncated" in caught.value.details[0]
         assert len(caught.value.details) == 1 + status
     finally:
         lab.sh(one, "rm /usr/local/sbin/mariadb-dump")
@@ -415,7 +415,7 @@ def test_a_unit_of_the_administrators_own_is_kept_from_starting_too(lab, two):
 
 def test_a_start_that_fails_tells_why_without_secrets(lab, two):
     lab.sh(two, "mariadb opennebula -e \"UPDATE local_db_versioning SET version = '5.0.0'\"")
-    with pytest.raises(StepFailedError, match="ended instead of starting") as caught:
+    with pytest.raises(StepFailedError, match="exited during startup") as caught:
         lab.frontends.start(two, timeout_s=60)
     told = "\n".join(caught.value.details)
     assert "Database version mismatch" in told

@@ -347,7 +347,7 @@ def test_a_batch_that_was_interrupted_is_made_again(road, monkeypatch):
         (Premigration, "bring"),
         (NewNodes, "upgrade"),
         (Premigration, "_put_changed"),
-        (SshStandBy, "_require_level"),
+        (SshStandBy, "_require_in_sync"),
     ):
         road.write(_vm(30, state=1), _history(30, 0, etime=1), "DELETE FROM vm_pool WHERE oid = 31")
         with monkeypatch.context() as patch:
@@ -426,7 +426,7 @@ def test_machines_are_told_with_their_state_and_last_host(road):
 def test_a_released_node_is_not_begun_anew(road):
     road.ahead.set_stage(road.node, PremigrationStage.RELEASED)
     before = road.contents("opennebula")
-    with pytest.raises(RefusedError, match="may have taken writes"):
+    with pytest.raises(RefusedError, match="may have accepted writes"):
         road.ahead.begin(road.node, timeout_s=60)
     assert road.contents("opennebula") == before
 
@@ -459,7 +459,7 @@ def test_the_plain_way_migrates_the_nodes_own_database(road):
     finally:
         road.patch(bad, good)
     # What it left is not migrated a second time.
-    with pytest.raises(RefusedError, match="did not end well"):
+    with pytest.raises(RefusedError, match="did not complete"):
         road.ahead.upgrade(road.node, timeout_s=60)
     road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
     assert road.ahead.upgrade(road.node, timeout_s=60).status == 0
@@ -529,7 +529,7 @@ def test_a_migrator_that_numbers_rows_is_found_out(road, migrations):
     finally:
         for good, bad in reversed(NUMBERING):
             road.patch(bad, good)
-    assert set(proof.differing) == {f"{t}: other contents" for t in ("vm_pool", "image_pool")}
+    assert set(proof.differing) == {f"{t}: contents differ" for t in ("vm_pool", "image_pool")}
 
 
 def test_an_interrupted_proof_is_cleared_away(road, migrations):

@@ -47,7 +47,7 @@ def test_the_leader_is_killed():
                 max_lag_records=10,
                 clock=RealClock(),
                 rate_interval_s=1.0,
-            ).look()
+            ).observe()
 
         # Nobody holds a virtual address here; a follower's endpoint stands for it.
         probe = Probe(

@@ -58,7 +58,7 @@ def test_one_that_ends_early_and_one_that_takes_nothing_leave_the_third_alone(tm
         targets[2].pipe.finish(timeout_s=10, what="good")
     assert total == SIZE
     assert targets[0].problem == ""
-    assert targets[1].problem == "took nothing for 0.5 s"
+    assert targets[1].problem == "stalled for 0.5 s"
     assert targets[2].problem is None
     assert (tmp_path / "good").stat().st_size == SIZE
 

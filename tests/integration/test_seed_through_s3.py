@@ -209,7 +209,7 @@ def test_a_dump_that_breaks_off_is_not_accepted(road, status):
             road.seed(road.targets[0])
     finally:
         road.lab.sh(road.source, f"rm {program}")
-    assert "the dump broke off" in raised.value.details[0]
+    assert "the dump is truncated" in raised.value.details[0]
     require_nothing_left(road, road.targets[0])
 
 
@@ -217,7 +217,7 @@ def test_a_machine_without_curl_is_refused_before_anything_is_touched(road):
     target = road.targets[0]
     road.lab.sh(target, "mv /usr/bin/curl /usr/bin/no-curl")
     try:
-        with pytest.raises(RefusedError, match="programs that are not on every machine") as raised:
+        with pytest.raises(RefusedError, match="tools that some machines lack") as raised:
             road.seed()
     finally:
         road.lab.sh(target, "mv /usr/bin/no-curl /usr/bin/curl")

@@ -121,7 +121,7 @@ def test_a_zone_serves_and_a_copy_of_it_is_migrated(lab, standby, old, new):
 
 def test_a_configuration_that_is_not_the_one_to_be_held_is_refused(lab, standby, new):
     lab.frontends.configure(new, server_id=7, election_timeout_ms=TIMEOUT_MS)
-    with pytest.raises(StepFailedError, match="not the one to be held") as caught:
+    with pytest.raises(StepFailedError, match="the stand-by's settings") as caught:
         hold(standby, lab)
     assert "SERVER_ID 7 instead of 1" in caught.value.details
     configure(lab, new)
@@ -279,10 +279,10 @@ def test_one_that_was_started_by_others_is_not_let_go_but_held_anew(lab, standby
     # RestartSec is 5 s.
     time.sleep(6)
     assert standby.held_status(new) is None
-    with pytest.raises(StepFailedError, match="does not run any more"):
+    with pytest.raises(StepFailedError, match="is not running"):
         standby.release(new, server=server(new))
     lab.sh(new, "systemctl start opennebula")
-    with pytest.raises(StepFailedError, match="was started anew"):
+    with pytest.raises(StepFailedError, match="was restarted"):
         standby.release(new, server=server(new))
     assert lab.sh(new, f"stat -c %a {VIP_SH}") == "644"
     assert len(servers_listed(lab, new)) == 3
@@ -354,7 +354,7 @@ def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, stan
     lab.frontends.freeze(old, [], drain_s=0.05)
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
     assert standby.is_given_up(new)
-    with pytest.raises(RefusedError, match="was given up"):
+    with pytest.raises(RefusedError, match="was aborted"):
         standby.release(new, server=server(new))
     assert len(servers_listed(lab, new)) == 3
     wait_for(lambda: lab.frontends.facts(old).holds_vip, "the old zone")
@@ -431,7 +431,7 @@ def test_let_go_once_more_nothing_changes_and_it_is_not_held_again(lab, standby,
     before = pid(lab, new)
     standby.release(new, server=server(new))
     assert leads(standby, new)
-    with pytest.raises(RefusedError, match="was let go already"):
+    with pytest.raises(RefusedError, match="was already released"):
         hold(standby, lab)
     standby.settle(new)
     standby.settle(new)

@@ -15,6 +15,7 @@ from tests.integration.podman_lab import KEY, PodmanLab, podman_lab
 
 from onebaton.errors import LockedError, RefusedError, StepFailedError
 from onebaton.model import NodeSpec, NodeState
+from onebaton.platform.terraform import find_executable
 from onebaton.templates import part
 
 pytestmark = pytest.mark.integration
@@ -67,7 +68,7 @@ def test_module_is_valid_and_formatted(module: Path, tmp_path: Path):
         ["fmt", "-check", "-diff", "-recursive"],
     ):
         done = subprocess.run(
-            ["terraform", *command],
+            [find_executable(), *command],
             check=False,
             cwd=copy,
             env={**os.environ, **terraform_provider.aws_provider().env},

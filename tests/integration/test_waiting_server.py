@@ -207,7 +207,7 @@ def test_a_start_that_oned_gave_up_without_ending_is_repeated(lab, new, waits):
 
 def test_one_that_does_not_start_is_ended(lab, new):
     lab.sh(new, "mv /usr/bin/oned /usr/bin/oned.away")
-    with pytest.raises(StepFailedError, match="ended instead of starting"):
+    with pytest.raises(StepFailedError, match="exited during startup"):
         start(lab)
     facts = lab.frontends.facts(new)
     assert (facts.oned_active, facts.oned_enabled) == (False, False)

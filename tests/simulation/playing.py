@@ -44,7 +44,7 @@ class Outcome:
 @contextlib.contextmanager
 def _watching(cluster: StormyCluster) -> Iterator[None]:
     """Let the cluster know when the tool last observed it."""
-    observe = Observer.look
+    observe = Observer.observe
 
     def watched(observer: Observer) -> World:
         begin = cluster.clock.now()
@@ -52,7 +52,7 @@ def _watching(cluster: StormyCluster) -> Iterator[None]:
         cluster.observed_at = begin
         return world
 
-    with mock.patch.object(Observer, "look", watched):
+    with mock.patch.object(Observer, "observe", watched):
         yield
 
 

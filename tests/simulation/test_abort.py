@@ -93,7 +93,7 @@ def test_a_roll_whose_old_servers_are_retired_is_not_given_up() -> None:
     before = len(cluster.servers)
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).abort()
-    assert "could not carry the zone" in " ".join(error.value.details)
+    assert "too small to run the zone" in " ".join(error.value.details)
     assert len(cluster.servers) == before
 
 

@@ -391,7 +391,9 @@ def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, caps
     with wired(cluster, store):
         assert main(["rollout", *words]) == 0
         (status,) = told
-        assert f"a run is under way: `onebaton rollout --config {file}` since 1970-01-01" in status
+        assert (
+            f"a run is in progress: `onebaton rollout --config {file}` since 1970-01-01" in status
+        )
         assert (
             f"on {socket.gethostname()} (process {os.getpid()}), at the step: join z-b2" in status
         )
@@ -399,7 +401,7 @@ def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, caps
         assert "zone z: 4 of 5 servers healthy" in status
         capsys.readouterr()
         assert main(["status", *words]) == 0
-        assert "under way" not in capsys.readouterr().out
+        assert "in progress" not in capsys.readouterr().out
 
 
 def test_one_that_is_down_and_not_parked_is_not_back_in_service(tmp_path, store, capsys):
@@ -412,7 +414,7 @@ def test_one_that_is_down_and_not_parked_is_not_back_in_service(tmp_path, store,
         cluster.kill("z-a3")
         assert main(["unpark", *words]) == 4
         told = capsys.readouterr()
-        assert "z-a3 is not parked, and does not serve all the same" in told.err
+        assert "z-a3 is not parked, but does not serve" in told.err
         assert "back in service" not in told.out
 
 

@@ -178,7 +178,7 @@ def assert_taken_back(cluster: SimulatedCluster, goal: DesiredState, text: str) 
     """A run ends with an error that says so, and the old generation serves."""
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).roll()
-    assert "taken back" in error.value.message
+    assert "rolled back" in error.value.message
     assert text in " ".join([error.value.message, *error.value.details])
     assert error.value.resolution is not None
     traffic = len(cluster.acknowledged)
@@ -232,7 +232,7 @@ def test_a_new_server_that_does_not_start_in_the_plain_way_is_taken_back() -> No
         cluster.machines["z-b1"].requires = wrong
 
     let_happen(cluster, "after upgrade z-b1", break_it)
-    with pytest.raises(OnebatonError, match="taken back"):
+    with pytest.raises(OnebatonError, match="rolled back"):
         Tool(cluster, goal).roll()
     cluster.machines["z-b1"].requires = NEXT_SCHEMA
     assert_served_by_the_old(cluster)
@@ -243,7 +243,7 @@ def test_a_stand_by_that_does_not_start_leaves_production_alone() -> None:
     goal = goal_of()
     cluster = zone(goal)
     cluster.standby.faults.starts.add("z-b1")
-    with pytest.raises(OnebatonError, match="ended instead of starting"):
+    with pytest.raises(OnebatonError, match="exited during startup"):
         Tool(cluster, goal).roll()
     assert cluster.longest_gap_s < 1.0
     assert_served_by_the_old(cluster)
@@ -265,7 +265,7 @@ def test_an_overrun_budget_is_taken_back(way: CutWay) -> None:
     goal = goal_of(way, max_outage_s=12.0)
     cluster = zone(goal)
     let_happen(cluster, "after freeze z-a3", lambda: cluster.clock.sleep(13.0))
-    assert_taken_back(cluster, goal, "12 s that are allowed")
+    assert_taken_back(cluster, goal, "its limit of 12 s")
     through(cluster, goal)
 
 
@@ -279,7 +279,7 @@ def test_an_old_machine_that_cannot_be_frozen(name: str) -> None:
         cluster.machines[name].reachable = False
 
     let_happen(cluster, "before freeze z-a2", lose)
-    with pytest.raises(OnebatonError, match="taken back"):
+    with pytest.raises(OnebatonError, match="rolled back"):
         Tool(cluster, goal).roll()
     cluster.machines[name].reachable = True
     cluster.traffic = True
@@ -306,7 +306,7 @@ def test_the_new_node_dies_after_the_run_was_killed_in_the_outage() -> None:
     with pytest.raises(SystemExit):
         Tool(cluster, goal).roll()
     cluster.switch_off("z-b1")
-    with pytest.raises(OnebatonError, match="was taken back"):
+    with pytest.raises(OnebatonError, match="was rolled back"):
         Tool(cluster, goal).roll()
     assert cluster.raft.oneds.keys() >= {*old_names(cluster)}
 
@@ -316,7 +316,7 @@ def test_the_new_node_dies_when_it_may_lead() -> None:
     goal = goal_of()
     cluster = zone(goal)
     let_happen(cluster, "after release z-b1", lambda: cluster.switch_off("z-b1"))
-    with pytest.raises(OnebatonError, match="was not taken back") as error:
+    with pytest.raises(OnebatonError, match="was not rolled back") as error:
         Tool(cluster, goal).roll()
     assert "z-b1" in error.value.message
     assert not any(can_win(oned.database) for oned in cluster.raft.oneds.values())
@@ -324,7 +324,7 @@ def test_the_new_node_dies_when_it_may_lead() -> None:
     cluster.machines["z-b1"].reachable = True
     cluster.machines["z-b1"].active = False
     said = go_on(cluster, goal)
-    assert all("taken back" in text for text in said), said
+    assert all("rolled back" in text for text in said), said
     assert_served_by_the_new(cluster, goal)
 
 

@@ -42,6 +42,8 @@ PASSING = {"at", "duration_s", "log_index"} | {
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
+    # A plan names the version that created it, and any other version refuses it.
+    monkeypatch.setattr("onebaton.__version__", "0.1.0")
     return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 

@@ -31,7 +31,7 @@ def test_there_and_back_while_clients_write() -> None:
     member = Tool(cluster, GOAL).observe().members[1]
     assert member.health is Health.UNHEALTHY
     assert (member.problem or "").startswith("parked since 1970-01-01 00:16:")
-    with pytest.raises(OnebatonError, match="one thing stands in the way") as error:
+    with pytest.raises(OnebatonError, match="1 problem blocks") as error:
         Tool(cluster, desired(3)).roll()
     assert "onebaton unpark z-a2" in error.value.details[0]
     assert Tool(cluster, GOAL).park("z-a2") == []

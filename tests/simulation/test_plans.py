@@ -294,8 +294,8 @@ def test_another_rehearsal(zone: Commands):
 
 def test_another_onebaton(zone: Commands, monkeypatch):
     zone.planned()
-    monkeypatch.setattr("onebaton.__version__", "0.2.0")
-    zone.refused(*carry_out(zone), naming="onebaton: planned 0.1.0; now 0.2.0")
+    monkeypatch.setattr("onebaton.__version__", "99.0.0")
+    zone.refused(*carry_out(zone), naming="onebaton: planned 0.2.0; now 99.0.0")
 
 
 def test_an_expired_plan(zone: Commands):

@@ -253,7 +253,7 @@ def test_the_same_schema_needs_no_cut_over():
             FakeMigrator(NEXT_SCHEMA, fails=True), StepFailedError, "onedb upgrade", id="fails"
         ),
         pytest.param(
-            FakeMigrator(NEXT_SCHEMA, starts=False), StepFailedError, "ended", id="does not start"
+            FakeMigrator(NEXT_SCHEMA, starts=False), StepFailedError, "exited", id="does not start"
         ),
     ],
 )
@@ -270,7 +270,7 @@ def test_an_onedb_that_cannot_tell_the_schema_ends_it():
     there = stage()
     before = there.standing()
     there.migrations.ask_version = lambda _host: (127, ["onedb: not found"])
-    with pytest.raises(StepFailedError, match="cannot tell the schema") as caught:
+    with pytest.raises(StepFailedError, match="cannot determine the schema") as caught:
         there.rehearse()
     assert caught.value.details == ("status 127", "onedb: not found")
     assert there.standing() == before

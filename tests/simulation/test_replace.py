@@ -83,7 +83,7 @@ def test_a_machine_that_is_lost_before_new_servers_joined_is_replaced_and_the_ro
 
     with pytest.raises(OnebatonError):
         Tool(cluster, goal, before=lose).roll()
-    with pytest.raises(OnebatonError, match="one thing stands") as refused:
+    with pytest.raises(OnebatonError, match="1 problem blocks") as refused:
         Tool(cluster, goal).roll()
     assert "onebaton replace z-a3" in refused.value.details[0]
     Tool(cluster, goal).replace("z-a3")

@@ -218,7 +218,7 @@ def test_it_asks_before_it_kills_operations_that_do_not_end(kind) -> None:
     _, report = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 600.0
     assert (report.ending, report.go_on) == ("waiting", "onebaton continue --config cluster.yaml")
-    assert "would kill what runs: VM 12 (web) MIGRATE" in report.notes[1]
+    assert "would abort running operations: VM 12 (web) MIGRATE" in report.notes[1]
     assert cluster.elections == []
     approve(staging, cluster)
     begin = cluster.clock.now()
@@ -432,11 +432,11 @@ def test_a_hook_that_fails_stops_it_and_is_run_again() -> None:
     goal = desired(3)
     cluster = running_zone(goal)
     staging = hooked(before_handed_over=7)
-    with pytest.raises(RefusedError, match="before the stage handed-over ended with status 7"):
+    with pytest.raises(RefusedError, match="before the stage handed-over exited with status 7"):
         run(cluster, goal, staging)
     assert cluster.elections == []
     staging.hooks.statuses = {"handed-over": 1}
-    with pytest.raises(RefusedError, match="after the stage handed-over ended with status 1"):
+    with pytest.raises(RefusedError, match="after the stage handed-over exited with status 1"):
         run(cluster, goal, staging)
     staging.hooks.statuses = {}
     run(cluster, goal, staging)

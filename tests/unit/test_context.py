@@ -50,6 +50,14 @@ PRIOR = CutoverRecord(
 )
 
 
+@pytest.fixture(autouse=True)
+def fake_ssh(tmp_path_factory, monkeypatch):
+    """The adapters require ssh on PATH, but these tests never run it."""
+    tools = tmp_path_factory.mktemp("bin")
+    (tools / "ssh").touch(0o755)
+    monkeypatch.setenv("PATH", str(tools), prepend=":")
+
+
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     (tmp_path / "secrets").mkdir()

@@ -44,10 +44,10 @@ def test_a_swap_line_by_line():
     view = describe_roll(lab.desired, world, plan_roll(lab.desired, world))
     assert view.strategy == "swap"
     assert [row.what for row in view.steps[:4]] == [
-        "swap server 1 (z-a2): stop it, and make its machine anew from onebaton/z:6.10.5",
+        "swap server 1 (z-a2): stop it, and re-create its machine from onebaton/z:6.10.5",
         "seed z-a2 from z-a3",
         "join z-a2, steered to lead",
-        "swap server 2 (z-a3): stop it, and make its machine anew from onebaton/z:6.10.5",
+        "swap server 2 (z-a3): stop it, and re-create its machine from onebaton/z:6.10.5",
     ]
     (warning,) = view.warnings
     assert "z-a2, z-a3, z-a1 have the old names and addresses, and other ssh host keys" in warning
@@ -114,7 +114,7 @@ def test_a_cut_over_says_why_it_is_the_plain_way_and_what_is_lost():
         "hook_log was accepted to lose rows and lost none in the rehearsal",
         "the plain way is taken, as the rehearsal did not prove the stand-by: vm_pool differs",
     )
-    assert "cut over to z-b1, the plain way: migrate during the outage" in {
+    assert "cut over to z-b1 by offline migration: migrate during the downtime" in {
         row.what for row in view.steps
     }
 
@@ -142,12 +142,12 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
     )
     (back,) = plan_rollback(lab.observe())
     assert describe_step(1, back).what == (
-        "bring the old generation back: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
+        "restore the old generation: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
     )
     assert describe_step(1, back).quorum == "the zone stops and starts anew: 2 of 3 needed then"
     final = plan_finalize(lab.observe(), 3).transitions[0]
     assert describe_step(1, final).what == (
-        "give the old generation up: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
+        "discard the old generation: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
     )
     lab.do(final.step)
     assert lab.last_cutover.phase is CutoverPhase.FINAL

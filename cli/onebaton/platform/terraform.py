@@ -175,7 +175,7 @@ class Terraform:
 
     @cached_property
     def _program(self) -> str:
-        return process.require_program(self._name, package=HOW_TO_INSTALL)
+        return process.require_program(find_executable(self._name), package=HOW_TO_INSTALL)
 
     def check(self) -> None:
         """Check that Terraform is installed and new enough; raises UnavailableError if not."""
@@ -435,6 +435,16 @@ def _without(value: object, sensitive: object) -> object:
         marks = [*sensitive, *([None] * len(value))]
         return [_without(inner, mark) for inner, mark in zip(value, marks, strict=False)]
     return value
+
+
+def find_executable(configured: str = "terraform") -> str:
+    """Return the configured name, or ``tofu`` if it is the default and only OpenTofu is on PATH.
+
+    The setting keeps its value, so a plan's digest does not depend on what is installed.
+    """
+    if configured == "terraform" and not shutil.which(configured) and shutil.which("tofu"):
+        return "tofu"
+    return configured
 
 
 def require_version(text: str, *, locks: bool = False) -> None:

@@ -20,7 +20,7 @@ def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = F
     """
     interval_s, name = RATE_INTERVAL_S if with_rate else 0.0, context.config.zone.name
     observer = replace(_observer(context), rate_interval_s=interval_s, for_rollback=for_rollback)
-    world = observer.look()
+    world = observer.observe()
     _require_own_machines(world, name)
     machines = tuple(
         dict.fromkeys([*(m.host for m in world.members), *(n.host for n in world.nodes)])

@@ -92,13 +92,13 @@ class SimulatedApi:
         if asked.state not in (RaftState.LEADER, RaftState.SOLO):
             raise RefusedError(
                 f"{endpoint} does not lead: servers are added through the leader",
-                resolution="Run the same command again: it looks for the leader anew.",
+                resolution="Run the same command again to retry with the current leader.",
             )
         for server in servers_in(asked.database).values():
             if (server.name, server.endpoint) == (name, server_endpoint):
                 return server.id
             if server.name == name or server.endpoint == server_endpoint:
-                raise RefusedError(f"the zone has a server of the name {name} already")
+                raise RefusedError(f"the zone already has a server named {name}")
         with self._cluster.change(f"add_server {name}"):
             leader = self._leader(endpoint)
             number = self._cluster.next_server_id(leader)

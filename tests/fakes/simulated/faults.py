@@ -204,7 +204,7 @@ class StormyCluster(SimulatedCluster):
             raise UnavailableError(f"{name} does not answer over ssh")
         if name in self._without and method == "facts":
             # The script that looks ends with an error.
-            raise StepFailedError(f"looking at the machine {name}: MariaDB does not answer")
+            raise StepFailedError(f"reading the facts of {name}: MariaDB does not answer")
         if name in self._without and method in DATABASE_CALLS:
             raise UnavailableError(
                 f"MariaDB does not answer on {name}",

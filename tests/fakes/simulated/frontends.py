@@ -176,7 +176,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
             clock.sleep(0.5)
         if host.name not in oneds:
             self._asked("wait", host)
-            raise StepFailedError(f"oned on {host.name} ended instead of starting")
+            raise StepFailedError(f"oned on {host.name} exited during startup")
 
     def admit(self, host: SshTarget, *, term: int) -> None:
         with self._cluster.change(f"admit {host.name}"):

@@ -449,7 +449,7 @@ class FakeFrontEnds:
 
     def _launch(self, machine: FakeMachine, host: SshTarget) -> None:
         if machine.database is None or machine.database.schema != machine.requires:
-            raise StepFailedError(f"oned on {host.name} ended instead of starting")
+            raise StepFailedError(f"oned on {host.name} exited during startup")
         if not machine.database.log:
             machine.database.append(0, ("system", "bootstrap", host.name))
         machine.active = True
@@ -483,7 +483,7 @@ class FakeFrontEnds:
         machine = self._asked("wait_admissible", host)
         if machine.waiting is None and not machine.active:
             FakeFrontEnds.cut_off_leader(self, host, drain_s=0.0)
-            raise StepFailedError(f"oned on {host.name} ended instead of starting")
+            raise StepFailedError(f"oned on {host.name} exited during startup")
         if machine.waiting is WaitingState.STARTING:
             machine.waiting = WaitingState.READY
 

@@ -84,7 +84,7 @@ class FakeStandBy:
             if machine.active:
                 raise RefusedError(f"oned runs on {host.name}")
             if machine.stage is PremigrationStage.RELEASED:
-                raise RefusedError(f"{host.name} was released and may have taken writes")
+                raise RefusedError(f"{host.name} was released and may have accepted writes")
             is_aside = machine.seed is SeedState.SET_ASIDE and machine.stage is not None
             if not is_aside:
                 if machine.seed is None or machine.database is None:
@@ -180,7 +180,7 @@ class FakeStandBy:
         if machine.stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
             raise RefusedError(f"{host.name} holds no copy migrated ahead")
         if (machine.server_id, machine.election_timeout_ms) != (server.id, election_timeout_ms):
-            raise StepFailedError(f"oned.conf of {host.name} is not the one to be held")
+            raise StepFailedError(f"oned.conf of {host.name} lacks the stand-by's settings")
         if machine.active and not self._is_held(machine, host, token):
             with self._cluster.change(f"end held {host.name}"):
                 self._end(self._asked(host), host)
@@ -195,7 +195,7 @@ class FakeStandBy:
             machine.fenced, machine.enabled, machine.masked = True, False, False
             machine.held_as = token
             if host.name in self.faults.starts or database.schema != machine.requires:
-                raise StepFailedError(f"oned on {host.name} ended instead of starting")
+                raise StepFailedError(f"oned on {host.name} exited during startup")
             machine.active = True
             self._cluster.started(host)
             machine.held_oned = self._cluster.raft.oneds[host.name]
@@ -219,7 +219,7 @@ class FakeStandBy:
         deadline = clock.now() + timeout_s
         while self._find_answering(host) is None:
             if not self._asked(host).active:
-                raise StepFailedError(f"oned on {host.name} ended instead of starting")
+                raise StepFailedError(f"oned on {host.name} exited during startup")
             if clock.now() >= deadline:
                 self._end(self._asked(host), host)
                 raise DeadlineError(f"oned on {host.name} did not answer within {timeout_s:g} s")
@@ -253,7 +253,7 @@ class FakeStandBy:
         with self._cluster.change(f"loosen {host.name}"):
             machine = self._running(host)
             if machine.fenced and self._cluster.raft.oneds[host.name] is not machine.held_oned:
-                raise StepFailedError(f"oned on {host.name} was started anew since it was held")
+                raise StepFailedError(f"oned on {host.name} was restarted while it was held")
             machine.fenced, machine.enabled, machine.masked = False, True, False
             machine.known_servers, machine.next_servers = frozenset({server.known_as}), None
 
@@ -335,7 +335,7 @@ class FakeStandBy:
             if machine.active:
                 raise RefusedError(f"oned runs on {host.name}")
             if machine.seed is SeedState.HALF_MIGRATED:
-                raise RefusedError(f"a migration on {host.name} was begun and did not end well")
+                raise RefusedError(f"a migration on {host.name} did not complete")
             database = self._own(machine, host)
             if database.schema != machine.requires:
                 seed, machine.seed = machine.seed, SeedState.HALF_MIGRATED
@@ -387,7 +387,7 @@ class FakeStandBy:
     def _running(self, host: SshTarget) -> FakeMachine:
         machine = self._asked(host)
         if not machine.active:
-            raise StepFailedError(f"oned does not run any more on {host.name}")
+            raise StepFailedError(f"oned is not running on {host.name}")
         return machine
 
     def _migrated(self, database: FakeDatabase, host: SshTarget) -> FakeDatabase:
@@ -447,7 +447,7 @@ def _count_rows(database: FakeDatabase) -> dict[str, int]:
 def _release(machine: FakeMachine, host: SshTarget) -> None:
     """The new server may lead, unless the old ones were told to start again."""
     if machine.given_up:
-        raise RefusedError(f"the cut-over to {host.name} was given up")
+        raise RefusedError(f"the cut-over to {host.name} was aborted")
     machine.given_up = False
 
 

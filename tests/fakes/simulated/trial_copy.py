@@ -175,7 +175,7 @@ class FakeMigrations:
         with self.cluster.change(f"start_fenced {host.name}", before_s=5.0):
             self._copy(host)
             if not self.migrator.starts:
-                raise StepFailedError(f"oned on {host.name} ended instead of starting")
+                raise StepFailedError(f"oned on {host.name} exited during startup")
             self._left[host.name].is_fenced = True
             machine = self.cluster.machines[host.name]
             machine.active, machine.masked = True, False

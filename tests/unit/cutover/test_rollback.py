@@ -98,9 +98,9 @@ def test_a_rollback_that_was_begun_needs_a_majority_of_the_old_servers():
         return replace(world, node_facts=facts)
 
     assert choose_rollback(without("z-a3")).servers == PRIOR.zone.servers
-    with pytest.raises(RefusedError, match="2 things stand"):
+    with pytest.raises(RefusedError, match="2 problems block"):
         choose_rollback(without("z-a2", "z-a3"))
-    with pytest.raises(RefusedError, match="one thing stands"):
+    with pytest.raises(RefusedError, match="1 problem blocks"):
         choose_rollback(replace(without("z-a3"), last_cutover=PRIOR))
 
 

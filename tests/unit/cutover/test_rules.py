@@ -397,7 +397,7 @@ def test_a_roll_that_needs_the_kept_places_is_refused():
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     assert [d.split(":")[0] for d in refusal.value.details] == [
-        "the generation that a cut-over left is kept where new nodes are to be"
+        "the old generation of a cut-over occupies the places of the new nodes"
     ]
     assert "`onebaton finalize`" in refusal.value.details[0]
     for action in plan_finalize(lab.observe(), 3).steps:
@@ -413,7 +413,7 @@ def test_going_back_by_a_rollout_is_refused():
         plan_of(lab)
     found = [d.split(":")[0] for d in refusal.value.details]
     assert "the wanted image is older than the zone" in found
-    assert "the generation that the last cut-over left is still kept" in found
+    assert "the old generation of the last cut-over is still kept" in found
 
 
 @pytest.mark.parametrize("slot", ["a", None])

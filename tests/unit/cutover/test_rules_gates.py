@@ -180,8 +180,8 @@ def test_another_cut_over_before_the_last_one_is_final():
     goal = next_release(3, from_schema="7.0.0", to_schema="7.2.0", image_digest="sha256:7.2.0")
     lab.desired = replace(goal, image=image("7.2.0", schema=later))
     assert only_reason(lab) == (
-        "the generation that the last cut-over left is still kept: z-a1, z-a2, z-a3.\n"
-        "→ Make the cut-over final (`onebaton finalize`), or take it back (`onebaton rollback`)."
+        "the old generation of the last cut-over is still kept: z-a1, z-a2, z-a3.\n"
+        "→ Finalize the cut-over (`onebaton finalize`), or undo it (`onebaton rollback`)."
     )
 
 

@@ -10,7 +10,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
 from onebaton.platform import terraform
-from onebaton.platform.terraform import S3Backend, Terraform
+from onebaton.platform.terraform import S3Backend, Terraform, find_executable
 
 LOCK_DETAIL = """\
 Error message: resource temporarily unavailable
@@ -188,3 +188,22 @@ def test_the_stores_own_settings_count():
     assert near["endpoints"] == {"s3": "http://minio:9000"}
     assert near["use_path_style"] is True
     assert near["region"] == "eu-west-1"
+
+
+@pytest.mark.parametrize(
+    ("installed", "configured", "expected"),
+    [
+        ("terraform tofu", "terraform", "terraform"),
+        ("terraform tofu", "tofu", "tofu"),
+        ("tofu", "terraform", "tofu"),
+        ("tofu", "/opt/terraform", "/opt/terraform"),
+        ("", "terraform", "terraform"),
+    ],
+)
+def test_opentofu_replaces_only_a_missing_default(
+    tmp_path, monkeypatch, installed, configured, expected
+):
+    for name in installed.split():
+        (tmp_path / name).touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert find_executable(configured) == expected

@@ -76,7 +76,7 @@ def test_a_kept_server_that_runs_or_is_not_seen_is_a_problem():
     first, second = problems(replace(world, node_facts=facts))
     assert first == "z-a2 should be stopped and masked until the cut-over is final: oned runs"
     assert "z-a3 should be stopped" in second
-    assert "cannot be looked into" in second
+    assert "cannot be inspected" in second
 
 
 def test_a_virtual_ip_where_nobody_answers_is_a_problem():
