@@ -187,7 +187,7 @@ class Probe:
         is_shared = bool(host.identity) and name not in (host.address, host.name)
         place = host.address if is_shared or self._is_vip(name) else name
         remote = shell.script(
-            "cloud/way_back.sh", hostname=name, place=place, machine=services.machine
+            "cloud/reverse_login.sh", hostname=name, place=place, machine=services.machine
         )
         answers = self._log_in(host, hypervisors, remote, at_once=BACK_AT_ONCE, forward=True)
         results = {

@@ -42,7 +42,7 @@ LOOK_TIMEOUT_S = 60.0
 #: `oned` needs about 5 s to start.
 START_TIMEOUT_S = 180.0
 
-#: ``look.sh`` and ``first_start.sh`` print this at the start of each line that reports a fact.
+#: ``inspect.sh`` and ``first_start.sh`` print this at the start of each line that reports a fact.
 _FACT = "onebaton-fact "
 #: What a booted image must report: for each fact its name in messages, and the right value.
 _RIGHT = {
@@ -275,7 +275,7 @@ def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
 
     :raises TrialFailedError: naming everything that is wrong.
     """
-    status, output = node.run(script("image/look.sh"), timeout_s=LOOK_TIMEOUT_S)
+    status, output = node.run(script("image/inspect.sh"), timeout_s=LOOK_TIMEOUT_S)
     facts = read_facts(output)
     if "looked" not in facts:
         raise TrialFailedError([f"the check of it broke off with status {status}", *_tail(output)])
