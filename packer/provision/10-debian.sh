@@ -1,5 +1,5 @@
 #!/bin/sh
-# Debian's part of a node. Finds most of it there when the base was made from the same list.
+# Installs the Debian packages. A base built from the same list already has most of them.
 set -eu
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 bake=/opt/onebaton-bake

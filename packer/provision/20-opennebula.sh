@@ -25,6 +25,6 @@ fi
 # Debian's own lists are fresh already.
 apt-get update -q -o Dir::Etc::sourcelist=/etc/apt/sources.list.d/onebaton.sources \
     -o Dir::Etc::sourceparts=- -o APT::Get::List-Cleanup=0
-# With what they recommend, as the vendor's own installation does it.
+# Includes recommended packages, as the vendor's installation does.
 # shellcheck disable=SC2086 # a list of words
 apt-get install -q -y -o Dpkg::Options::=--force-confold $ONEBATON_PACKAGES

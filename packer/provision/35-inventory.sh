@@ -7,7 +7,7 @@ echo "## the baked part of the inventory"
 mkdir /opt/onebaton-bake/inventory
 cd /opt/onebaton-bake/inventory
 tar -x -f ../inventory.tar
-# By this a plan sees whether the image has what cluster.yaml says.
+# Lets a plan detect whether the image matches cluster.yaml.
 mkdir -p /usr/share/onebaton
 sha256sum <../inventory.tar | cut -d ' ' -f 1 >/usr/share/onebaton/inventory.sha256
 

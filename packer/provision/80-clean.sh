@@ -1,5 +1,5 @@
 #!/bin/sh
-# Takes out what belongs to one machine only, and what was needed for the bake only.
+# Removes machine-specific files, and those needed only for the bake.
 set -eu
 
 echo "## cleaning"
@@ -11,7 +11,7 @@ rm -f /etc/apt/sources.list.d/onebaton.sources /etc/apt/preferences.d/onebaton.p
 apt-get clean
 rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old
 
-# The packages make up secrets of their own; a node gets its zone's.
+# The packages generate their own secrets; a node gets its zone's.
 for folder in /var/lib/one/.one /var/lib/one/.ssh /var/lib/one/.ssh-oneprovision /root/.ssh; do
     if [ -d "$folder" ]; then
         find "$folder" -mindepth 1 -delete
@@ -20,8 +20,8 @@ done
 rm -f /etc/ssh/ssh_host_* /etc/ssl/private/ssl-cert-snakeoil.key
 rm -f /root/.bash_history /var/lib/one/.bash_history
 
-# Empty, not removed: each node makes its own, and systemd does not take the boot for a very
-# first one, at which it would enable units by preset.
+# Emptied, not removed: each node generates its own, and systemd does not treat the boot as a first
+# boot, at which it would enable units by preset.
 : >/etc/machine-id
 rm -f /var/lib/dbus/machine-id
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Keeps OpenNebula's configuration as the image has it. A rollout compares nodes with this archive,
-# to take along what an operator changed on them.
+# to carry over the operator's changes.
 set -eu
 
 echo "## keeping the configuration"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The last look before the image is closed; all findings at once. Only here can be seen what a
-# boot makes anew.
+# The final check of the image; reports all findings at once. It must run here, because a boot
+# re-creates some of these files.
 # shellcheck disable=SC2044  # a name with a blank is found all the same, in two parts
 set -eu
 cd /

@@ -1,6 +1,6 @@
-# One node is one EC2 instance on a network interface of its own, which keeps the node's private
-# address. Nothing here changes a living node: a change of what it is made of replaces it, and
-# sizes, key pair and user data are for new nodes.
+# Each node is an EC2 instance with its own network interface, which keeps its private address. A
+# running node is never modified: a changed specification replaces it, and sizes, key pair and user
+# data apply only to new nodes.
 
 terraform {
   required_version = ">= 1.5"
@@ -32,7 +32,7 @@ locals {
   name = "onebaton-${var.cluster}"
   tags = merge(var.settings.tags, { "onebaton:cluster" = var.cluster })
 
-  # What a node is, told on everything of it: the tags are there when the state is not.
+  # A node's specification, tagged on all its resources: the tags survive a lost state.
   node_tags = {
     for name, node in var.nodes : name => merge(local.tags, {
       "Name"                  = name
@@ -45,8 +45,8 @@ locals {
   }
 }
 
-# What a node is made of. They are resources of their own so that a change of them replaces the
-# node, while a node that is only imported (it lives, the state was lost) is not.
+# A node's specification. It is a separate resource, so that a change replaces the node, while
+# importing a running node after the state was lost does not.
 resource "terraform_data" "specification" {
   for_each = var.nodes
 
@@ -70,7 +70,7 @@ resource "aws_network_interface" "node" {
 
   lifecycle {
     replace_triggered_by = [terraform_data.place[each.key]]
-    # The leader's interface holds the zone's address too: it came there, and it goes, by itself.
+    # The leader's interface also holds the zone's address, which moves outside Terraform.
     ignore_changes = [private_ips, private_ips_count, private_ip_list]
   }
 }
@@ -101,8 +101,8 @@ resource "aws_instance" "node" {
     kms_key_id  = var.settings.volumes.kms_key_id
   }
 
-  # MariaDB's: formatted by the node where it is blank. It goes with its node, as every new node
-  # is seeded anew.
+  # MariaDB's disk, formatted by the node if blank. It is deleted with the node, because every new
+  # node is seeded.
   ebs_block_device {
     device_name           = "/dev/sdf"
     volume_type           = "gp3"

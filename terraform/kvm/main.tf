@@ -40,7 +40,7 @@ variable "settings" {
 resource "terraform_data" "node" {
   for_each = var.nodes
 
-  # Where a machine was put stays here while it lives.
+  # A machine stays on the host where it was created.
   input = merge(each.value, {
     name = each.key
     host = var.settings.hosts[each.value.place % length(var.settings.hosts)]

@@ -35,8 +35,8 @@ resource "terraform_data" "network" {
   }
 }
 
-# What a node is made of. It is a resource of its own so that a change of it replaces the
-# node, while a node that is only imported (its container lives, the state was lost) is not.
+# A node's specification. It is a separate resource, so that a change replaces the node, while
+# importing a running container after the state was lost does not.
 resource "terraform_data" "specification" {
   for_each = var.nodes
 
@@ -71,7 +71,7 @@ resource "terraform_data" "node" {
     }
   }
 
-  # By its instance and not by its name: a container that somebody else gave this name stays.
+  # Selects by instance, so a foreign container with the same name stays.
   provisioner "local-exec" {
     when        = destroy
     interpreter = ["/bin/sh"]

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Boots one node. May be run again after any interruption: what an earlier run left of this node goes
-# first, and what this run began goes when it fails.
+# Boots one node. Safe to rerun after an interruption: it first removes an earlier run's leftovers,
+# and cleans up after itself on failure.
 set -eu
 
 virsh() { command virsh --quiet --connect "$HOST" "$@"; }

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Removes one machine with its disks; no error if it is gone already. By its UUID: a machine that
-# somebody else gave this name stays.
+# Removes one machine with its disks, if it exists. Selects by UUID, so a foreign machine with the
+# same name stays.
 set -eu
 
 virsh() { command virsh --quiet --connect "$HOST" "$@"; }
 
 if ! there=$(virsh list --all --uuid); then
-    # A host that was taken off platform.hosts and does not answer is gone for good.
+    # An unreachable host that was removed from platform.hosts counts as permanently lost.
     case " ${KVM_HOSTS:-$HOST} " in *" $HOST "*) exit 1 ;; esac
     echo "$HOST is given up: nothing is removed there"
     exit 0

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the cluster's network. One of ours with the right subnet is kept: it may hold nodes
+# Creates the cluster's network. One of ours with the right subnet is kept: it may hold nodes
 # whose records were lost.
 set -eu
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Boots one node. May be run again after any interruption: what an earlier run left of this
-# node goes first, and what this run began goes when it fails.
+# Boots one node. Safe to rerun after an interruption: it first removes an earlier run's leftovers,
+# and cleans up after itself on failure.
 set -eu
 
 podman=${PODMAN:-podman}
@@ -15,7 +15,7 @@ if "$podman" container exists "$NODE"; then
     "$podman" rm --force --volumes --time 0 "$NODE" >/dev/null
 fi
 
-# A name can move on to other content; the digest says which content is meant. It is either
+# A name can be moved to other content; the digest identifies the content. It is either
 # the image's id or its manifest's digest.
 found=$("$podman" image inspect --format '{{ .Id }} {{ .Digest }}' "$IMAGE")
 case " sha256:$found " in
@@ -39,7 +39,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-# A clone steps back behind everything else on this machine: production may be there as well.
+# A clone gets the lowest priority: production may run on this machine too.
 shares=
 if [ -n "${GATEWAY:-}" ]; then
     shares=--cpu-shares=64
@@ -71,7 +71,7 @@ made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
     --label "onebaton.image-digest=$IMAGE_DIGEST" \
     "$IMAGE" /sbin/init)
 
-# Copied and not mounted: the node depends on no folder of this machine.
+# Copied, not mounted: the node depends on no directory of this machine.
 umask 022
 mkdir "$files/onebaton"
 printf 'NODE_NAME=%s\n' "$NODE" >"$files/onebaton/first-boot.env"
@@ -80,16 +80,15 @@ printf '%s\n' "$AUTHORIZED_KEYS" >"$files/onebaton/authorized_keys"
 
 "$podman" start "$made" >/dev/null
 
-# The bridge of an internal network may have no address: this machine takes the gateway's, so that
-# it reaches the nodes. They have no route that would lead through it; and were one to be made
-# there, this machine would pass nothing on.
+# An internal network's bridge may have no address, so this machine takes the gateway's to reach the
+# nodes. They have no route through it, and even with one this machine would forward nothing.
 if [ -n "${GATEWAY:-}" ]; then
     bridge=$("$podman" network inspect --format '{{ .NetworkInterface }}' "$NETWORK")
     echo 0 2>/dev/null >"/proc/sys/net/ipv4/conf/$bridge/forwarding" || true
     has_address() {
         [ -n "$(ip -4 -o address show dev "$bridge" to "${GATEWAY%/*}/32")" ]
     }
-    # Another node may be made at the same time.
+    # Another node may be created at the same time.
     has_address || ip address add "$GATEWAY" dev "$bridge" 2>/dev/null || has_address
 fi
 

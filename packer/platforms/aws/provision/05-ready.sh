@@ -1,5 +1,5 @@
 #!/bin/sh
-# The source AMI's own first boot must be over: it works on apt's files too.
+# Wait for the source AMI's first boot, which also changes apt's files.
 set -eu
 
 echo "## waiting for the source AMI's first boot"

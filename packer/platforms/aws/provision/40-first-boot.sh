@@ -1,5 +1,5 @@
 #!/bin/sh
-# What a node of AWS does at its boots besides.
+# Additional boot units of an AWS node.
 set -eu
 
 echo "## first boot on AWS"

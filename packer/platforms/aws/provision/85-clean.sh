@@ -1,12 +1,12 @@
 #!/bin/sh
-# Takes out what cloud-init and Packer left of the machine the image was made on.
+# Removes what cloud-init and Packer left from the build instance.
 set -eu
 
 echo "## cleaning what is of AWS"
 cloud-init clean --logs
-# The bake's own way in.
+# The bake's own ssh access.
 for home in /root /home/*; do
     rm -f "$home/.ssh/authorized_keys"
 done
-# Packer goes on by the connection it has; a node makes keys of its own.
+# Packer keeps using its open connection; each node generates its own keys.
 rm -f /etc/ssh/ssh_host_*

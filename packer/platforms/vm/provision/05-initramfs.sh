@@ -1,5 +1,5 @@
 #!/bin/sh
-# An initramfs with the drivers of virtual disks alone: small, and quickly made. This must be in
+# An initramfs with the drivers of virtual disks alone: small, and quick to build. This must be in
 # place before the kernel is installed.
 set -eu
 

@@ -1,10 +1,10 @@
 #!/bin/sh
-# What a virtual machine does at its boots besides.
+# Additional boot units of a virtual machine.
 set -eu
 
 echo "## first boot of a virtual machine"
 systemctl enable onebaton-grow-root.service systemd-networkd.service
-# It would hold up the boot for addresses that nobody configured.
+# It would delay the boot, waiting for unconfigured addresses.
 systemctl disable systemd-networkd-wait-online.service
 # cloud-init has nothing to do in these.
 systemctl mask cloud-config.service cloud-final.service
