@@ -1,8 +1,7 @@
-"""Backups of a zone: a dump of its database, the log from then on, and the front-ends' files.
+"""Backups of a zone: a database dump, the Raft log since the dump, and the front-ends' files.
 
-The dump takes a while, and the zone goes on meanwhile. So the log records of that time are stored
-too; ``onebaton backup --log`` adds later ones. A restored database is the dump with these records
-replayed, which is the zone as it was at one moment.
+The zone keeps serving during the dump, so the log records of that period are stored too; ``onebaton
+backup --log`` adds later ones. Replaying them on the dump gives a consistent state.
 """
 
 import json
@@ -38,21 +37,20 @@ from onebaton.waiting import Pending
 DATABASE, FILES, LOG = "/database.sql", "/files.tar", "/log-{first:012d}-{last:012d}.sql"
 #: Names in the archive of the files.
 SECRETS_FILE, CONFIGURATION_FILE, CLUSTER_FILE = "secrets.tar", "configuration.tar", "cluster.yaml"
-#: Further files in it, with the results of :func:`list_servers` and :func:`place_of`.
+#: Additional files in it, with the results of :func:`list_servers` and :func:`place_of`.
 SERVERS_FILE, PLACE_FILE = "servers.json", "place"
 #: The carried files. It is empty if there are none, and older backups do not have it.
 CARRIED_FILE = "carried.tar"
-#: Tags of the stored files: the backup that each belongs to, the schema of the database, and the
-#: term of the last record of a part of the log.
+#: Snapshot tags: the backup's name, the database schema, and the term of a log part's last record.
 NAME, SCHEMA, VERSION, TERM = "backup", "schema", "version", "term"
-#: For a dump of the database, however slowly it is read.
+#: For a database dump at any rate limit.
 DUMP_TIMEOUT_S = 24 * 3600.0
 SHORT_TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
 class LogPart:
-    """Records of Raft's log. A part begins with the record that the one before ends with."""
+    """Raft log records. A part starts with the last record of the previous part."""
 
     snapshot: Snapshot
     first: int
@@ -60,16 +58,12 @@ class LogPart:
 
     @property
     def term(self) -> int:
-        """The Raft term of its last record."""
         return int(self.snapshot.tags[TERM])
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """One whole backup.
-
-    :param name: the time of its beginning, in UTC.
-    """
+    """A complete backup, named after its start time in UTC."""
 
     name: str
     database: Snapshot
@@ -78,7 +72,7 @@ class Backup:
 
     @property
     def holds_until(self) -> float:
-        """It has every write that was acknowledged before this time, in seconds since 1970."""
+        """The backup has every write acknowledged before this Unix time."""
         return self.log[-1].snapshot.at
 
     @property
@@ -99,13 +93,10 @@ class Backup:
 
 
 def read_backups(snapshots: Sequence[Snapshot]) -> tuple[Backup, ...]:
-    """The whole backups among what is stored, the oldest first.
-
-    One that was broken off lacks its files, and is left out. So are parts of the log after a gap.
-    """
+    """The complete backups, oldest first; interrupted ones and log after a gap are omitted."""
     found = []
-    for name in sorted({one.tags.get(NAME, "") for one in snapshots} - {""}):
-        own = {one.path: one for one in snapshots if one.tags.get(NAME) == name}
+    for name in sorted({item.tags.get(NAME, "") for item in snapshots} - {""}):
+        own = {item.path: item for item in snapshots if item.tags.get(NAME) == name}
         log = tuple(_continuous(_log_parts(own.values())))
         if DATABASE in own and FILES in own and log:
             found.append(Backup(name, own[DATABASE], own[FILES], log))
@@ -113,26 +104,28 @@ def read_backups(snapshots: Sequence[Snapshot]) -> tuple[Backup, ...]:
 
 
 def choose_outdated(
-    whole: Sequence[Backup], stored: Sequence[Snapshot], outdated: Collection[str]
+    complete: Sequence[Backup], stored: Sequence[Snapshot], outdated: Collection[str]
 ) -> frozenset[str]:
-    """Names of the backups to remove: outdated ones, and what is left of those that broke off.
+    """Names of the backups to prune: outdated and interrupted ones.
 
-    :param outdated: ids of files of whole backups that the retention rules do not keep.
+    :param outdated: ids of the file archives that the retention rules do not keep.
     """
-    names = {backup.name for backup in whole}
+    names = {backup.name for backup in complete}
     if not names:
         return frozenset()
-    others = {one.tags[NAME] for one in stored if NAME in one.tags} - names
-    # One that is later than the newest whole one may be under way.
-    broken = {name for name in others if name < max(names)}
-    return frozenset(broken | {one.name for one in whole if one.files.id in outdated})
+    others = {item.tags[NAME] for item in stored if NAME in item.tags} - names
+    # A backup newer than the newest complete one may be in progress.
+    incomplete = {name for name in others if name < max(names)}
+    return frozenset(
+        incomplete | {backup.name for backup in complete if backup.files.id in outdated}
+    )
 
 
 def _log_parts(snapshots: Iterable[Snapshot]) -> Iterator[LogPart]:
-    for one in snapshots:
-        if one.path.startswith("/log-"):
-            _, first, last = one.path.removesuffix(".sql").split("-")
-            yield LogPart(one, int(first), int(last))
+    for snapshot in snapshots:
+        if snapshot.path.startswith("/log-"):
+            _, first, last = snapshot.path.removesuffix(".sql").split("-")
+            yield LogPart(snapshot, int(first), int(last))
 
 
 def _continuous(parts: Iterable[LogPart]) -> Iterator[LogPart]:
@@ -147,13 +140,10 @@ def _continuous(parts: Iterable[LogPart]) -> Iterator[LogPart]:
 
 @dataclass(frozen=True, slots=True)
 class LatestBackup:
-    """The state's note of the newest backup, so that `status` need not open the repository.
+    """The state's record of the newest backup, so that `status` need not open the repository.
 
-    :param name: of the backup.
-    :param own: name of the last backup that this zone made. Empty after a restore: the log of a
-        restored zone no longer continues that of any backup.
-    :param drilled_at: when it, or an earlier one, was last restored to try it; 0 if never.
-    :param drill: how that ended, in words.
+    :param own: this zone's last backup. Empty after a restore, whose log continues no backup.
+    :param drilled_at: time of the last restore drill, or 0; ``drill`` describes its result.
     """
 
     name: str
@@ -168,17 +158,14 @@ def latest(store: Store) -> Note[LatestBackup]:
         store,
         LatestBackup,
         key="backup.json",
-        about="the note of the last backup",
-        resolution="Remove it: the next backup writes it anew.",
+        about="the record of the last backup",
+        resolution="Remove the record; the next backup re-creates it.",
     )
 
 
 @dataclass(frozen=True, slots=True)
 class BackupTaker:
-    """Takes backups of a living zone, from a follower if there is one.
-
-    :param pace_mib_s: how fast the database is read at most, in MiB a second.
-    """
+    """Backs up a running zone, from a follower if possible, reading at most ``pace_mib_s``."""
 
     ctx: StepContext
     frontends: SshFrontEnds
@@ -190,9 +177,8 @@ class BackupTaker:
         return self.frontends.config.database.name
 
     def take(self, world: World, cluster_yaml: bytes, place: str) -> Backup:
-        """Store a whole backup. The files come last: without them it counts as broken off.
+        """Store a full backup. The files come last: without them it counts as interrupted.
 
-        :param cluster_yaml: the zone's configuration file.
         :param place: the result of :func:`place_of`.
         """
         member = choose_source(world)
@@ -220,8 +206,8 @@ class BackupTaker:
     def add_log(self, world: World, backup: Backup) -> Backup | None:
         """Store the log records since a backup.
 
-        :returns: ``None`` if the zone's log does not go on from there: its schema was changed, it
-            was restored, or the records in between are gone.
+        :returns: ``None`` if the zone's log does not continue the backup: the schema changed, the
+            zone was restored, or records were purged.
         """
         member, last = choose_source(world), backup.log[-1]
         if schema_of(member) != backup.schema or self._term(member.host, last.last) != last.term:
@@ -230,12 +216,14 @@ class BackupTaker:
         return self._read(backup.name)
 
     def _read(self, name: str) -> Backup:
-        return next(one for one in read_backups(self.restic.snapshots()) if one.name == name)
+        return next(
+            backup for backup in read_backups(self.restic.snapshots()) if backup.name == name
+        )
 
     def _store_log(self, world: World, source: SshTarget, name: str, first: int) -> None:
-        """Store the log from a record on, with every write that was acknowledged before now."""
+        """Store the log from ``first``, with every write acknowledged by now."""
         at = self.ctx.clock.now()
-        last = self._reach_leader(world, source)
+        last = self._wait_caught_up(world, source)
         script = shell.script("node/dump_log.sh", database=self._database, first=first, last=last)
         tags = {NAME: name, TERM: str(self._term(source, last))}
         path = LOG.format(first=first, last=last)
@@ -246,13 +234,11 @@ class BackupTaker:
             source, script, stdin=False, timeout_s=DUMP_TIMEOUT_S
         )
 
-    def _reach_leader(self, world: World, source: SshTarget) -> int:
+    def _wait_caught_up(self, world: World, source: SshTarget) -> int:
         """Wait until a follower has applied what the leader has now; returns its log index."""
         ctx, leader, before = self.ctx, world.leader, EMPTY_LOG_INDEX
         if leader is None:
-            raise UnavailableError(
-                "the zone has no leader", resolution="Look at it with 'onebaton status'."
-            )
+            raise UnavailableError("the zone has no leader", resolution="Check `onebaton status`.")
         desired = ctx.api.raft_status(leader.server.endpoint).log_index
 
         def poll() -> int | Pending:
@@ -266,11 +252,11 @@ class BackupTaker:
             before = reached
             return Pending(f"{source.name} at {reached} of {desired}")
 
-        what = f"{source.name} to have all records"
+        what = f"{source.name} to catch up"
         return ctx.wait_for(what, poll, timeout_s=ctx.timeouts.catch_up_s)
 
     def _term(self, host: SshTarget, index: int) -> int | None:
-        """Term of a log record; ``None`` if the machine does not have it (any more)."""
+        """Term of a log record; ``None`` if the machine lacks it."""
         rows = NodeDatabase(self.frontends.ssh, host, self._database).rows(
             f"SELECT term FROM logdb WHERE log_index = {index} AND applied = 1",  # noqa: S608 - a number
             what="reading the log",
@@ -280,7 +266,7 @@ class BackupTaker:
 
 
 def list_servers(world: World) -> list[tuple[str, str, bool]]:
-    """Name and address of each server, and whether onebaton made its machine."""
+    """Name and address of each server, and whether onebaton created its machine."""
     return [
         (member.server.name, member.server.address, member.node is not None)
         for member in world.members
@@ -288,7 +274,7 @@ def list_servers(world: World) -> list[tuple[str, str, bool]]:
 
 
 def place_of(platform: PlatformConfig) -> str:
-    """Where a platform's machines are. A restore at another place cannot see whether they run."""
+    """Where a platform's machines are; a restore elsewhere cannot see them."""
     here = machine_digest() or socket.gethostname()
     match platform:
         case AwsConfig(region=region, vpc_id=vpc):
@@ -303,5 +289,4 @@ def place_of(platform: PlatformConfig) -> str:
 
 
 def schema_of(member: Member) -> str:
-    """The schema of a member's database, as backups name it."""
     return str(member.facts.schema) if member.facts is not None else ""

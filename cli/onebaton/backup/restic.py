@@ -1,7 +1,7 @@
 """Stores and reads a zone's backups in a restic repository.
 
-restic encrypts and authenticates what it stores, keeps equal parts once, and knows folders, S3,
-sftp and more. So a backup can be read without onebaton, too (docs/backups.md).
+restic encrypts, authenticates and deduplicates, and supports directories, S3, sftp and more. Its
+backups are also readable without onebaton (docs/backups.md).
 """
 
 import contextlib
@@ -26,10 +26,9 @@ from onebaton.process import Pipe, ProgramError
 PACKAGE = "the Debian package restic"
 #: For a request that moves no contents.
 SHORT_TIMEOUT_S = 120.0
-#: For reading or tidying up the whole repository.
+#: For reading or pruning the whole repository.
 LONG_TIMEOUT_S = 6 * 3600.0
-#: How long to wait while another run has locked the repository (to prune or check it), and the
-#: pause between two attempts.
+#: Timeout and retry interval while another run locks the repository to prune or check it.
 LOCKED_S, PAUSE_S = 3600.0, 5.0
 #: restic's message for a locked repository.
 LOCKED = "already locked"
@@ -40,17 +39,13 @@ DUMP_END = b"-- Dump completed"
 #: restic's variables that select a repository or its key. Most of them take precedence over
 #: RESTIC_REPOSITORY and RESTIC_PASSWORD, or conflict with them.
 _SELECTING = ("RESTIC_REPOSITORY", "RESTIC_PASSWORD", "RESTIC_KEY_HINT", "RESTIC_FROM_")
-#: Starts a program that prints a dump. It is called again if the repository was locked.
+#: Starts a process that prints a dump. It is called again if the repository was locked.
 Source = Callable[[], AbstractContextManager[Pipe]]
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """One file in the repository.
-
-    :param at: it holds every write up to this time, in seconds since 1970.
-    :param path: its name there, with a slash before it.
-    """
+    """A stored file with every write up to ``at``. Its ``path`` starts with a slash."""
 
     id: str
     at: float
@@ -58,27 +53,23 @@ class Snapshot:
     tags: Mapping[str, str]
 
 
-def locate(repository: str, folder: Path, reporter: Reporter) -> str:
-    """A repository as restic is given it: a relative path starts at the configuration's folder.
+def locate(repository: str, directory: Path, reporter: Reporter) -> str:
+    """Resolve a relative repository path against the configuration's directory.
 
-    Earlier releases started it at the working directory. Backups that are only there are used.
+    Earlier releases used the working directory; backups that exist only there are still used.
     """
     if ":" in repository:
         return repository
-    beside, earlier = folder / repository, Path(repository).absolute()
+    beside, earlier = directory / repository, Path(repository).absolute()
     if not beside.exists() and (earlier / "snapshots").is_dir():
-        reporter.warn(f"the backups in {earlier} are used: write this path as backup.repository")
+        reporter.warn(f"using the backups in {earlier}: set backup.repository to this path")
         return str(earlier)
     return str(beside)
 
 
 @dataclass(frozen=True, slots=True)
 class Restic:
-    """The backups of one zone.
-
-    :param place: as restic names it: a folder, or for instance ``s3:https://HOST/BUCKET/PREFIX``.
-    :param cache: folder for restic's index of the repository.
-    """
+    """One zone's backups in ``place``: a directory, or e.g. ``s3:https://HOST/BUCKET/PREFIX``."""
 
     place: str
     password: Secret
@@ -87,28 +78,28 @@ class Restic:
     reporter: Reporter
 
     def prepare(self) -> None:
-        """Make the repository, unless there is one that the password opens."""
+        """Create the repository, unless there is one that the password opens."""
         try:
-            self._look("cat", "config", what="opening the repository of the backups")
+            self._query("cat", "config", what="opening the backup repository")
         except UnavailableError:
             # This is safe: restic never overwrites a repository that exists.
-            made = self._try("init", timeout_s=SHORT_TIMEOUT_S)
-            if made.status != 0:
+            created = self._try("init", timeout_s=SHORT_TIMEOUT_S)
+            if created.status != 0:
                 raise
 
     def snapshots(self) -> tuple[Snapshot, ...]:
         """All files of this zone's backups, the oldest first."""
-        said = self._look("snapshots", "--json", "--host", self.zone, what="listing the backups")
-        return tuple(sorted(map(_read_snapshot, json.loads(said) or ()), key=lambda one: one.at))
+        output = self._query("snapshots", "--json", "--host", self.zone, what="listing the backups")
+        return tuple(
+            sorted(map(_read_snapshot, json.loads(output) or ()), key=lambda item: item.at)
+        )
 
     def save(
         self, path: str, source: Source | bytes, *, at: float, tags: Mapping[str, str]
     ) -> None:
-        """Store a file: these bytes, or a dump, which is collected in memory first.
+        """Store bytes or a dump, buffered in memory so that a killed run stores no partial dump.
 
-        So a run that is killed never stores a part of it.
-
-        :raises StepFailedError: if the dump is not complete. Nothing is stored then.
+        :raises StepFailedError: if the dump is incomplete; nothing is stored.
         """
 
         def store() -> None:
@@ -126,18 +117,15 @@ class Restic:
         self._when_unlocked(STORING, store)
 
     def save_large(self, path: str, source: Source, *, at: float, tags: Mapping[str, str]) -> None:
-        """As :meth:`save`, without a copy on this machine.
-
-        If this run is killed, a part of the dump may be stored: restic sees the end of its input.
-        """
+        """Like :meth:`save`, but streamed: a killed run may store a partial dump."""
 
         def store() -> None:
             with source() as dump, self._storing(path, at, tags, stdin=True) as restic:
                 try:
-                    # If the dump breaks off, restic is ended before its input is.
+                    # If the dump fails, restic is killed before its input closes.
                     self._copy_dump(path, dump, restic.stdin)
                 except BrokenPipeError:
-                    # Its status says why it ended.
+                    # Its status explains the failure.
                     restic.finish(timeout_s=SHORT_TIMEOUT_S, what=STORING)
                     raise
                 restic.finish(timeout_s=LONG_TIMEOUT_S, what=STORING)
@@ -145,7 +133,7 @@ class Restic:
         self._when_unlocked(STORING, store)
 
     def _copy_dump(self, path: str, source: Pipe, target: IO[bytes]) -> None:
-        """Copy what a program dumps; StepFailedError unless it has its last line."""
+        """Copy a dump; raises StepFailedError if its last line is missing."""
         total, end = 0, b""
         while part := os.read(source.stdout.fileno(), CHUNK_BYTES):
             target.write(part)
@@ -154,17 +142,17 @@ class Restic:
         source.finish(timeout_s=SHORT_TIMEOUT_S, what="dumping the database")
         if DUMP_END not in end:
             raise StepFailedError(
-                "the dump of the database broke off", resolution="Run the same command again."
+                "the database dump is incomplete", resolution="Run the same command again."
             )
 
     def _storing(
         self, path: str, at: float, tags: Mapping[str, str], *, stdin: IO[bytes] | Literal[True]
     ) -> AbstractContextManager[Pipe]:
-        words = [f"--tag={key}={value}" for key, value in tags.items()]
+        args = [f"--tag={key}={value}" for key, value in tags.items()]
         moment = datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M:%S")
         argv = self._argv(
             *("backup", "--quiet", "--stdin", "--stdin-filename", path.lstrip("/")),
-            *("--host", self.zone, "--time", moment, *words),
+            *("--host", self.zone, "--time", moment, *args),
         )
         return process.pipe(argv, stdin=stdin, env=self._environment())
 
@@ -174,7 +162,6 @@ class Restic:
         return process.pipe(argv, stdin=False, env=self._environment())
 
     def read_whole(self, snapshot: Snapshot) -> bytes:
-        """Read a small file into memory."""
         parts: list[bytes] = []
         self.check(snapshot, parts.append)
         return b"".join(parts)
@@ -182,26 +169,23 @@ class Restic:
     def check(
         self, snapshot: Snapshot, progress: Callable[[bytes], None] = lambda _part: None
     ) -> None:
-        """Read a file to its end; StepFailedError if any part of it is missing or was altered."""
+        """Read a whole file; StepFailedError if it is incomplete or altered."""
         with self._explained(f"reading {snapshot.path}"), self.read(snapshot) as restic:
             while part := os.read(restic.stdout.fileno(), CHUNK_BYTES):
                 progress(part)
             restic.finish(timeout_s=SHORT_TIMEOUT_S, what=f"reading {snapshot.path}")
 
     def outdated(self, path: str, keep: Mapping[str, int]) -> frozenset[str]:
-        """Ids of the files of this name that restic's retention rules do not keep.
-
-        :param keep: how many to keep, by ``daily``, ``weekly`` and so on.
-        """
+        """Ids of the snapshots of ``path`` that ``keep``, e.g. ``{"daily": 7}``, does not keep."""
         rules = [f"--keep-{name}={count}" for name, count in keep.items() if count]
-        said = self._look(
+        output = self._query(
             *("forget", "--dry-run", "--json", "--group-by", "host", "--host", self.zone),
             *("--path", path, *rules),
             what="choosing the backups to keep",
         )
         # restic prints nothing if there is no such file.
-        groups = json.loads(said.strip() or "null") or ()
-        return frozenset(one["id"] for group in groups for one in group["remove"] or ())
+        groups = json.loads(output.strip() or "null") or ()
+        return frozenset(item["id"] for group in groups for item in group["remove"] or ())
 
     def remove(self, ids: Sequence[str]) -> None:
         """Remove files, and everything that no other file needs."""
@@ -211,26 +195,26 @@ class Restic:
         """Read the whole repository; StepFailedError if anything is missing or was altered."""
         self._change("check", "--read-data", what="checking all backups")
 
-    def _look(self, *words: str, what: str) -> str:
+    def _query(self, *args: str, what: str) -> str:
         """Run a restic command that only reads, and ignore the locks of other runs."""
         with self._explained(what):
-            done = self._try("--no-lock", *words, timeout_s=SHORT_TIMEOUT_S)
+            done = self._try("--no-lock", *args, timeout_s=SHORT_TIMEOUT_S)
             if done.status != 0:
                 raise ProgramError(done, what=what)
             return done.stdout
 
-    def _change(self, *words: str, what: str) -> None:
+    def _change(self, *args: str, what: str) -> None:
         """Run a restic command that needs an exclusive lock on the repository."""
 
         def change() -> None:
-            done = self._try(*words, timeout_s=LONG_TIMEOUT_S)
+            done = self._try(*args, timeout_s=LONG_TIMEOUT_S)
             if done.status != 0:
                 raise ProgramError(done, what=what)
 
         self._when_unlocked(what, change)
 
     def _when_unlocked(self, what: str, work: Callable[[], None]) -> None:
-        """Call ``work``, and try again for up to ``LOCKED_S`` while the repository is locked."""
+        """Retry ``work`` for up to ``LOCKED_S`` while the repository is locked."""
         until = time.monotonic() + LOCKED_S
         with self._explained(what):
             while True:
@@ -239,17 +223,17 @@ class Restic:
                 except ProgramError as error:
                     if LOCKED not in error.completed.stderr or time.monotonic() > until:
                         raise
-                self.reporter.progress(f"{what}: waiting for another run to leave the repository")
+                self.reporter.progress(f"{what}: waiting for another run to unlock the repository")
                 # Only locks of dead runs are removed.
                 self._try("unlock", timeout_s=SHORT_TIMEOUT_S)
                 time.sleep(PAUSE_S)
 
-    def _try(self, *words: str, timeout_s: float) -> process.Completed:
-        argv = self._argv(*words)
+    def _try(self, *args: str, timeout_s: float) -> process.Completed:
+        argv = self._argv(*args)
         return process.run(argv, timeout_s=timeout_s, env=self._environment(), check=False)
 
-    def _argv(self, *words: str) -> list[str]:
-        return [process.require_program("restic", package=PACKAGE), *words]
+    def _argv(self, *args: str) -> list[str]:
+        return [process.require_program("restic", package=PACKAGE), *args]
 
     def _environment(self) -> dict[str, str]:
         """Where restic finds the repository; its password is in no argument."""
@@ -265,33 +249,32 @@ class Restic:
 
     @contextlib.contextmanager
     def _explained(self, what: str) -> Iterator[None]:
-        """Turn restic's usual failures into errors that say what to do."""
+        """Turn restic's usual failures into actionable errors."""
         try:
             yield
         except ProgramError as error:
-            said = error.completed.stderr
-            if "wrong password" in said:
+            output = error.completed.stderr
+            if "wrong password" in output:
                 raise UnavailableError(
                     f"{what}: `backup.password` does not open the repository {self.place}",
-                    resolution="Give it the password with which the backups were made.",
+                    resolution="Set the password that the backups were created with.",
                 ) from None
-            if "unable to open config file" in said:
+            if "unable to open config file" in output:
                 raise UnavailableError(
-                    f"{what}: there is no repository of backups at {self.place}",
+                    f"{what}: there is no backup repository at {self.place}",
                     details=error.details,
-                    resolution="Correct `backup.repository`, or make a first backup: onebaton "
-                    "backup",
+                    resolution="Correct `backup.repository`, or run `onebaton backup` first.",
                 ) from None
             raise
 
 
-def _read_snapshot(said: Mapping[str, object]) -> Snapshot:
+def _read_snapshot(output: Mapping[str, object]) -> Snapshot:
     # restic prints nanoseconds; Python reads microseconds at most.
-    moment = re.sub(r"(\.\d{6})\d+", r"\1", str(said["time"])).replace("Z", "+00:00")
-    tags = said.get("tags")
-    (path,) = said["paths"] if isinstance(said["paths"], list) else ("",)
+    moment = re.sub(r"(\.\d{6})\d+", r"\1", str(output["time"])).replace("Z", "+00:00")
+    tags = output.get("tags")
+    (path,) = output["paths"] if isinstance(output["paths"], list) else ("",)
     return Snapshot(
-        id=str(said["id"]),
+        id=str(output["id"]),
         at=datetime.fromisoformat(moment).timestamp(),
         path=path,
         tags=dict(

@@ -1,7 +1,7 @@
-"""Restores a zone's first server from a backup; the others are seeded from it as in any new zone.
+"""Restores a zone's first server from a backup; the others are seeded as in any new zone.
 
-A zone must never run twice: two leaders would act on the same virtual machines. So nothing begins
-while anything of the old zone may still run.
+A zone must never run twice, because two leaders would act on the same VMs. So nothing starts while
+any part of the old zone may still be running.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,8 +26,8 @@ from onebaton.state.store import Note
 
 #: ``SERVER_ID`` of a zone's first server.
 FIRST_ID = 0
-#: How many ids a restored zone skips. What was created after the backup is lost to OpenNebula, but
-#: it still runs, and its disks and bridges are named after its id.
+#: Ids that a restored zone skips. OpenNebula forgets objects created after the backup, but they
+#: still exist, and their disks and bridges are named after their ids.
 LOST_IDS = 10_000
 SKIP_IDS_SQL = (
     f"UPDATE pool_control SET last_oid = last_oid + {LOST_IDS} WHERE tablename IN "  # noqa: S608 - a constant
@@ -37,13 +37,11 @@ SKIP_IDS_SQL = (
 
 @dataclass(frozen=True, slots=True)
 class RestoreRecord:
-    """A restore that is under way.
+    """A restore in progress.
 
-    :param backup: its name.
-    :param machines: ``Node.instance`` of each machine that it made.
-    :param image_digest: of their image.
-    :param phase: ``loading`` until the first server has all of it; then the zone is founded.
-    :param strays: virtual machines that are elsewhere than the backup says, a sentence each.
+    :param machines: ``Node.instance`` of each machine that it created.
+    :param phase: ``loading`` until the first server has the whole backup; then the bootstrap runs.
+    :param strays: describes each VM that is not where the backup has it.
     """
 
     backup: str
@@ -53,7 +51,7 @@ class RestoreRecord:
     strays: tuple[str, ...] = ()
 
     def owns(self, nodes: Sequence[Node]) -> bool:
-        """Whether exactly its machines run; otherwise the note was left by an earlier restore."""
+        """Whether exactly its machines run; otherwise the record is from an earlier restore."""
         running = [node.instance for node in nodes if node.state is NodeState.RUNNING]
         return sorted(running) == sorted(self.machines)
 
@@ -67,26 +65,28 @@ def restore_note(store: Store) -> Note[RestoreRecord]:
         store,
         RestoreRecord,
         key="restore.json",
-        about="the note of a restore that is under way",
-        resolution="Destroy the new nodes (`onebaton destroy`), remove the note, and begin anew.",
+        about="the record of the restore in progress",
+        resolution="Destroy the new nodes (`onebaton destroy`), remove the record, and retry.",
     )
 
 
 def find_unused(
     frontends: SshFrontEnds, nodes: Sequence[Node], *, timeout_s: float
 ) -> frozenset[str]:
-    """Names of running machines that were never in a zone: a killed restore left them.
+    """Names of running machines that a killed restore left and that never joined a zone.
 
-    A machine that does not answer in time is left out, because it may have been in one.
+    An unreachable machine is omitted, because it may have joined one.
     """
 
-    def look(host: SshTarget) -> bool:
+    def is_unused(host: SshTarget) -> bool:
         frontends.wait_ready(host, timeout_s=timeout_s)
         facts = frontends.facts(host)
         return facts.cluster is None and facts.database is None
 
     running = [node.host for node in nodes if node.state is NodeState.RUNNING]
-    return frozenset(host.name for host, is_new in on_each(running, look).items() if is_new is True)
+    return frozenset(
+        host.name for host, is_new in on_each(running, is_unused).items() if is_new is True
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,55 +122,52 @@ class StoredDatabase(Dump):
             way.fill(name, log, [target], insert, timeout_s=timeout_s)
         raft_log.ship(records, own, warn=self.warn, timeout_s=timeout_s)
         own.administer(f"DROP DATABASE {records.name}", what=what)
-        # It may be further, if two runs stored parts of the log at the same time.
+        # The log may be ahead if two runs stored parts of the log at the same time.
         if (reached := raft_log.position(own).last_applied) < self.backup.log_index:
             raise StepFailedError(
-                f"the backup {name} is not whole: its log ends at {reached}, not at "
+                f"the backup {name} is incomplete: its log ends at {reached}, not at "
                 f"{self.backup.log_index}",
-                resolution="Take an older one: onebaton backup list",
+                resolution="Choose an older backup: onebaton backup list",
             )
 
 
 def require_gone(zone: str, nodes: Sequence[Node], unseen: Sequence[str], *, is_sure: bool) -> None:
-    """Refuse a restore unless all machines of the old zone are known to be gone or switched off.
+    """Refuse a restore unless all machines of the old zone are known to be destroyed or off.
 
-    :param nodes: as the platform sees them now, without those that were never used.
-    :param unseen: servers that the backup lists, and whose machines the platform cannot show.
-    :param is_sure: the operator says that these are gone.
+    :param nodes: the platform's, except those that were never used.
+    :param unseen: servers in the backup whose machines the platform cannot list.
+    :param is_sure: the operator confirms that those are gone.
     """
     running = [node.spec.name for node in nodes if node.state is NodeState.RUNNING]
     if running:
         raise RefusedError(
             f"machines of the zone {zone} still run: {', '.join(running)}",
             details=["a second zone beside them would act on the same virtual machines"],
-            resolution="If the zone can be repaired, do that. If not, and nothing on them is "
+            resolution="Repair the zone if possible. Otherwise, if no data on the machines is "
             "needed: onebaton destroy",
         )
     unknown = ", ".join(dict.fromkeys(unseen))
     if unknown and not is_sure:
         raise RefusedError(
-            f"nobody can tell whether servers of the zone {zone} still run: {unknown}",
-            details=["the platform does not show their machines, and silence proves nothing"],
-            resolution="See that they are off and stay off, then say so by naming the zone: "
-            f"--gone {zone}",
+            f"cannot determine whether servers of the zone {zone} still run: {unknown}",
+            details=["the platform does not list their machines, and a timeout proves nothing"],
+            resolution=f"Make sure that they are off and stay off, then confirm with --gone {zone}",
         )
 
 
 def fill(
     ctx: StepContext, frontends: SshFrontEnds, source: StoredDatabase, spec: NodeSpec
 ) -> tuple[str, ...]:
-    """Make a new node the zone's first server, with everything that a backup has.
+    """Load a backup on a new node as the zone's first server, without starting it. Idempotent.
 
-    The server is not started; this may be repeated.
-
-    :returns: which virtual machines are elsewhere than the backup says. This must be asked before
-        the server starts: it marks those that it does not find as switched off.
+    :returns: the VMs that are not where the backup has them. This must be checked before the server
+        starts, because it marks missing VMs as powered off.
     """
     ssh, name = frontends.ssh, frontends.config.database.name
     host = next(node.host for node in ctx.platform.nodes() if node.spec == spec)
     source.load(SeedByPipes(ssh, ctx.reporter), name, host, timeout_s=ctx.timeouts.seed_s)
     database = NodeDatabase(ssh, host, name)
-    database.change(SKIP_IDS_SQL, what="passing over lost ids", timeout_s=30)
+    database.change(SKIP_IDS_SQL, what="skipping lost ids", timeout_s=30)
     files = read_files(source.restic.read_whole(source.backup.files))
     carried = files[CARRIED_FILE].content if CARRIED_FILE in files else b""
     own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content, carried)

@@ -1,10 +1,9 @@
-"""Staging clones: copies of a zone that cannot touch it, and the way one is made.
+"""Staging clones: isolated copies of a zone, and how they are created.
 
-A careless copy is dangerous. It holds production's secrets and server list, so it asks production's
-servers for votes; it knows production's hypervisors, and acts on their machines
-(docs/opennebula.md, "Elections"). So the copy's database is changed, a fence in the network keeps
-its nodes apart, and both are checked before anything is started. Then the clone's own zone is
-founded like every other zone: its first server finds a database, and starts on it.
+A plain copy is dangerous: it holds production's secrets and server list, so it requests votes from
+production's servers, and it acts on the VMs of production's hypervisors (docs/opennebula.md,
+"Elections"). So its database is scrubbed and its network fenced, and both are verified before
+anything starts. The clone is then bootstrapped like any zone, on the existing database.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,7 +14,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from onebaton.clone.isolation import CloneNodes, Place, list_places
+from onebaton.clone.isolation import CloneNodes, Place, list_endpoints
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.config.schema import AwsConfig, ClusterConfig, PodmanConfig
 from onebaton.config.types import Name, find_problem
@@ -39,35 +38,32 @@ from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import StepContext, Stopwatch
 from onebaton.state.store import Note
 
-# Files in a clone's local folder: its configuration, its password, and facts about production.
+# Files in a clone's local directory: its configuration, its password, and facts about production.
 CONFIG_FILE = "cluster.yaml"
 PASSWORD_FILE = "oneadmin_password"  # noqa: S105 - a file's name
 PRODUCTION_FILE = "production.json"
-#: What a clone does not take over from production's file. Approvals, notifications and signatures
-#: are only for production, and behind the fence its machines could not seed through S3. Each node
-#: makes up its own password for the database. Carried files and mounts would give it production's
-#: keys and storage.
-NOT_ITS_OWN: Mapping[str, bool | set[str]] = {
+#: Settings that a clone does not inherit. Approvals, notifications and signatures are for
+#: production only, and fenced machines cannot seed through S3. Each node generates its own database
+#: password. Carried files and mounts would expose production's keys and storage.
+NOT_INHERITED: Mapping[str, bool | set[str]] = {
     **dict.fromkeys(("clones", "clone", "stages", "notify", "seed", "plans", "backup"), True),
     **dict.fromkeys(("inventory", "verify"), True),
     "image": {"channel"},
     "database": {"password"},
     "platform": {"clones", "instance_profile"},
 }
-#: How many of a subnet's first addresses no machine can get: the gateway's, and on AWS two more
-#: (Amazon VPC, Subnet CIDR blocks).
+#: Reserved first addresses of a subnet: the gateway, and two more on AWS (VPC, Subnet CIDR blocks).
 TAKEN = {"podman": 1, "aws": 3, "module": 1, "kvm": 1}
 
 
 @dataclass(frozen=True, slots=True)
 class Clone:
-    """A clone, as its own state notes it.
+    """A clone, as recorded in its own state.
 
-    :param zone: name of the clone's zone, which is a copy of the zone ``of``.
-    :param version: of OpenNebula, when the clone was made.
-    :param made_at: when the copy was taken; before that, when work on the clone began.
-    :param source: where its data came from, in words; empty until they were copied.
-    :param dump: the dump that it is made from; ``None`` for the living zone.
+    :param zone: the clone's zone, a copy of the zone ``of``.
+    :param made_at: when the copy was taken; until then, when the creation began.
+    :param source: describes where its data came from; empty until they are copied.
+    :param dump: the source dump; ``None`` for the running zone.
     """
 
     name: str
@@ -90,9 +86,9 @@ def zone_name(zone: str, clone: str) -> str:
     problem = find_problem(clone, Name) or find_problem(name, Name)
     if problem is not None:
         raise RefusedError(
-            f"no clone can be called {clone!r}",
+            f"invalid clone name {clone!r}",
             details=[f"its zone would be {name!r}: a name {problem}"],
-            resolution="Give it another name.",
+            resolution="Choose another name.",
         )
     return name
 
@@ -104,8 +100,8 @@ def free_subnet(subnets: Sequence[IPv4Network], taken: Mapping[str, str]) -> IPv
             return subnet
     raise RefusedError(
         "every subnet for clones is taken",
-        details=[f"{subnet} is the clone {name}'s" for subnet, name in sorted(taken.items())],
-        resolution="Destroy a clone (`onebaton clone list`), or give clones.subnets another.",
+        details=[f"{subnet} is used by the clone {name}" for subnet, name in sorted(taken.items())],
+        resolution="Destroy a clone (`onebaton clone list`), or add a subnet to clones.subnets.",
     )
 
 
@@ -116,22 +112,24 @@ def choose_addresses(subnet: IPv4Network, size: int, *, taken: int) -> list[str]
     if len(hosts) < count:
         raise RefusedError(
             f"{subnet} is too small for a clone of {size} servers",
-            resolution="Give clones.subnets a larger one, or the clone fewer servers (--size).",
+            resolution="Use a larger subnet in clones.subnets, or fewer servers (--size).",
         )
     return hosts
 
 
-def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> dict[str, object]:
-    """The ``cluster.yaml`` in a clone's ``folder``: production's settings with other addresses."""
+def derive_config(
+    production: ClusterConfig, clone: Clone, directory: PurePath
+) -> dict[str, object]:
+    """A clone's ``cluster.yaml``: production's settings with other addresses."""
     platform, subnet = production.platform, IPv4Network(clone.subnet)
     vip, *nodes = choose_addresses(subnet, clone.size, taken=TAKEN[platform.kind])
-    data = production.model_dump(mode="json", exclude_none=True, exclude=dict(NOT_ITS_OWN))
+    data = production.model_dump(mode="json", exclude_none=True, exclude=dict(NOT_INHERITED))
     data["zone"] |= {"name": clone.zone, "size": clone.size}
     data["zone"]["vip"]["address"] = f"{vip}/{subnet.prefixlen}"
-    # A clone would take production's further addresses, and its hook may act on production.
+    # A clone would take production's additional addresses, and its hook may act on production.
     for key in ("more_vips", "hook", "monitor_address"):
         data["zone"].pop(key, None)
-    data["zone"]["credentials"]["password"] = {"file": str(folder / PASSWORD_FILE)}
+    data["zone"]["credentials"]["password"] = {"file": str(directory / PASSWORD_FILE)}
     data["image"]["version"] = clone.version
     data["image"]["repository"].pop("login", None)
     data["network"] = {
@@ -141,7 +139,7 @@ def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> 
     # Operations that were running in production when it was copied never end here.
     data["stages"] = {"interrupt_after_s": 1}
     data["state"] = f"{production.state.rstrip('/')}/{PREFIX}{clone.name}"
-    data["local"] = str(folder)
+    data["local"] = str(directory)
     data["clone"] = {
         "name": clone.name,
         "of": clone.of,
@@ -160,17 +158,16 @@ def derive_config(production: ClusterConfig, clone: Clone, folder: PurePath) -> 
 def _move_on_aws(data: dict[str, Any], platform: AwsConfig, clone: Clone) -> None:
     """Move a clone's configuration to the VPC for clones.
 
-    It gets nothing that could act on production: neither the Elastic IP nor the right to move
-    production's address. Hypervisors have no access to it.
+    It gets no Elastic IP, no permission to move production's address, and no hypervisor access.
     """
     place = platform.clones
     subnets = place.subnets if place is not None else ()
     subnet = next((s for s in subnets if str(s.cidr) == clone.subnet), None)
     if place is None or subnet is None:
         raise RefusedError(
-            f"where the clone {clone.name} is on AWS is not configured",
+            f"the AWS subnet of the clone {clone.name} is not configured",
             details=[f"its subnet is {clone.subnet}"],
-            resolution="Describe it in platform.clones, among its subnets.",
+            resolution="Add the subnet to platform.clones.",
         )
     data["platform"] |= {
         "vpc_id": place.vpc_id,
@@ -184,35 +181,35 @@ def _move_on_aws(data: dict[str, Any], platform: AwsConfig, clone: Clone) -> Non
     data["clone"]["reaches"] = [str(endpoint) for endpoint in place.endpoints]
 
 
-#: The generation that a clone is made in.
+#: The generation that a clone is created in.
 GENERATION = "a"
 #: ``SERVER_ID`` of a clone's first server.
 FIRST_ID = 0
-#: Where a zone's state has those of its clones, and the name of the note in each.
+#: Prefix of the clones' states within a zone's state, and the name of each clone's record.
 PREFIX = "clones/"
 NOTE = "clone.json"
+_REFRESH_OR_DESTROY = "Run `onebaton clone refresh` or `onebaton clone destroy`."
 
 
 def noted(store: Store, name: str | None = None) -> Note[Clone]:
-    """The note of a clone, from its own store; with ``name``, from the store of its zone."""
+    """The record of a clone, from its own store; with ``name``, from the store of its zone."""
     return Note(
         store,
         Clone,
         key=NOTE if name is None else f"{PREFIX}{name}/{NOTE}",
-        about="the note of the clone",
-        resolution="Destroy the clone (`onebaton clone destroy`), and make it anew.",
+        about="the record of the clone",
+        resolution="Destroy the clone (`onebaton clone destroy`), and create it again.",
     )
 
 
 def clones_in(store: Store) -> tuple[Clone, ...]:
-    """All clones of a zone, by name."""
     keys = [key.split("/") for key in store.keys(PREFIX)]
     names = [parts[1] for parts in keys if len(parts) == 3 and parts[2] == NOTE]
     return tuple(clone for name in names if (clone := noted(store, name).load()) is not None)
 
 
 def remember(production: Production, path: Path) -> None:
-    """Save what the copy is compared with, in a file that only its owner may read."""
+    """Save the facts about production in a private file."""
     path.touch(mode=0o600)
     path.write_bytes(TypeAdapter(Production).dump_json(production))
 
@@ -223,19 +220,17 @@ def remembered(path: Path) -> Production:
         return TypeAdapter(Production).validate_json(path.read_bytes())
     except (OSError, ValueError):
         raise RefusedError(
-            f"the file that the copy is compared with cannot be read ({path})",
-            resolution="Without it nothing is proved: make the clone anew (`onebaton clone "
-            "refresh`), on the machine that made it.",
+            f"the saved facts about production cannot be read ({path})",
+            resolution="Isolation cannot be verified without them. Run `onebaton clone refresh` "
+            "on the machine that created the clone.",
         ) from None
 
 
 @dataclass(frozen=True, slots=True)
 class CloneBuilder:
-    """A clone being made or proved.
+    """Creates and verifies a clone.
 
-    :param ctx: the clone's own.
     :param front_ends: addresses of production's servers and machines, and its virtual IP.
-    :param ssh_port: of production's machines.
     :param began: on the monotonic clock.
     :param again: the command line to repeat, for messages.
     """
@@ -257,15 +252,15 @@ class CloneBuilder:
         return self.desired.specs(GENERATION)
 
     def provision(self) -> None:
-        """Make the nodes, and check the fence around them before any data are copied."""
+        """Create the nodes, and check the fence around them before any data are copied."""
         ctx = self.ctx
         begin = ctx.clock.monotonic()
-        step, nowhere = Provision(self.specs), World.without_zone()
-        if step.check(ctx, nowhere):
-            step.apply(ctx, nowhere)
-        step.verify(ctx, nowhere)
+        step, no_zone = Provision(self.specs), World.without_zone()
+        if step.check(ctx, no_zone):
+            step.apply(ctx, no_zone)
+        step.verify(ctx, no_zone)
         names = ", ".join(spec.name for spec in self.specs)
-        self.watch.since(begin, f"{names} made from {self.desired.image.short}")
+        self.watch.since(begin, f"{names} created from {self.desired.image.short}")
         self.require_fence()
 
     def copy(self, source: SshTarget | Dump) -> Production:
@@ -283,7 +278,7 @@ class CloneBuilder:
         if schema is None:
             raise StepFailedError(
                 f"{self.first.name} holds no OpenNebula database after it was copied",
-                resolution=f"Run it again: {self.again}",
+                resolution=f"Retry: {self.again}",
             )
         if schema != required:
             begin = self.ctx.clock.monotonic()
@@ -291,27 +286,26 @@ class CloneBuilder:
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 
     def change(self) -> Mapping[str, int]:
-        """Make the copy harmless, and count the changed rows by table."""
+        """Scrub the copy, and count the changed rows by table."""
         begin = self.ctx.clock.monotonic()
-        self.ctx.reporter.progress(f"changing the copy on {self.first.name}")
+        self.ctx.reporter.progress(f"scrubbing the copy on {self.first.name}")
         counts = self.nodes.change(self.first, self.identity, self.rules)
-        self.watch.since(begin, f"copy changed ({sum(counts.values())} rows)")
+        self.watch.since(begin, f"copy scrubbed ({sum(counts.values())} rows)")
         return counts
 
     def prove(self, production: Production, *, started: bool = False) -> None:
-        """Read the copy back, and check the fence from every node.
+        """Raise RefusedError if the copy holds, or any node reaches, something of production.
 
-        :param started: the clone serves already, so that each of its nodes has a copy.
-        :raises RefusedError: if it holds or reaches something of production.
+        :param started: the clone is already running, so each node has a copy.
         """
         begin = self.ctx.clock.monotonic()
         off = [n for n in self.ctx.platform.nodes() if n.state is not NodeState.RUNNING]
         if started and (off or not self.running()):
             raise RefusedError(
-                f"the clone {self.desired.zone} cannot be proved: not all of its machines run",
+                f"the clone {self.desired.zone} cannot be verified: not all of its machines are "
+                "running",
                 details=[f"{node.spec.name}: {node.state.value}" for node in off],
-                resolution="Make it anew (`onebaton clone refresh`), or give it up (`onebaton "
-                "clone destroy`).",
+                resolution=_REFRESH_OR_DESTROY,
             )
         problems = [
             f"{host.name}: {problem}"
@@ -323,24 +317,23 @@ class CloneBuilder:
         if problems:
             then = "" if started else ", so it is not started"
             raise RefusedError(
-                f"the clone {self.desired.zone} has something of production{then}",
+                f"the clone {self.desired.zone} contains production data{then}",
                 details=problems,
-                resolution="Make it anew (`onebaton clone refresh`), or give it up (`onebaton "
-                "clone destroy`).",
+                resolution=_REFRESH_OR_DESTROY,
             )
-        self.watch.since(begin, "copy proved")
+        self.watch.since(begin, "copy verified")
         self.require_fence(production.endpoints, production.hosts)
 
     def require_fence(self, endpoints: Sequence[str] = (), hosts: Sequence[str] = ()) -> None:
-        """Refuse the clone if any machine of production answers one of its nodes.
+        """Refuse the clone if one of its nodes reaches a production machine.
 
-        :param endpoints: addresses in the copy's server list, besides those that are known.
+        :param endpoints: additional addresses from the copy's server list.
         :param hosts: production's hypervisors.
         """
         begin = self.ctx.clock.monotonic()
         front_ends = (*self.front_ends, *endpoints)
-        tried = list_places(front_ends, hosts, port=self.ctx.port, ssh_port=self.ssh_port)
-        self.ctx.reporter.progress(f"trying to reach {len(tried)} places of production")
+        tried = list_endpoints(front_ends, hosts, port=self.ctx.port, ssh_port=self.ssh_port)
+        self.ctx.reporter.progress(f"probing {len(tried)} production endpoints")
         reached = {
             host.name: found
             for host in self.running()
@@ -350,16 +343,15 @@ class CloneBuilder:
             raise RefusedError(
                 f"the clone {self.desired.zone} has no fence: production answers",
                 details=[f"{name} reaches {_listed(found)}" for name, found in reached.items()],
-                resolution="Keep its subnet apart from production's servers and hosts "
-                "(clones.fence: platform does), then make it anew (`onebaton clone refresh`), or "
-                "give it up (`onebaton clone destroy`).",
+                resolution="Isolate the clone's subnet from production's servers and hosts "
+                f"(clones.fence: platform does). {_REFRESH_OR_DESTROY}",
             )
-        self.watch.since(begin, f"fence proved ({len(tried)} places of production tried)")
+        self.watch.since(begin, f"fence verified ({len(tried)} production endpoints probed)")
 
     def exists(self) -> bool:
-        """Whether all nodes run that the clone was made with."""
-        there = {n.spec for n in self.ctx.platform.nodes() if n.state is NodeState.RUNNING}
-        return there.issuperset(self.specs)
+        """Whether all of the clone's original nodes are running."""
+        present = {n.spec for n in self.ctx.platform.nodes() if n.state is NodeState.RUNNING}
+        return present.issuperset(self.specs)
 
     def running(self) -> tuple[SshTarget, ...]:
         nodes = self.ctx.platform.nodes()
@@ -368,14 +360,14 @@ class CloneBuilder:
     @property
     def first(self) -> SshTarget:
         """The node with the copy; StepFailedError if a node of the clone is gone."""
-        there = {node.spec: node.host for node in self.ctx.platform.nodes()}
-        missing = [spec.name for spec in self.specs if spec not in there]
+        present = {node.spec: node.host for node in self.ctx.platform.nodes()}
+        missing = [spec.name for spec in self.specs if spec not in present]
         if missing:
             raise StepFailedError(
                 f"nodes of the clone are gone: {', '.join(missing)}",
-                resolution=f"Run it again: {self.again}",
+                resolution=f"Retry: {self.again}",
             )
-        return there[self.specs[0]]
+        return present[self.specs[0]]
 
 
 def describe_source(source: SshTarget | Dump) -> str:

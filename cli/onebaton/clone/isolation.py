@@ -1,8 +1,7 @@
-"""A clone's nodes over ssh, and the proof that their copy is apart from production.
+"""Operates on a clone's nodes over ssh, and verifies their isolation from production.
 
-The change of the copy is in :mod:`onebaton.clone.scrub`. Here the copy is read back before its
-first start, if possible in another way than it was changed, and everything in it that is still
-production's is reported.
+After :mod:`onebaton.clone.scrub` and before the first start, the copy is read back, where possible
+by a different method, and any remaining production data is reported.
 """
 
 import base64
@@ -40,31 +39,34 @@ def find_production(
     *,
     started: bool,
 ) -> Iterator[str]:
-    """What a copy still has of production, a sentence each.
+    """Describe the production data that remains in a copy.
 
-    :param started: the clone has run, and written data of its own: only names of production's
-        servers, and secrets that open something there, are looked for.
+    :param started: the clone has written its own data, so only production's server names and
+        secrets are searched for.
     """
     with scrub.open_copy(database) as copy:
         yield from _named_servers(copy, production)
-        yield from _opening(copy, production)
+        yield from _production_secrets(copy, production)
         if started:
             return
         yield from _listed_servers(copy, identity)
-        yield from _let_in(copy)
+        yield from _production_logins(copy)
         yield from _documents(copy, rules)
-        for one in scrub.changes(identity, "", rules):
-            if one.table in copy.columns and one.table not in ("user_pool", "document_pool"):
-                yield from _left(copy, one)
+        for table_change in scrub.changes(identity, "", rules):
+            if table_change.table in copy.columns and table_change.table not in (
+                "user_pool",
+                "document_pool",
+            ):
+                yield from _unscrubbed(copy, table_change)
         for table, column in scrub.DRIVEN:
             if column in copy.columns.get(table, ()):
                 where = f"{column} REGEXP '{scrub.DRIVER_SQL}'"
-                yield from _rows_left(copy, table, where, "names a driver that is no dummy")
-        for table in scrub.EMPTIED:
+                yield from _report_rows(copy, table, where, "names a real driver")
+        for table in scrub.EMPTIED_TABLES:
             if table in copy.columns:
-                yield from _rows_left(copy, table, "TRUE", "holds what production wrote")
+                yield from _report_rows(copy, table, "TRUE", "holds production data")
         where = f"name = 'RAFT_STATE' AND body <> '{scrub.RAFT_STATE}'"
-        yield from _rows_left(copy, "system_attributes", where, "holds production's Raft state")
+        yield from _report_rows(copy, "system_attributes", where, "holds production's Raft state")
         if copy.triggers():
             yield "the copy has triggers"
 
@@ -72,7 +74,7 @@ def find_production(
 def _named_servers(copy: Copy, production: Production) -> Iterator[str]:
     for oid, body in copy.bodies("zone_pool"):
         for address in production.endpoints:
-            if _named(address, body):
+            if _contains_address(address, body):
                 yield f"zone_pool names production's {address} (zone {oid})"
 
 
@@ -84,7 +86,7 @@ def _listed_servers(copy: Copy, identity: Identity) -> Iterator[str]:
             yield f"the server list of zone {oid} is not this clone's first server alone"
 
 
-def _opening(copy: Copy, production: Production) -> Iterator[str]:
+def _production_secrets(copy: Copy, production: Production) -> Iterator[str]:
     for oid, found in copy.objects("user_pool"):
         for element in found:
             digest = scrub.digest(production.key, element.text) if element.text else ""
@@ -92,7 +94,7 @@ def _opening(copy: Copy, production: Production) -> Iterator[str]:
                 yield f"user {oid} still has a secret of production ({element.path})"
 
 
-def _let_in(copy: Copy) -> Iterator[str]:
+def _production_logins(copy: Copy) -> Iterator[str]:
     """Users who could log in by a token, or a driver of production."""
     for oid, found in copy.objects("user_pool"):
         is_services = oid == scrub.SERVERADMIN_ID
@@ -101,40 +103,40 @@ def _let_in(copy: Copy) -> Iterator[str]:
             if element.path == "/USER/LOGIN_TOKEN":
                 yield f"user {oid} still has a login token"
             if element.path == "/USER/AUTH_DRIVER" and element.text not in allowed:
-                yield f"user {oid} is let in by a driver of production"
+                yield f"user {oid} uses a production auth driver"
 
 
 def _documents(copy: Copy, rules: Sequence[ScrubRule]) -> Iterator[str]:
-    """Documents with content that are neither OneFlow's nor kept by a rule.
+    """Non-empty documents that are neither OneFlow's nor kept by a rule.
 
-    The change chose them by the column ``type``; this check reads the type within the document.
+    The scrub selects by the column ``type``; this check reads the type inside the document.
     """
     allowed = {"100", "101", *(str(rule.type) for rule in rules if rule.action == "keep")}
     for oid, found in copy.objects("document_pool"):
         kind = next((scrub.readable(e.text) for e in found if e.name == "TYPE"), "")
         filled = any("/TEMPLATE" in e.path and e.text.strip() not in (b"", b"{}") for e in found)
         if filled and kind not in allowed:
-            yield f"document {oid} (type {kind}) holds what production wrote"
+            yield f"document {oid} (type {kind}) holds production data"
 
 
-def _left(copy: Copy, desired: TableChange) -> Iterator[str]:
-    """Objects that the change should have altered, and did not."""
+def _unscrubbed(copy: Copy, desired: TableChange) -> Iterator[str]:
+    """Objects that the scrub should have altered, and did not."""
     for oid, body in copy.bodies(desired.table, where=desired.where):
         if desired.body(oid, body) != body:
-            yield f"{desired.table}: object {oid} is not switched off, or holds keys of production"
+            yield f"{desired.table}: object {oid} is not disabled, or holds production credentials"
     for column, value in desired.columns.items():
         if column in copy.columns[desired.table]:
             where = f"{desired.where} AND NOT (`{column}` <=> {value})"
-            yield from _rows_left(copy, desired.table, where, f"has another {column}")
+            yield from _report_rows(copy, desired.table, where, f"has another {column}")
 
 
-def _rows_left(copy: Copy, table: str, where: str, what: str) -> Iterator[str]:
+def _report_rows(copy: Copy, table: str, where: str, what: str) -> Iterator[str]:
     if count := copy.count_rows(table, where):
         yield f"{table} {what} ({count} {'row' if count == 1 else 'rows'})"
 
 
-def _named(address: str, body: bytes) -> bool:
-    """Whether a text holds an address or name, and not only as a part of a longer one."""
+def _contains_address(address: str, body: bytes) -> bool:
+    """Whether a text holds an address or name as a whole word."""
     part = rb"[0-9A-Za-z-]"
     pattern = rb"(?<![0-9A-Za-z.-])%s(?!%s|\.%s)" % (re.escape(address.encode()), part, part)
     return re.search(pattern, body, re.IGNORECASE) is not None
@@ -143,18 +145,17 @@ def _named(address: str, body: bytes) -> bool:
 #: Ports of front-ends besides the API and sshd: OneFlow, FireEdge, the monitor, OneGate, Sunstone,
 #: OneKS, OneForm.
 SERVICE_PORTS = (2474, 2616, 4124, 5030, 9869, 10780, 13013)
-#: Deadline for an answer of one place, and of all places, in seconds.
-KNOCK_S = 2
-KNOCK_TIMEOUT_S = 600.0
-#: Files with which the services beside ``oned`` log in (docs/opennebula.md, "Objects in the
-#: database").
+#: Timeouts for one endpoint, and for all of them.
+CONNECT_S = 2
+PROBE_TIMEOUT_S = 600.0
+#: Login files of the services beside ``oned`` (docs/opennebula.md, "Objects in the database").
 SERVICE_FILES = ("sunstone_auth", "oneflow_auth", "onegate_auth", "oneform_auth", "oneks_auth")
 SERVICE_USER = "serveradmin"
 _PRIVATE_KEY = b"-----BEGIN"
 
 
 class Place(NamedTuple):
-    """An address and a port that could answer over TCP."""
+    """A TCP endpoint."""
 
     address: str
     port: int
@@ -163,14 +164,13 @@ class Place(NamedTuple):
         return f"{self.address}:{self.port}"
 
 
-def list_places(
+def list_endpoints(
     front_ends: Iterable[str], hosts: Iterable[str], *, port: int, ssh_port: int
 ) -> tuple[Place, ...]:
-    """All places in production that must not answer a clone's nodes.
+    """The production endpoints that a clone must not reach; ssh is tried on port 22 too.
 
     :param front_ends: addresses of servers and machines, and the virtual IP.
     :param hosts: addresses or names of hypervisors.
-    :param ssh_port: of servers. Port 22 is tried too, and on hypervisors both.
     """
     ssh_ports = {22, ssh_port}
     ports = {port, GRPC_PORT, *ssh_ports, *SERVICE_PORTS}
@@ -181,12 +181,10 @@ def list_places(
 
 @dataclass(frozen=True, slots=True)
 class CloneNodes:
-    """A clone's nodes over ssh: what is done to the copy on them, and tried from them.
+    """A clone's nodes over ssh. Calls are idempotent; changes are refused while ``oned`` runs.
 
-    Every call may be repeated after a crash. Changes are refused while an ``oned`` runs there.
-
-    :param ssh: leads to the clone's nodes, and ``production`` to those of production.
-    :param pace_mib_s: how fast production's database is read at most, in MiB a second.
+    :param ssh: reaches the clone's nodes; ``production`` reaches production's.
+    :param pace_mib_s: rate limit for reading production's database.
     """
 
     ssh: Ssh
@@ -196,48 +194,46 @@ class CloneNodes:
     reporter: Reporter
 
     def seed(self, source: SshTarget | Dump, target: SshTarget, *, timeout_s: float) -> None:
-        """Load production's database into a fresh one on the target.
+        """Load a dump, or a production server's database (read without locks), on the target.
 
-        The bytes pass through this machine: the nodes need no way to each other. Secrets outside
-        the database stay where they are.
-
-        :param source: a server of production, which is read without locks, or a dump.
+        The data pass through this machine, so the nodes need no route to each other. Secrets
+        outside the database are not copied.
         """
-        way = SeedByPipes(
+        seeder = SeedByPipes(
             self.ssh,
             self.reporter,
             source_ssh=self.production,
             pace_mib_s=self.pace_mib_s,
         )
         if isinstance(source, SshTarget):
-            way.seed(self.database, source, [target], timeout_s=timeout_s)
+            seeder.seed(self.database, source, [target], timeout_s=timeout_s)
         else:
-            source.load(way, self.database, target, timeout_s=timeout_s)
+            source.load(seeder, self.database, target, timeout_s=timeout_s)
 
     def read_production(self, target: SshTarget, source: SshTarget | Dump) -> Production:
-        """What the unchanged copy says of production, and the secrets in a server's files."""
+        """Read facts about production from the unscrubbed copy and a server's secret files."""
         key = secrets.token_hex(32)
-        said = scrub.read_production(self._db(target), key)
+        facts = scrub.read_production(self._db(target), key)
         if not isinstance(source, SshTarget):
-            return said
+            return facts
         files = _secrets_in(self._files(self.production, source))
-        digests = said.digests | {scrub.digest(key, secret) for secret in files}
+        digests = facts.digests | {scrub.digest(key, secret) for secret in files}
         # The clone's nodes may not know the names of hypervisors.
         found = self.production.run(
             source,
             'while read -r name; do getent ahostsv4 "$name" || true; done',
-            stdin="".join(f"{name}\n" for name in said.hosts),
+            stdin="".join(f"{name}\n" for name in facts.hosts),
             timeout_s=SHORT_TIMEOUT_S,
             what="looking up the hypervisors' addresses",
         ).stdout
         addresses = {line.split()[0] for line in found.splitlines() if not line.startswith("127.")}
-        hosts = tuple(sorted({*said.hosts, *addresses}))
-        return replace(said, digests=digests, hosts=hosts)
+        hosts = tuple(sorted({*facts.hosts, *addresses}))
+        return replace(facts, digests=digests, hosts=hosts)
 
     def change(
         self, target: SshTarget, identity: Identity, rules: Sequence[ScrubRule]
     ) -> Mapping[str, int]:
-        """Make the copy harmless, give the node new secrets, and count changed rows by table."""
+        """Scrub the copy, give the node new secrets, and count changed rows by table."""
         service = secrets.token_hex(32)
         what = "giving the node secrets of its own"
         counts = scrub.change(self._db(target), identity, rules, service=service)
@@ -268,7 +264,7 @@ class CloneNodes:
         *,
         started: bool,
     ) -> tuple[str, ...]:
-        """Read the copy and the node's secrets back; says what is still production's."""
+        """Read the copy and the node's secrets back; list the remaining production data."""
         problems = [
             *find_production(self._db(target), identity, rules, production, started=started)
         ]
@@ -279,15 +275,15 @@ class CloneNodes:
         return tuple(problems)
 
     def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
-        """The places that answer a node, even if only by a refusal."""
+        """The endpoints that respond to a node, even with a refusal."""
         answering = find_answering(
-            self.ssh, node, places, patience_s=KNOCK_S, timeout_s=KNOCK_TIMEOUT_S
+            self.ssh, node, places, patience_s=CONNECT_S, timeout_s=PROBE_TIMEOUT_S
         )
         return tuple(sorted(Place(*place) for place in answering))
 
     def _files(self, ssh: Ssh, host: SshTarget) -> list[tuple[str, bytes]]:
         """Names and contents of files below ``/var/lib/one`` that may hold secrets."""
-        # Through a pipe, because the output of a run may get into a message.
+        # A pipe, because a run's output may appear in a message.
         what = "reading the node's secrets"
         parts: list[bytes] = []
         with ssh.pipe(

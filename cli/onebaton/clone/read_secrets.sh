@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Print each file that may open something, a line each: its name and its content in base64.
+# Print each file that may hold credentials, one per line: name and content in base64.
 cd /var/lib/one || exit
 for folder in .one .ssh; do
   [ -d "$folder" ] || continue

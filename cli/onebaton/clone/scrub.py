@@ -1,20 +1,12 @@
-"""What is changed in the database of a clone's copy before its first start.
+"""Scrubs a clone's database before its first start.
 
-Production's users get new passwords; hosts, storage and marketplaces are switched off and given
-drivers that do nothing; hooks, planned actions and documents are emptied; the zone lists the
-clone's first server alone. The operator's own rules for user data come last:
+Users get new passwords; hosts, storage and marketplaces are disabled and get dummy drivers; hooks,
+scheduled actions and documents are emptied; the zone lists only the clone's first server. The
+operator's rules (:class:`ScrubRule`) come last.
 
-.. code-block:: yaml
-
-    rules:
-      - {table: user_pool, element: //EMAIL, action: replace, with: "user-{id}@example.org"}
-      - {table: vm_pool, element: /VM/TEMPLATE/CONTEXT/*, action: blank}
-      - {table: user_pool, element: /USER/NAME, action: hash}
-      - {table: document_pool, type: 200, action: keep}
-
-For what passwords, states and drivers look like there, see docs/opennebula.md, "Objects in the
-database". Rows are read to this machine in portions, changed here and written back through standard
-input, so that no secret gets into a process list, a message or a file.
+docs/opennebula.md, "Objects in the database", describes the stored values. Rows are read in
+batches, changed on this machine and written back through standard input, so that no secret reaches
+a process list, a message or a file.
 """
 
 import contextlib
@@ -39,9 +31,8 @@ from onebaton.node import object_xml
 from onebaton.node.mariadb import Database, Session, identifiers, literal
 from onebaton.node.object_xml import Element, New, edited, elements, selector
 
-#: Makes a new body from an object's id and its body.
+#: Computes a new body from an object's id and its body.
 Body = Callable[[int, bytes], bytes]
-
 
 #: Raft's state of a server that has never run. The row has to stay: a follower only updates it.
 RAFT_STATE = "<TEMPLATE><TERM>0</TERM><VOTEDFOR>-1</VOTEDFOR></TEMPLATE>"
@@ -49,12 +40,11 @@ RAFT_STATE = "<TEMPLATE><TERM>0</TERM><VOTEDFOR>-1</VOTEDFOR></TEMPLATE>"
 
 @dataclass(frozen=True, slots=True)
 class Production:
-    """What an unchanged copy says of production. A clone must hold and reach nothing of it.
+    """Facts about production, from an unscrubbed copy. A clone must hold and reach none of them.
 
-    :param endpoints: addresses or names in its server list, without ports, ordered.
-    :param hosts: addresses or names of its hypervisors, ordered.
-    :param key: random key of the digests.
-    :param digests: HMAC-SHA-256 of each secret of its users and servers, in hexadecimal.
+    :param endpoints: addresses or names in its server list, without ports.
+    :param hosts: addresses or names of its hypervisors.
+    :param digests: HMAC-SHA-256, with the random ``key``, of each secret of its users and servers.
     """
 
     endpoints: tuple[str, ...]
@@ -65,11 +55,10 @@ class Production:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What a copy becomes: a zone of its own, with one server.
+    """What a copy becomes: a separate zone with one server.
 
-    :param endpoint: where clients reach it, at the virtual IP.
-    :param user: that onebaton logs in to ``oned`` as.
-    :param password: of this user, and of the first user, as whom servers call each other.
+    :param endpoint: for clients, at the virtual IP.
+    :param password: of onebaton's ``user``, and of the first user, as whom servers call each other.
     """
 
     zone_id: int
@@ -87,11 +76,11 @@ _NAMES = re.compile(r"/[A-Z_*]+/NAME|//NAME")
 
 
 class ScrubRule(Section):
-    """What is done with user data; one entry of the file that ``clones.scrub`` names.
+    """A rule for user data: one entry of the file that ``clones.scrub`` names.
 
     :ivar element: e.g. ``/VM/TEMPLATE/CONTEXT``, ``//PASSWORD``, ``/USER/*/EMAIL``.
-    :ivar text: what ``replace`` puts there; ``{id}`` stands for the object's id.
-    :ivar type: of the documents that ``keep`` leaves as they are.
+    :ivar text: the value for ``replace``; ``{id}`` stands for the object's id.
+    :ivar type: of the documents that ``keep`` preserves.
     """
 
     model_config = ConfigDict(populate_by_name=True)
@@ -103,7 +92,7 @@ class ScrubRule(Section):
     type: int | None = None
 
     @model_validator(mode="after")
-    def _possible(self) -> Self:
+    def _validate_rule(self) -> Self:
         if self.action == "keep":
             if self.table != "document_pool" or self.type is None or self.element or self.text:
                 raise ValueError(
@@ -114,20 +103,20 @@ class ScrubRule(Section):
             raise ValueError("type: is only for action: keep")
         selector(self.element)
         if not _TABLE.fullmatch(self.table):
-            raise ValueError(f"{self.table} is no table with objects")
+            raise ValueError(f"{self.table} is not a table of objects")
         if (self.text is not None) != (self.action == "replace"):
             raise ValueError("with: is for action: replace, which needs it")
-        keeps_apart = self.action == "hash" or "{id}" in (self.text or "")
-        if _NAMES.fullmatch(self.element) and not keeps_apart:
-            raise ValueError("names must differ: take action: hash, or replace with {id}")
+        is_unique = self.action == "hash" or "{id}" in (self.text or "")
+        if _NAMES.fullmatch(self.element) and not is_unique:
+            raise ValueError("names must differ: use action: hash, or replace with {id}")
         return self
 
 
-#: A driver that does nothing, and for which ``oned`` starts no program.
+#: A driver that does nothing, and for which ``oned`` starts no process.
 DUMMY = b"dummy"
 #: STATE of a disabled host, and of a disabled marketplace.
 HOST_DISABLED, MARKET_DISABLED = b"4", b"1"
-#: The last second that fits the column of planned actions: they never begin.
+#: The last second that fits the column of scheduled actions: they never run.
 NEVER = 2147483647
 #: The first user of all, and the one that the services beside ``oned`` log in with.
 ONEADMIN_ID, SERVERADMIN_ID = 0, 1
@@ -135,8 +124,8 @@ ONEADMIN_ID, SERVERADMIN_ID = 0, 1
 KEPT_NAMES = frozenset({b"oneadmin", b"serveradmin"})
 #: Elements with the name of an object, of its owner or of its group.
 _NAMING = frozenset({"NAME", "UNAME", "GNAME"})
-#: Names of elements with passwords and keys: of users, storage, clouds, marketplaces.
-_OPENS = re.compile(
+#: Credential elements of users, storage, clouds and marketplaces.
+_CREDENTIAL_NAME = re.compile(
     r"PASSWORD|PASSWD|PASSPHRASE|_PASS$|SECRET|TOKEN|ACCESS_KEY|PRIVATE_KEY|CREDENTIAL"
 )
 #: Documents of OneFlow, services and their templates, are kept. All others may hold keys
@@ -145,8 +134,8 @@ FLOW_TYPES = (100, 101)
 #: OneKS gives a cluster's first machine this attribute, with a login token that never expires.
 _ONEKS_SPEC = "ONEAPP_ONEKS_CLUSTER_SPEC"
 
-#: Raft's log repeats everything that was written, secrets too; ``oned`` begins it anew.
-EMPTIED = ("logdb", "hook_log")
+#: Raft's log repeats everything that was written, secrets too; ``oned`` starts a new one.
+EMPTIED_TABLES = ("logdb", "hook_log")
 #: Columns that name drivers of virtual machines.
 DRIVEN = (("vm_pool", "body"), ("vm_pool", "short_body"), ("history", "body"))
 #: Finds these drivers in SQL: within CDATA as ``oned`` writes them, or without, as ``onedb`` does.
@@ -159,11 +148,9 @@ DUMMY_SQL = r"<\\1><![CDATA[dummy]]></"
 
 @dataclass(frozen=True, slots=True)
 class TableChange:
-    """How the rows of one table are changed.
+    """The change to one table. ``where`` and the values of ``columns`` are SQL.
 
-    :param columns: new values of other columns, as SQL.
-    :param where: which rows, as SQL.
-    :param renames: the body gets another name, which has to be in the column ``name`` too.
+    :param renames: a new name in the body is also written to the column ``name``.
     """
 
     table: str
@@ -173,10 +160,10 @@ class TableChange:
     renames: bool = False
 
 
-def opens_something(path: str) -> bool:
-    """Whether an element below a TEMPLATE holds a password, a key or the like."""
+def is_credential(path: str) -> bool:
+    """Whether an element below a TEMPLATE holds a credential."""
     _, found, name = path.rpartition("/")
-    return bool(found) and "/TEMPLATE/" in path and _OPENS.search(name) is not None
+    return bool(found) and "/TEMPLATE/" in path and _CREDENTIAL_NAME.search(name) is not None
 
 
 def stored(password: str) -> str:
@@ -192,8 +179,8 @@ def digest(key: str, secret: bytes) -> str:
 def find_secrets(found: Iterable[Element]) -> Iterator[bytes]:
     """Passwords, tokens and keys among the elements of a user."""
     for element in found:
-        names_one = element.path in ("/USER/PASSWORD", "/USER/LOGIN_TOKEN/TOKEN")
-        if element.text and (names_one or opens_something(element.path)):
+        is_secret = element.path in ("/USER/PASSWORD", "/USER/LOGIN_TOKEN/TOKEN")
+        if element.text and (is_secret or is_credential(element.path)):
             yield element.text
 
 
@@ -206,7 +193,7 @@ def changes(
         TableChange("user_pool", lambda oid, body: _user(oid, body, identity, service)),
         TableChange(
             "host_pool",
-            _exchange(
+            _replacing(
                 {
                     "/HOST/STATE": HOST_DISABLED,
                     "/HOST/PREV_STATE": HOST_DISABLED,
@@ -219,38 +206,38 @@ def changes(
         ),
         TableChange(
             "datastore_pool",
-            _exchange(
+            _replacing(
                 {"//DS_MAD": DUMMY, "//TM_MAD": DUMMY, "//BRIDGE_LIST": b""}, blank_secrets=True
             ),
         ),
         TableChange(
             "marketplace_pool",
-            _exchange(
+            _replacing(
                 {"/MARKETPLACE/STATE": MARKET_DISABLED, "//MARKET_MAD": DUMMY}, blank_secrets=True
             ),
         ),
-        TableChange("hook_pool", _exchange({"//COMMAND": b"/bin/true", "//REMOTE": b"NO"})),
+        TableChange("hook_pool", _replacing({"//COMMAND": b"/bin/true", "//REMOTE": b"NO"})),
         TableChange(
-            "schedaction_pool", _exchange({"//TIME": str(NEVER).encode()}), {"time": str(NEVER)}
+            "schedaction_pool", _replacing({"//TIME": str(NEVER).encode()}), {"time": str(NEVER)}
         ),
         TableChange(
             "backupjob_pool",
-            _exchange({"/BACKUPJOB/OUTDATED_VMS": b"", "/BACKUPJOB/BACKING_UP_VMS": b""}),
+            _replacing({"/BACKUPJOB/OUTDATED_VMS": b"", "/BACKUPJOB/BACKING_UP_VMS": b""}),
             {"outdated_vms": "0"},
         ),
         TableChange(
             "document_pool",
-            _exchange({"/DOCUMENT/TEMPLATE/*": b"{}"}),
+            _replacing({"/DOCUMENT/TEMPLATE/*": b"{}"}),
             where=f"type NOT IN ({', '.join(map(str, whole))})",
         ),
         *(
             TableChange(
                 table,
-                _exchange({f"//{_ONEKS_SPEC}": b""}),
+                _replacing({f"//{_ONEKS_SPEC}": b""}),
                 {"body_json": "'{}'"},
                 where=f"body LIKE '%<{_ONEKS_SPEC}>%'",
             )
-            # A record of its history repeats the whole machine.
+            # A history record repeats the whole VM.
             for table in ("vm_pool", "history")
         ),
     )
@@ -261,19 +248,18 @@ def zone_body(body: bytes, identity: Identity) -> bytes:
     listed = object_xml.with_servers(body, [identity.server], enabled=True)
     endpoint = f"<ENDPOINT><![CDATA[{identity.endpoint}]]></ENDPOINT>".encode()
     # Everything else in its template names services of production.
-    exchange = _exchange({"/ZONE/NAME": identity.zone.encode(), "/ZONE/TEMPLATE": b""})
-    renamed = exchange(identity.zone_id, listed)
+    replace_values = _replacing({"/ZONE/NAME": identity.zone.encode(), "/ZONE/TEMPLATE": b""})
+    renamed = replace_values(identity.zone_id, listed)
     empty = b"<TEMPLATE></TEMPLATE>"
     if renamed.count(empty) != 1:
         raise ValueError("a zone without a template")
     return renamed.replace(empty, b"<TEMPLATE>" + endpoint + b"</TEMPLATE>")
 
 
-def scrubbing(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[str, Body]:
-    """For each table that rules name, what applies them to a body.
+def compile_rules(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[str, Body]:
+    """Compile the rules into one function per table. ``user`` keeps its name.
 
-    :param key: of the digests that ``hash`` puts in place: equal texts stay equal.
-    :param user: a user whose name no rule changes.
+    :param key: for the digests of ``hash``; equal texts stay equal.
     """
     kept = KEPT_NAMES | {user.encode()}
     by_table: dict[str, list[ScrubRule]] = {}
@@ -293,7 +279,7 @@ def scrubbing(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[str, B
 def _scrubbed(
     rule: ScrubRule, oid: int, key: str, kept: frozenset[bytes]
 ) -> Callable[[Element], New]:
-    def become(element: Element) -> New:
+    def transform(element: Element) -> New:
         text = element.text
         if element.name in _NAMING and text in kept:
             return text
@@ -303,7 +289,7 @@ def _scrubbed(
             return (rule.text or "").replace("{id}", str(oid)).encode()
         return digest(key, text)[:16].encode() if text else b""
 
-    return become
+    return transform
 
 
 def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
@@ -316,11 +302,11 @@ def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
     if is_ours:
         password = stored(identity.password.reveal())
     elif oid == SERVERADMIN_ID:
-        # The services log in by a driver of their own, with a password in the same form.
+        # The services use their own auth driver, with the same password format.
         password, driver = stored(service), b"server_cipher"
     else:
         password = stored(secrets.token_hex(32))
-    exchange = _exchange(
+    replace_values = _replacing(
         {
             "/USER/PASSWORD": password.encode(),
             "/USER/AUTH_DRIVER": driver,
@@ -330,28 +316,23 @@ def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
         },
         blank_secrets=True,
     )
-    return exchange(oid, body)
+    return replace_values(oid, body)
 
 
-def _exchange(values: Mapping[str, New], *, blank_secrets: bool = False) -> Body:
-    """Give elements of a body new values, by their paths; ``None`` removes an element.
-
-    :param blank_secrets: blank every other element that holds a password or a key.
-    """
-    edits = [(selector(path), _becomes(new)) for path, new in values.items()]
+def _replacing(values: Mapping[str, New], *, blank_secrets: bool = False) -> Body:
+    """Set elements by path; ``None`` removes one. ``blank_secrets`` blanks other credentials."""
+    edits = [(selector(path), _constant(new)) for path, new in values.items()]
     if blank_secrets:
-        edits.append((opens_something, _becomes(b"")))
+        edits.append((is_credential, _constant(b"")))
     return lambda _oid, body: edited(body, edits)
 
 
-def _becomes(new: New) -> Callable[[Element], New]:
+def _constant(new: New) -> Callable[[Element], New]:
     return lambda _element: new
 
 
-# Rows
-
-#: How many are read, changed and written back at a time.
-PORTION = 200
+# Rows per read and write.
+BATCH_SIZE = 200
 
 
 class Copy:
@@ -372,13 +353,12 @@ class Copy:
                 self._keys.setdefault(table, []).append(column)
 
     def has_objects(self, table: str) -> bool:
-        """Whether there is such a table, and its rows hold bodies."""
         return table in self._keys and "body" in self.columns[table]
 
     def bodies(self, table: str, *, where: str = "TRUE") -> Iterator[tuple[int, bytes]]:
         """Ids and bodies of a table's objects; none if there is no such table."""
         if self.has_objects(table):
-            for rows in self._portions(table, "body", where):
+            for rows in self._batches(table, "body", where):
                 for ids, body in rows:
                     yield ids[0], body
 
@@ -389,39 +369,36 @@ class Copy:
                 found = elements(body)
             yield oid, found
 
-    def _portions(
+    def _batches(
         self, table: str, column: str, where: str
     ) -> Iterator[list[tuple[tuple[int, ...], bytes]]]:
-        """Primary keys and bodies in the order of the keys, a portion at a time."""
+        """Primary keys and bodies in the order of the keys, in batches."""
         names = identifiers(self._keys[table])
         after = "TRUE"
         while True:
             rows = self._session.rows(
                 f"SELECT {names}, HEX(`{column}`) FROM {table} WHERE ({where}) AND {after} "  # noqa: S608 - the server's own names, and numbers
-                f"AND `{column}` IS NOT NULL ORDER BY {names} LIMIT {PORTION}",
+                f"AND `{column}` IS NOT NULL ORDER BY {names} LIMIT {BATCH_SIZE}",
                 what=f"reading {table}",
                 private=True,
             )
             found = [(tuple(map(int, ids)), bytes.fromhex(text)) for *ids, text in rows]
             if found:
                 yield found
-            if len(found) < PORTION:
+            if len(found) < BATCH_SIZE:
                 return
             after = f"({names}) > ({', '.join(map(str, found[-1][0]))})"
 
     def rewrite(
-        self, table: str, column: str, become: Body, *, where: str, renames: bool = False
+        self, table: str, column: str, transform: Body, *, where: str, renames: bool = False
     ) -> int:
-        """Give each body to ``become``, write what it returns, and count the changed rows.
-
-        :param renames: write the object's name to its column too.
-        """
+        """Transform each body, and count the changed rows; ``renames`` also updates ``name``."""
         done = 0
-        for rows in self._portions(table, column, where):
+        for rows in self._batches(table, column, where):
             statements = []
             for ids, body in rows:
                 with reading(table, ids[0]):
-                    new = become(ids[0], body)
+                    new = transform(ids[0], body)
                     name = _name(new) if renames and new != body else None
                 if new == body:
                     continue
@@ -437,11 +414,11 @@ class Copy:
         return done
 
     def change(self, statement: str) -> None:
-        self._session.rows(statement, what="changing the copy", private=True)
+        self._session.rows(statement, what="scrubbing the copy", private=True)
 
     def count_changed(self, statement: str) -> int:
         ((count,),) = self._session.rows(
-            f"{statement};\nSELECT ROW_COUNT()", what="changing the copy", private=True
+            f"{statement};\nSELECT ROW_COUNT()", what="scrubbing the copy", private=True
         )
         return int(count)
 
@@ -457,56 +434,51 @@ class Copy:
         rows = self._session.rows(
             "SELECT trigger_name FROM information_schema.triggers "
             "WHERE trigger_schema = DATABASE()",
-            what="looking for triggers",
+            what="listing triggers",
         )
         return [name for (name,) in rows]
 
 
 @contextlib.contextmanager
 def open_copy(database: Database) -> Iterator[Copy]:
-    """Connect to a copy until the block is left."""
     with database.session(timeout_s=TIMEOUT_S) as session:
         yield Copy(session, database.name)
 
 
 @contextlib.contextmanager
 def reading(table: str, oid: int) -> Iterator[None]:
-    """Say which object has a body that is not XML, and so was not written by ``oned``."""
+    """Report which object has a body that is not XML, and so was not written by ``oned``."""
     try:
         yield
     except ValueError as error:
         raise StepFailedError(
             f"the object {oid} of {table} cannot be read: {error}",
-            resolution="A clone must not keep what could not be checked: repair the object in "
-            "production (onedb fsck reports it), then make the clone again.",
+            resolution="A clone must not keep unchecked data. Repair the object in production "
+            "(onedb fsck reports it), then create the clone again.",
         ) from None
 
 
 def readable(raw: bytes) -> str:
-    """Bytes as text, whatever their encoding."""
     return raw.decode("utf-8", "replace")
 
 
 def _name(body: bytes) -> bytes | None:
-    """The name of the object that a body describes."""
     for element in elements(body):
         if element.name == "NAME" and element.path.count("/") == 2:
             return element.text
     return None
 
 
-# The whole copy
-
 #: Changing 50,000 virtual machines takes less than a minute; rules for them take longer.
 TIMEOUT_S = 4 * 3600.0
 SHORT_TIMEOUT_S = 60.0
 #: Hosts in endpoints that name no machine.
-_HERE = re.compile(r"localhost|127\..*|::1|0\.0\.0\.0")
+_LOCAL_HOST = re.compile(r"localhost|127\..*|::1|0\.0\.0\.0")
 _URL = re.compile(rb"[a-z][a-z0-9+.-]*://[^\s<\]]+", re.IGNORECASE)
 
 
 def read_production(database: Database, key: str) -> Production:
-    """What an unchanged copy says of production; ``key`` is for the digests of its secrets."""
+    """Read facts about production from an unscrubbed copy; ``key`` is for the secrets' digests."""
     with open_copy(database) as copy:
         zones = [body for _, body in copy.bodies("zone_pool")]
         hosts = {
@@ -526,18 +498,18 @@ def read_production(database: Database, key: str) -> Production:
 def change(
     database: Database, identity: Identity, rules: Sequence[ScrubRule], *, service: str
 ) -> Mapping[str, int]:
-    """Make the copy harmless, and count the changed rows by table.
+    """Scrub the copy, and count the changed rows by table.
 
-    :raises RefusedError: if ``oned`` runs on the copy, or a rule names a table that it lacks.
+    :raises RefusedError: if ``oned`` runs on the copy, or a rule names a missing table.
     """
     # This is refused if an oned runs; the session below would not notice it.
-    database.change("DO 1", what="changing the copy", timeout_s=SHORT_TIMEOUT_S)
+    database.change("DO 1", what="scrubbing the copy", timeout_s=SHORT_TIMEOUT_S)
     counts: Counter[str] = Counter()
     with open_copy(database) as copy:
         _require_tables(rules, copy)
         for name in copy.triggers():  # none is OpenNebula's, and one could undo a change
             copy.change(f"DROP TRIGGER `{name}`")
-        for table in EMPTIED:
+        for table in EMPTIED_TABLES:
             if table in copy.columns:
                 counts[table] += copy.count_changed(f"DELETE FROM {table}")  # noqa: S608 - a constant
         copy.change(f"UPDATE system_attributes SET body = '{RAFT_STATE}' WHERE name = 'RAFT_STATE'")  # noqa: S608 - a constant
@@ -549,8 +521,8 @@ def change(
             if column in copy.columns.get(table, ()):
                 counts[table] += copy.count_changed(_drivers_sql(table, column))
         key = secrets.token_hex(32)
-        for table, body in scrubbing(rules, key, identity.user).items():
-            # oned writes the JSON anew with the next change of the object.
+        for table, body in compile_rules(rules, key, identity.user).items():
+            # oned regenerates the JSON at the next change of the object.
             desired = TableChange(table, body, {"body_json": "'{}'"}, renames=True)
             counts[table] += _change_table(copy, desired)
     return {table: count for table, count in sorted(counts.items()) if count}
@@ -566,7 +538,7 @@ def first_user(database: Database) -> str:
     if not rows:
         raise StepFailedError(
             "the copy has no first user",
-            resolution="Copy the living zone, or a complete dump of one (--from).",
+            resolution="Copy the running zone, or a complete dump of one (--from).",
         )
     return rows[0][0]
 
@@ -607,7 +579,7 @@ def _require_tables(rules: Sequence[ScrubRule], copy: Copy) -> None:
     if missing:
         raise RefusedError(
             f"rules name tables that the copy does not have: {', '.join(sorted(missing))}",
-            resolution="Correct the file that `clones.scrub` names, then run it again.",
+            resolution="Correct the file that `clones.scrub` names, then retry.",
         )
 
 
@@ -620,12 +592,8 @@ def _drivers_sql(table: str, column: str) -> str:
 
 
 def _endpoints(zones: Sequence[bytes]) -> set[str]:
-    """Hosts of all addresses in these bodies."""
     found = {urlsplit(readable(url)).hostname for body in zones for url in _URL.findall(body)}
-    return {host for host in found if host and not _HERE.fullmatch(host)}
-
-
-# The file with rules
+    return {host for host in found if host and not _LOCAL_HOST.fullmatch(host)}
 
 
 class _Rules(Section):
@@ -633,10 +601,9 @@ class _Rules(Section):
 
 
 def read(path: Path) -> tuple[ScrubRule, ...]:
-    """The rules of a file; ConfigError lists all its mistakes."""
+    """The rules of a file; ConfigError lists all its errors."""
     return load_section(
         path,
         _Rules,
-        resolution="Correct it (`clones.scrub` in cluster.yaml names it), then run the command "
-        "again.",
+        resolution="Correct the file that `clones.scrub` names, then run the same command again.",
     ).rules

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Write what the services beside oned log in with. On standard input: a line for each file, with its
-# name and its content.
+# Write the login files of the services beside oned. Reads one "NAME CONTENT" line per file.
 umask 077
 cd /var/lib/one/.one || exit
 while read -r name content; do

@@ -1,4 +1,4 @@
-"""What worked under the old leader: the measure for the checks after a rollout."""
+"""What worked under the old leader: the baseline for the checks after a rollout."""
 
 from dataclasses import dataclass
 
@@ -11,7 +11,7 @@ from onebaton.state.store import Note
 class Baseline:
     """What the old leader could do just before the new nodes joined.
 
-    :param passed: its checks that passed, without those of datastores: files come and go.
+    :param passed: its checks that passed, without those of datastores: their files change.
     :param ports: TCP ports on which it listened at the virtual IP.
     :param answered: those of them that answered the machine that runs onebaton.
     :param monitored: names of the hypervisors that were on, and that it could log in to.
@@ -37,6 +37,6 @@ def baselines(store: Store) -> Note[Baseline]:
         store,
         Baseline,
         key="cloud.json",
-        about="the note of what worked before the last rollout",
-        resolution="Remove it, and check the cloud with `onebaton verify`.",
+        about="the record of what worked before the last rollout",
+        resolution="Remove the record, and check the cloud with `onebaton verify`.",
     )

@@ -21,11 +21,7 @@ _ALL, _OWN = (-2, -1, -1), (-3, -1, -1)
 
 @dataclass(frozen=True, slots=True)
 class Canary:
-    """Runs through the virtual IP, as a user of the cloud would.
-
-    :param template: its name.
-    :param timeout_s: for each state.
-    """
+    """Runs through the virtual IP, like a cloud user; ``timeout_s`` applies to each state."""
 
     ctx: StepContext
     api: OneZone
@@ -47,7 +43,7 @@ class Canary:
 
     def _find_template(self) -> int:
         pool = self._read("templatepool.info", *_ALL)
-        found = [one.findtext("ID", "") for one in pool if one.findtext("NAME") == self.template]
+        found = [item.findtext("ID", "") for item in pool if item.findtext("NAME") == self.template]
         if len(found) != 1:
             raise StepFailedError(f"verify.template: {len(found)} VM templates have this name")
         return int(found[0])
@@ -82,7 +78,7 @@ class Canary:
             what = f"{action} of the canary VM {vm}"
             self.ctx.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=1.0)
         except DeadlineError:
-            message = f"{action} of VM {vm} did not end within {self.timeout_s:g} s: {last}"
+            message = f"{action} of VM {vm} timed out after {self.timeout_s:g} s: {last}"
             raise StepFailedError(message) from None
 
     def _read(self, method: str, *parameters: object) -> ElementTree.Element:

@@ -1,4 +1,4 @@
-"""The results of checks on a front-end, and which of them are failures. No input or output."""
+"""Check results of a front-end, and which of them are failures. No I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ from onebaton.errors import StepFailedError
 #: How many failures a message lists.
 NAMED = 20
 #: By kind of item: what is wrong, and the remedy.
-_WORDS = {
+_MESSAGES = {
     "hypervisor": (
         "oneadmin on {node} cannot log in to the hypervisor {name}",
         "Put its name into inventory.declared.hosts or DNS, and let it accept ssh from the new "
@@ -30,7 +30,7 @@ _WORDS = {
         "Upgrade OpenNebula's node packages on the hypervisors; the old drivers keep working.",
     ),
     "datastore": (
-        "datastore {name} on {node} is not as it should be",
+        "datastore {name} on {node} failed its check",
         "Give new nodes the shared storage: `mounts` and `links` in inventory.declared.",
     ),
     "hook": (
@@ -42,30 +42,31 @@ _WORDS = {
         "Declare its name or DNS server in inventory.declared, and let it accept the new nodes.",
     ),
     "server": (
-        "{node} does not know the server {name}, which the zone lists by name",
+        "{node} cannot resolve the server {name}, which the zone lists by name",
         "Put the name into inventory.declared.hosts.",
     ),
     "unit": (
         "{name} does not run on {node}",
-        "See `systemctl status` there: a file that it needs may be missing in inventory.carried.",
+        "Check `systemctl status` there: a file that it needs may be missing in inventory.carried.",
     ),
-    "interface": ("{node} lacks the interface {name}", "Have the platform give it to each node."),
+    "interface": ("{node} lacks the interface {name}", "Add the interface to each node."),
     "port": (
         "port {name} does not answer on {node}",
         "Bake the package and the unit of its service, and carry its files: `onebaton inventory`.",
     ),
     "monitoring": (
         "the monitoring of {name} does not reach {node}",
-        "See /var/log/one/monitor.log there, and zone.monitor_address. If hosts report less often "
+        "Check /var/log/one/monitor.log there, and zone.monitor_address. If hosts report less "
+        "often "
         "than verify.timeout_s, raise that.",
     ),
-    "canary": ("the canary VM from {name} failed", "See its log in /var/log/one on the leader."),
+    "canary": ("the canary VM from {name} failed", "Check its log in /var/log/one on the leader."),
     "": ("{node} lacks {name}", "Name it in inventory.carried."),
 }
 
 
 class Result(NamedTuple):
-    """The result of one check. What is ``absent`` is a failure only if it was there before."""
+    """A check's result. ``absent`` is a failure only if the item existed before."""
 
     status: Literal["ok", "fail", "absent"]
     detail: str = ""
@@ -78,10 +79,7 @@ Results = Mapping[Key, Result]
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An item that does not work on a node.
-
-    :param parts: of the item that do not work, e.g. the missing files of a datastore.
-    """
+    """An item that fails on a node, with its failing parts, e.g. a datastore's missing files."""
 
     item: str
     node: str
@@ -95,11 +93,11 @@ class Failure:
 
     @property
     def remedy(self) -> str:
-        return _WORDS[self._kind_and_name[0]][1]
+        return _MESSAGES[self._kind_and_name[0]][1]
 
     def __str__(self) -> str:
         kind, name = self._kind_and_name
-        return f"{_WORDS[kind][0].format(node=self.node, name=name)}: {self.detail}"
+        return f"{_MESSAGES[kind][0].format(node=self.node, name=name)}: {self.detail}"
 
 
 def passed(results: Results) -> frozenset[Key]:
@@ -109,12 +107,10 @@ def passed(results: Results) -> frozenset[Key]:
 def find_failures(
     node: str, results: Results, before: Iterable[Key], *, strict: bool = False
 ) -> list[Failure]:
-    """What worked before and does not work on a node, one failure for each item.
+    """List what worked before and fails on a node, one failure per item.
 
-    A file of a datastore is missing if the node does not list it. Anything else that has no result
-    was removed from the cloud meanwhile.
-
-    :param strict: what fails counts even if it did not work before.
+    A datastore file without a result is missing. Any other item without one was deleted from the
+    cloud. With ``strict``, failures count even if the item did not work before.
     """
     unlisted = Result("absent")
     wrong = {
@@ -147,18 +143,22 @@ def _explain(item: str, parts: Mapping[str, Result]) -> str:
 
 
 def confirmed(first: Iterable[Failure], second: Iterable[Failure]) -> list[Failure]:
-    """Those of a second round that the first one had too: files come and go, and logins flap."""
-    earlier = {(one.item, one.node): one.parts for one in first}
-    return [one for one in second if one.parts & earlier.get((one.item, one.node), frozenset())]
+    """The failures that both rounds found: files change, and logins flap."""
+    earlier = {(failure.item, failure.node): failure.parts for failure in first}
+    return [
+        failure
+        for failure in second
+        if failure.parts & earlier.get((failure.item, failure.node), frozenset())
+    ]
 
 
 def list_failures(failures: Sequence[Failure]) -> Iterator[str]:
-    """A line for each item with its name; of several nodes, the first one stands for all."""
+    """One line per item; the first node stands for all."""
     items: dict[str, list[Failure]] = {}
     for failure in failures:
         items.setdefault(failure.item, []).append(failure)
     for item, (first, *others) in list(items.items())[:NAMED]:
-        also = f" (also on {', '.join(one.node for one in others)})" if others else ""
+        also = f" (also on {', '.join(failure.node for failure in others)})" if others else ""
         yield f"{item}: {first}{also}"
     if len(items) > NAMED:
         yield f"and {len(items) - NAMED} more"

@@ -10,7 +10,7 @@ from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
 from onebaton.cloud.checks import Failure, Key, Result, Results, confirmed, find_failures, passed
 from onebaton.cloud.guard import Cloud, Findings
-from onebaton.cloud.probe import ITSELF, Probe, Services, Targets, choose_way_back
+from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.model import SshTarget, World
@@ -37,10 +37,7 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class SshCloud(Cloud):
-    """The port ``Cloud`` on real machines.
-
-    :param accepted: items whose failure is accepted, besides those that the inventory drops.
-    """
+    """The ``Cloud`` port over ssh. ``accepted`` items may fail, like those the inventory drops."""
 
     probe: Probe
     api: OneZone
@@ -52,7 +49,7 @@ class SshCloud(Cloud):
         leader, *followers = carriers(world, nodes) or [leader_of(world).host]
         follower = self.probe.read_services(followers[0]) if followers else None
 
-        def judge(seen: Seen) -> list[Failure]:
+        def evaluate(seen: Seen) -> list[Failure]:
             # The leader's own services start only with its hook.
             always = _ports(seen.services[leader]) & _ports(follower or seen.services[leader])
             before = passed(seen.results[leader]) | {(f"port:{port}", "") for port in always}
@@ -66,32 +63,32 @@ class SshCloud(Cloud):
                 )
             ]
 
-        seen, failures = self._check_twice(ctx, world, leader, nodes, judge)
+        seen, failures = self._check_twice(ctx, world, leader, nodes, evaluate)
         baseline = self._record(seen, leader, seen.services[nodes[0]])
-        return baseline, self._sort(failures, checked=_count(seen.results[nodes[0]]))
+        return baseline, self._classify(failures, checked=_count(seen.results[nodes[0]]))
 
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
     ) -> Findings:
         leader, *followers = carriers(world) or [leader_of(world).host]
 
-        def judge(seen: Seen) -> list[Failure]:
+        def evaluate(seen: Seen) -> list[Failure]:
             return [
                 failure
                 for host, results in seen.results.items()
                 for failure in find_failures(host.name, results, baseline.passed, strict=strict)
             ]
 
-        seen, failures = self._check_twice(ctx, world, leader, followers, judge)
+        seen, failures = self._check_twice(ctx, world, leader, followers, evaluate)
         own = passed(seen.results[leader])
         ports = [
             *dict.fromkeys((ctx.port, *self.probe.config.fates.declared.ports, *baseline.ports))
         ]
-        ports = [port for port in ports if self._counts(f"port:{port}")]
+        ports = [port for port in ports if self._is_required(f"port:{port}")]
         hosts = [
             name
             for name in (seen.targets.hypervisors if strict else baseline.monitored)
-            if (f"hypervisor:{name}", "") in own and self._counts(f"monitoring:{name}")
+            if (f"hypervisor:{name}", "") in own and self._is_required(f"monitoring:{name}")
         ]
         silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
         failures += self._wait(ctx, "the ports of the virtual IP", silent)
@@ -100,10 +97,8 @@ class SshCloud(Cloud):
         checked += (
             [_plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
         )
-        findings = self._sort(failures, checked=checked)
+        findings = self._classify(failures, checked=checked)
         return findings if findings.failures else self._run_canary(ctx, leader, findings)
-
-    # Checks on the machines
 
     def _check_twice(
         self,
@@ -111,20 +106,20 @@ class SshCloud(Cloud):
         world: World,
         leader: SshTarget,
         others: Sequence[SshTarget],
-        judge: Callable[[Seen], list[Failure]],
+        evaluate: Callable[[Seen], list[Failure]],
     ) -> tuple[Seen, list[Failure]]:
-        """Check all machines. What fails is checked again, and counts only if it fails again."""
+        """Check all machines; a failure counts only if it recurs on a retry."""
         targets, servers = self.probe.read_targets(leader), [s.address for s in world.zone.servers]
         seen = self._check(ctx, leader, others, targets, servers)
-        failures = [one for one in judge(seen) if self._counts(one.item)]
-        settled = [one for one in failures if one.item.startswith("drivers:")]
-        if doubtful := [one for one in failures if not one.item.startswith("drivers:")]:
+        failures = [failure for failure in evaluate(seen) if self._is_required(failure.item)]
+        settled = [failure for failure in failures if failure.item.startswith("drivers:")]
+        if doubtful := [failure for failure in failures if not failure.item.startswith("drivers:")]:
             ctx.clock.sleep(PAUSE_S)
-            names = {one.item.partition(":")[2] for one in doubtful}
-            back = _way_back_of(seen, leader)
+            names = {failure.item.partition(":")[2] for failure in doubtful}
+            back = _reverse_login_hosts(seen, leader)
             targets = _narrow(self.probe.read_targets(leader), names, back)
             again = self._check(ctx, leader, others, targets, servers, back=back)
-            doubtful = confirmed(doubtful, judge(again))
+            doubtful = confirmed(doubtful, evaluate(again))
         return seen, [*doubtful, *settled]
 
     def _check(
@@ -137,10 +132,7 @@ class SshCloud(Cloud):
         *,
         back: Sequence[str] = (),
     ) -> Seen:
-        """Check all machines at once.
-
-        :param back: the hypervisors that log in back; by default some that the leader reaches.
-        """
+        """Check all machines at once; ``back`` selects the hypervisors for reverse logins."""
         probe, hosts = self.probe, [leader, *others]
         names = ", ".join(host.name for host in hosts)
         ctx.reporter.progress(
@@ -149,16 +141,16 @@ class SshCloud(Cloud):
         services = on_all(hosts, probe.read_services)
         logins = on_all(hosts, lambda host: probe.check_logins(host, targets, services[host]))
         reached = passed(logins[leader])
-        back = back or choose_way_back(
+        back = back or choose_reverse_logins(
             targets, (name for name in targets.hypervisors if (f"hypervisor:{name}", "") in reached)
         )
-        ctx.reporter.progress(f"checking the way back, datastores and hooks on {names}")
+        ctx.reporter.progress(f"checking reverse logins, datastores and hooks on {names}")
 
         def rest(host: SshTarget) -> Results:
             logged_in = passed(logins[host])
             own = [name for name in back if (f"hypervisor:{name}", "") in logged_in]
-            way_back = probe.check_way_back(host, own, services[host])
-            return {**logins[host], **way_back, **probe.check_local(host, targets, servers)}
+            reverse_logins = probe.check_reverse_logins(host, own, services[host])
+            return {**logins[host], **reverse_logins, **probe.check_local(host, targets, servers)}
 
         return Seen(targets, on_all(hosts, rest), services)
 
@@ -181,26 +173,28 @@ class SshCloud(Cloud):
             monitored=tuple(n for n in seen.targets.monitored if (f"hypervisor:{n}", "") in keys),
         )
 
-    def _counts(self, item: str) -> bool:
+    def _is_required(self, item: str) -> bool:
         is_dropped = self.probe.config.fates.fate_of(item) == "dropped"
         return not is_dropped and not is_accepted(item, self.accepted)
 
-    def _sort(self, failures: Sequence[Failure], *, checked: Sequence[str]) -> Findings:
+    def _classify(self, failures: Sequence[Failure], *, checked: Sequence[str]) -> Findings:
         """Hypervisors keep their old drivers, which work, unless the rollout updates them."""
         syncs = self.probe.config.rollout.hypervisors.sync
-        later = [one for one in failures if one.item.startswith("drivers:") and not syncs]
+        later = [
+            failure for failure in failures if failure.item.startswith("drivers:") and not syncs
+        ]
         warnings = []
-        if names := [*dict.fromkeys(one.item.partition(":")[2] for one in later)]:
+        if names := [*dict.fromkeys(failure.item.partition(":")[2] for failure in later)]:
             more = f" and {len(names) - 5} more" if len(names) > 5 else ""
             warnings.append(
                 f"upgrade OpenNebula's node packages on {', '.join(names[:5])}{more} now: the new "
                 "drivers cannot run there, and OpenNebula installs them on a host that was silent "
                 "for 3 minutes"
             )
-        others = (one for one in failures if syncs or not one.item.startswith("drivers:"))
+        others = (
+            failure for failure in failures if syncs or not failure.item.startswith("drivers:")
+        )
         return Findings((*others,), (*checked,), (*warnings,))
-
-    # After the change of the leader
 
     @property
     def _settings(self) -> VerifyConfig:
@@ -256,7 +250,7 @@ class SshCloud(Cloud):
         reasons = dict.fromkeys(sorted({*ports} - listening), "nothing listens at the virtual IP")
         blocked = {*outside} - {*self._answering(outside)}
         reasons |= dict.fromkeys(sorted(blocked), "it listens, but this machine gets no connection")
-        down = [unit for unit in services.down if strict and self._counts(f"unit:{unit}")]
+        down = [unit for unit in services.down if strict and self._is_required(f"unit:{unit}")]
         return [
             *(Failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
             *(Failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
@@ -274,7 +268,7 @@ class SshCloud(Cloud):
 
     def _run_canary(self, ctx: StepContext, leader: SshTarget, findings: Findings) -> Findings:
         template = self._settings.template
-        if template is None or not self._counts(f"canary:{template}"):
+        if template is None or not self._is_required(f"canary:{template}"):
             return findings
         try:
             Canary(ctx, self.api, template, self._settings.timeout_s).run()
@@ -294,7 +288,7 @@ def _listens(services: Services, ports: Iterable[int]) -> dict[Key, Result]:
     return {(f"port:{port}", ""): Result("ok") if port in own else silent for port in ports}
 
 
-def _way_back_of(seen: Seen, leader: SshTarget) -> list[str]:
+def _reverse_login_hosts(seen: Seen, leader: SshTarget) -> list[str]:
     names = (
         item.removeprefix("way-back:") for item, _ in seen.results[leader] if "way-back:" in item
     )
@@ -312,8 +306,8 @@ def _narrow(targets: Targets, names: Collection[str], back: Sequence[str]) -> Ta
 
 
 def _count(results: Results) -> list[str]:
-    """What a new node was seen to have, in words."""
-    items = {item.partition(":") for item, _ in passed(results) if item != f"way-back:{ITSELF}"}
+    """Summarise what passed on a new node."""
+    items = {item.partition(":") for item, _ in passed(results) if item != f"way-back:{LOCALHOST}"}
     words = {
         "hypervisor": ("hypervisor", "hypervisors"),
         "bridge": ("storage bridge", "storage bridges"),
@@ -322,7 +316,7 @@ def _count(results: Results) -> list[str]:
         "hook": ("hook", "hooks"),
         "ldap": ("LDAP server", "LDAP servers"),
     }
-    counts = {kind: sum(one[0] == kind for one in items) for kind in words}
+    counts = {kind: sum(item[0] == kind for item in items) for kind in words}
     return [_plural(count, *words[kind]) for kind, count in counts.items() if count]
 
 

@@ -1,7 +1,7 @@
-"""When a rollout checks the cloud: before a new node joins, and before an old machine is destroyed.
+"""When a rollout checks the cloud: before a new node joins, and before an old one is destroyed.
 
-The checks are not steps of the plan. The world does not show whether they have passed, so each run
-makes them again. A run that failed in them can be repeated after ``cluster.yaml`` was corrected.
+The checks are not plan steps: the world does not show whether they passed, so each run repeats
+them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
 import threading
@@ -21,18 +21,14 @@ from onebaton.rollout.steps.step import StepContext, carriers
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 
-ACCEPT = "To do without an item: --accept-loss ITEM, or name it in inventory.dropped."
+ACCEPT = "To proceed without an item: --accept-loss ITEM, or name it in inventory.dropped."
 #: A zone with fewer servers survives no failure, and its next server must not wait for checks.
 REDUNDANT = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What the checks found.
-
-    :param checked: what they looked at, a few words each.
-    :param warnings: what works now and will fail later, a sentence each.
-    """
+    """The checks' failures, short labels of what was checked, and warnings of future failures."""
 
     failures: tuple[Failure, ...] = ()
     checked: tuple[str, ...] = ()
@@ -45,10 +41,7 @@ class Cloud(Protocol):
     def compare(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
     ) -> tuple[Baseline, Findings]:
-        """Find what the leader can do and these seeded nodes cannot.
-
-        The hypervisors get the ssh host keys of the nodes.
-        """
+        """Find what works on the leader but not on these seeded nodes; publish their host keys."""
 
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
@@ -61,11 +54,7 @@ class Cloud(Protocol):
 
 @dataclass(slots=True)
 class CloudGuard:
-    """The checks of one run.
-
-    :param again: the command that repeats the run.
-    :ivar warnings: for the report.
-    """
+    """The checks of one run. ``again`` is the command that repeats the run."""
 
     cloud: Cloud
     ctx: StepContext
@@ -77,28 +66,28 @@ class CloudGuard:
     def between_steps(
         self, desired: DesiredState, recorder: RunRecorder, stop: threading.Event
     ) -> Callable[[Itinerary], bool]:
-        """What a rollout calls before each step that may wait; it says whether time has passed."""
+        """The callback before each step that may wait; it returns whether time has passed."""
 
         def watch() -> None:
             if stop.is_set():
                 message = "stopped while the cloud was checked"
-                raise InterruptedRunError(message, resolution=f"To go on: {self.again}")
+                raise InterruptedRunError(message, resolution=f"To resume: {self.again}")
 
-        def check(way: Itinerary) -> bool:
-            if nodes := self._list_new(Situation(desired, way.world), way):
-                self._require_like_leader(desired, way.world, nodes)
+        def check(itinerary: Itinerary) -> bool:
+            if nodes := self._list_new(Situation(desired, itinerary.world), itinerary):
+                self._require_like_leader(desired, itinerary.world, nodes)
                 return True
             # A cut-over destroys nothing, and is verified at its very end.
-            is_due = self.is_due(way.world) and not way.world.kept_servers
+            is_due = self.is_due(itinerary.world) and not itinerary.world.kept_servers
             if is_due:
-                self.verify(way.world, recorder, ctx=replace(self.ctx, watch=watch))
+                self.verify(itinerary.world, recorder, ctx=replace(self.ctx, watch=watch))
             return is_due
 
         return check
 
-    def _list_new(self, situation: Situation, way: Itinerary) -> list[SshTarget]:
+    def _list_new(self, situation: Situation, itinerary: Itinerary) -> list[SshTarget]:
         """The seeded nodes that this run has not compared with the leader, and can compare now."""
-        steps, world = way.plan.steps, way.world
+        steps, world = itinerary.plan.steps, itinerary.world
         if not steps or isinstance(steps[0], Provision | Seed | Destroy):
             return []
         if not situation.old_leads and len(world.members) < REDUNDANT:
@@ -131,20 +120,22 @@ class CloudGuard:
         if findings.checked:
             self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
         if Situation(desired, world).old_leads:
-            self.note.save(self._with_owed(replace(baseline, digest=desired.image.digest), world))
+            self.note.save(
+                self._with_unverified(replace(baseline, digest=desired.image.digest), world)
+            )
         self._compared |= {*nodes}
 
-    def _with_owed(self, baseline: Baseline, world: World) -> Baseline:
-        """A rollout that repairs a failed one has to bring back what that one lost."""
-        owed = self.note.load()
-        if owed is None or not owed.is_due(world):
+    def _with_unverified(self, baseline: Baseline, world: World) -> Baseline:
+        """A rollout that repairs a failed one has to restore what that one lost."""
+        unverified = self.note.load()
+        if unverified is None or not unverified.is_due(world):
             return baseline
         return replace(
             baseline,
-            passed=tuple(sorted({*owed.passed, *baseline.passed})),
-            ports=tuple(sorted({*owed.ports, *baseline.ports})),
-            answered=tuple(sorted({*owed.answered, *baseline.answered})),
-            monitored=tuple(sorted({*owed.monitored, *baseline.monitored})),
+            passed=tuple(sorted({*unverified.passed, *baseline.passed})),
+            ports=tuple(sorted({*unverified.ports, *baseline.ports})),
+            answered=tuple(sorted({*unverified.answered, *baseline.answered})),
+            monitored=tuple(sorted({*unverified.monitored, *baseline.monitored})),
         )
 
     def is_due(self, world: World) -> bool:
@@ -160,11 +151,7 @@ class CloudGuard:
         strict: bool = False,
         ctx: StepContext | None = None,
     ) -> None:
-        """Verify the cloud, and add that to the steps of the report.
-
-        :param strict: see :meth:`Cloud.verify`.
-        :raises CloudError: if it does not work.
-        """
+        """Verify the cloud, add that step to the report, and raise CloudError on failure."""
         clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
         findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
@@ -179,7 +166,7 @@ class CloudGuard:
         is_due = baseline is not None and baseline.is_due(world)
         if findings.failures:
             kept = "The old machines are kept. " if is_due else ""
-            back = " `onebaton rollback` brings them back." if kept and world.kept_servers else ""
+            back = " `onebaton rollback` restores them." if kept and world.kept_servers else ""
             raise CloudError(findings.failures, f"{kept}Then: {self.again}.{back} {ACCEPT}")
         if baseline is not None and is_due:
             self.note.save(replace(baseline, is_verified=True))

@@ -1,7 +1,6 @@
 # shellcheck shell=bash
-# Check what the cloud needs on this front-end itself. Reads what to check: a kind and its fields a
-# line. Prints a line for each result: item, part, ok, fail or absent, and a detail. "absent" is no
-# failure, unless the old leader has it.
+# Check what the cloud needs on this front-end. Reads one kind and its fields per line. Prints one
+# line per result: item, part, ok|fail|absent, detail. "absent" fails only if the old leader has it.
 set -f
 cd /
 result() { printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "${4-}"; }

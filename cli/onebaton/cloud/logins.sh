@@ -1,7 +1,6 @@
 # shellcheck shell=bash
-# Log in to many machines as oneadmin, as OpenNebula's drivers do, and run a script there. Reads
-# their names, a line each. Prints a line for each: its name, the exit status, and the last line of
-# the output, separated by tabs.
+# Run a script on many machines as oneadmin, as OpenNebula's drivers do. Reads one name per line.
+# Prints name, exit status and last output line for each, separated by tabs.
 : "${remote:?}"  # the script, for sh
 : "${forward:?}"  # yes: with the ssh agent, so that the script can log in elsewhere
 : "${at_once:?}" "${deadline_s:?}"

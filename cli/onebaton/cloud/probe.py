@@ -1,4 +1,4 @@
-"""Asks front-ends over ssh whether they have what the cloud depends on."""
+"""Checks over ssh that front-ends have what the cloud depends on."""
 
 import html
 import posixpath
@@ -19,10 +19,10 @@ from onebaton.node.ssh import Ssh
 #: Logins at a time. Each is one ``ssh``, so this bounds the memory on the front-end.
 AT_ONCE = 100
 #: Logins back to a front-end at a time: its sshd drops more than 10 that have not logged in yet.
-BACK_AT_ONCE = 4
+REVERSE_AT_ONCE = 4
 LOGIN_S = 15
-#: Of each cluster so many hypervisors log in back, and at most so many of all.
-BACK_PER_CLUSTER, BACK_IN_ALL = 2, 16
+#: How many hypervisors test the reverse login: per cluster, and in total.
+REVERSE_PER_CLUSTER, REVERSE_TOTAL = 2, 16
 TIMEOUT_S = 60.0
 #: Exit status of the script on a hypervisor that lacks the drivers' library.
 NO_LIBRARY = 7
@@ -31,12 +31,12 @@ _MONITORED, _DISABLED = ("1", "2"), ("4", "7")
 #: TYPE of a datastore that holds images, or kernels and files.
 _IMAGE_TYPES = ("0", "2")
 #: The drivers also log in from the front-end to itself.
-ITSELF = "localhost"
+LOCALHOST = "localhost"
 
 
 @dataclass(frozen=True, slots=True)
 class Targets:
-    """What the cloud depends on, as a database says.
+    """What the cloud depends on, according to a database.
 
     :param hypervisors: the cluster of each enabled one, by its name.
     :param disabled: hypervisors that only get the host keys of new nodes.
@@ -71,22 +71,22 @@ def parse_targets(output: str) -> Targets:
         hypervisors={name: cid for name, cid, state in rows["host"] if state not in _DISABLED},
         disabled=tuple(name for name, _, state in rows["host"] if state in _DISABLED),
         monitored=tuple(name for name, _, state in rows["host"] if state in _MONITORED),
-        bridges=tuple(dict.fromkeys(one for row in rows["datastore"] for one in row[3].split())),
+        bridges=tuple(dict.fromkeys(name for row in rows["datastore"] for name in row[3].split())),
         datastores=paths,
         images={number: frozenset(names) for number, names in images.items()},
         hooks={name: command for name, command in rows["hook"] if command},
     )
 
 
-def choose_way_back(targets: Targets, reached: Iterable[str]) -> list[str]:
+def choose_reverse_logins(targets: Targets, reached: Iterable[str]) -> list[str]:
     """The hypervisors that log in back: a few of each cluster, the clusters taking turns."""
     clusters: dict[str, list[str]] = {}
     for name in reached:
         clusters.setdefault(targets.hypervisors[name], []).append(name)
     turns = (
-        names[turn : turn + 1] for turn in range(BACK_PER_CLUSTER) for names in clusters.values()
+        names[turn : turn + 1] for turn in range(REVERSE_PER_CLUSTER) for names in clusters.values()
     )
-    return [name for names in turns for name in names][:BACK_IN_ALL]
+    return [name for names in turns for name in names][:REVERSE_TOTAL]
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,7 +159,7 @@ class Probe:
         return results
 
     def check_logins(self, host: SshTarget, targets: Targets, services: Services) -> Results:
-        """Log in to all hypervisors and bridges; give them the host keys of a node of ours."""
+        """Log in to all hypervisors and bridges; publish a managed node's host keys."""
         remote = self._publishing(host)
         if services.library:
             ruby = shlex.join(["ruby", "-e", f"require '{services.library}'"])
@@ -169,14 +169,14 @@ class Probe:
         results: dict[Key, Result] = {}
         for kind, judged in (("hypervisor", targets.hypervisors), ("bridge", targets.bridges)):
             for name in judged:
-                status, said = answers[name]
-                results[f"{kind}:{name}", ""] = _judge(status in (0, NO_LIBRARY), said)
+                status, last_line = answers[name]
+                results[f"{kind}:{name}", ""] = _result(status in (0, NO_LIBRARY), last_line)
                 if kind == "hypervisor" and status in (0, NO_LIBRARY):
                     lacking = f"its Ruby lacks {services.library}"
-                    results[f"drivers:{name}", ""] = _judge(status == 0, lacking)
+                    results[f"drivers:{name}", ""] = _result(status == 0, lacking)
         return results
 
-    def check_way_back(
+    def check_reverse_logins(
         self, host: SshTarget, hypervisors: Sequence[str], services: Services
     ) -> Results:
         """Have hypervisors log in to the machine by the name that its ``oned`` gives them."""
@@ -189,9 +189,10 @@ class Probe:
         remote = shell.script(
             "cloud/reverse_login.sh", hostname=name, place=place, machine=services.machine
         )
-        answers = self._log_in(host, hypervisors, remote, at_once=BACK_AT_ONCE, forward=True)
+        answers = self._log_in(host, hypervisors, remote, at_once=REVERSE_AT_ONCE, forward=True)
         results = {
-            (f"way-back:{one}", ""): _judge(not s, said) for one, (s, said) in answers.items()
+            (f"way-back:{peer}", ""): _result(not s, last_line)
+            for peer, (s, last_line) in answers.items()
         }
         done = self.ssh.run(
             host,
@@ -201,8 +202,8 @@ class Probe:
             what="logging in to itself",
             check=False,
         )
-        said = (done.stdout + done.stderr).strip().rpartition("\n")[2]
-        return results | {(f"way-back:{ITSELF}", ""): _judge(done.status == 0, said)}
+        last_line = (done.stdout + done.stderr).strip().rpartition("\n")[2]
+        return results | {(f"way-back:{LOCALHOST}", ""): _result(done.status == 0, last_line)}
 
     def _is_vip(self, name: str) -> bool:
         return name in {vip.address for vip in self.config.zone.vips}
@@ -217,7 +218,7 @@ class Probe:
         return name, keys
 
     def _publishing(self, host: SshTarget) -> str:
-        """The script that makes a node's host keys known; empty for a machine of somebody else."""
+        """The script that makes a node's host keys known; empty for a foreign machine."""
         if not host.identity:
             return ""
         name, keys = self._identity(host)
@@ -267,8 +268,8 @@ class Probe:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what).stdout
 
 
-def _judge(is_ok: bool, said: str) -> Result:
-    return Result("ok") if is_ok else Result("fail", said or f"no answer within {LOGIN_S} s")
+def _result(is_ok: bool, last_line: str) -> Result:
+    return Result("ok") if is_ok else Result("fail", last_line or f"no answer within {LOGIN_S} s")
 
 
 def _parse_results(output: str) -> Iterator[tuple[Key, Result]]:

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Print this machine's listening ports, the units of OpenNebula that it has, and those of the
-# leader's services that are enabled and do not run.
+# Print the listening ports, OpenNebula's units, and enabled leader services that are not running.
 source ../node/listening.sh
 
 listening | sed 's/^/port\t/'

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Print what the cloud depends on, from this front-end's database: a kind and its fields a line.
-# Left out are hosts that are offline (state 8), and those that have no machine behind them.
+# Offline hosts (state 8) and hosts without a real machine are omitted.
 : "${database:?}"
 source ../node/sql.sh
 

@@ -1,4 +1,4 @@
-"""Bakes images of front-end nodes with Packer, boots each one once, and removes it if it fails."""
+"""Bakes front-end images with Packer, boots each once, and removes those that fail the trial."""
 
 import hashlib
 import re
@@ -24,11 +24,11 @@ from onebaton.image.recipe import (
     ingredients,
     is_local,
     local_directory,
-    login_of,
     node_template,
-    operators_scripts,
     plugin_file,
     public_url,
+    read_custom_scripts,
+    render_auth_conf,
     script_order,
     select,
     with_login,
@@ -38,14 +38,14 @@ from onebaton.ports import Clock, Platform, Reporter, TrialNode
 from onebaton.shell import script
 
 BUILD_TIMEOUT_S = 1800.0
-LOOK_TIMEOUT_S = 60.0
+INSPECT_TIMEOUT_S = 60.0
 #: `oned` needs about 5 s to start.
 START_TIMEOUT_S = 180.0
 
-#: ``inspect.sh`` and ``first_start.sh`` print this at the start of each line that reports a fact.
+#: Prefix of the lines in which ``inspect.sh`` and ``first_start.sh`` report facts.
 _FACT = "onebaton-fact "
-#: What a booted image must report: for each fact its name in messages, and the right value.
-_RIGHT = {
+#: What a booted image must report: each fact's label in messages, and its expected value.
+_EXPECTED = {
     "unit-load": ("opennebula.service", "loaded"),
     # A new node needs a copy of the zone's database before its oned may start.
     "unit-active": ("opennebula.service", "inactive"),
@@ -62,9 +62,9 @@ _RIGHT = {
     "root-login": ("sshd's PermitRootLogin", "prohibit-password"),
     "password-login": ("sshd's PasswordAuthentication", "no"),
 }
-#: Facts that name files which must not be in an image, and the reason.
-_LEFT = {
-    "left": "a node's own secrets never are",
+#: Facts that name forbidden files, and the reason.
+_FORBIDDEN = {
+    "left": "it is a node's own secret",
     "credentials": "it looks like credentials",
     "old-host-key": "all nodes would have the same ssh host key",
     "source": "it names the package repository of the bake",
@@ -74,10 +74,9 @@ _REQUIRED = re.compile(r"^Required (shared|local) version:\s*(\S+)\s*$", re.MULT
 
 
 class PackerBuilder:
-    """Bakes images for one platform.
+    """Bakes images for one platform, in build directories under ``directory``.
 
-    :param folder: where build folders are made, e.g. ``STATE/bake``.
-    :param fates: says what is baked besides OpenNebula.
+    :param fates: what is baked besides OpenNebula.
     :param login: of the package repository, as ``USER:PASSWORD``.
     """
 
@@ -85,7 +84,7 @@ class PackerBuilder:
         self,
         image: ImageConfig,
         platform: PlatformBuild,
-        folder: Path,
+        directory: Path,
         reporter: Reporter,
         clock: Clock,
         *,
@@ -95,24 +94,16 @@ class PackerBuilder:
         self._image = image.model_copy(update={"repository": with_login(image.repository, login)})
         self._fates = fates or InventoryConfig()
         self._platform = platform
-        self._folder = folder.absolute()
+        self._directory = directory.absolute()
         self._reporter = reporter
         self._clock = clock
 
     def recipe(self) -> Recipe:
-        """List everything that would go into the image. Changes nothing.
-
-        :raises ConfigError: if a script, the package repository or a version in it is missing.
-        :raises UnavailableError: if a program is missing or the repository does not answer.
-        """
+        """List everything that would go into the image. Changes nothing."""
         return self._prepare()[0]
 
     def build(self, recipe: Recipe) -> Image:
-        """Build the image with Packer.
-
-        :returns: the image; its schema is found out later, when it is booted.
-        :raises StepFailedError: if Packer fails, or the image that it reports does not exist.
-        """
+        """Build the image, or raise StepFailedError. Its schema is unknown until the trial."""
         found, files = self._prepare()
         if found != recipe:
             raise StepFailedError(
@@ -122,20 +113,20 @@ class PackerBuilder:
         packer = self._platform.packer()
         built_at = datetime.fromtimestamp(self._clock.now(), UTC).replace(microsecond=0)
         short = recipe.digest.removeprefix("sha256:")[:12]
-        # Each bake gets a unique tag: if it were used again, the earlier image would lose its name
-        # while nodes still run it. The random part separates clusters that bake in the same second.
+        # A reused tag would take the name from an earlier image that nodes still run. The random
+        # part separates clusters that bake in the same second.
         tag = f"{recipe.version}-{built_at:%Y%m%d%H%M%S}-{short}-{secrets.token_hex(2)}"
-        folder = self._folder / short
+        directory = self._directory / short
         variables = dict(self._platform.variables(recipe, tag))
         if is_local(self._image.repository):
             variables["package_folder"] = str(local_directory(self._image.repository))
-        self._stage(folder, recipe, files, packer)
+        self._stage(directory, recipe, files, packer)
         try:
-            packer.validate(folder, variables)
+            packer.validate(directory, variables)
             self._platform.prepare()
-            artifact = packer.build(folder, variables, self._reporter, timeout_s=BUILD_TIMEOUT_S)
+            artifact = packer.build(directory, variables, self._reporter, timeout_s=BUILD_TIMEOUT_S)
         finally:
-            (folder / "apt" / "auth.conf").unlink(missing_ok=True)
+            (directory / "apt" / "auth.conf").unlink(missing_ok=True)
             self._platform.clear(tag)
         name, digest = self._platform.built(artifact, tag)
         return Image(
@@ -151,12 +142,12 @@ class PackerBuilder:
         )
 
     def _prepare(self) -> tuple[Recipe, Mapping[str, bytes]]:
-        """Return the recipe, and its files by their paths in the build folder."""
+        """Return the recipe, and its files by their paths in the build directory."""
         image, platform = self._image, self._platform
-        # Look for Packer first: a missing program is then reported without waiting for the network.
+        # Check Packer first, so that a missing tool is reported without waiting for the network.
         _ = platform.packer().version
         base = platform.base()
-        own = {**operators_scripts(image), baked.ARCHIVE: baked.pack(self._fates)}
+        own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self._fates)}
         self._reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(image.repository, image.packages, image.version)
         desired = tuple((package.name, package.version) for package in selection.desired)
@@ -175,26 +166,25 @@ class PackerBuilder:
         return recipe, files
 
     def _stage(
-        self, folder: Path, recipe: Recipe, files: Mapping[str, bytes], packer: Packer
+        self, directory: Path, recipe: Recipe, files: Mapping[str, bytes], packer: Packer
     ) -> None:
-        if folder.exists():
-            shutil.rmtree(folder)
-        folder.mkdir(parents=True, mode=0o700)
+        if directory.exists():
+            shutil.rmtree(directory)
+        directory.mkdir(parents=True, mode=0o700)
         staged = dict(files)
         if packer.has_plugins:
-            # Packer 1.7 and later get a longer template; the recipe's digest is still that of the
-            # short one, because both make the same image.
+            # Packer 1.7+ gets a longer template. It builds the same image, so the digest stays.
             staged[TEMPLATE] = node_template(
                 self._image, recipe.platform, recipe.packages, script_order(files), plugins=True
             )
             staged["plugins.pkr.hcl"] = plugin_file(*self._platform.plugin)
         for name, content in staged.items():
-            path = folder / name
+            path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
-        login = login_of(self._image.repository)
+        login = render_auth_conf(self._image.repository)
         if login is not None:
-            path = folder / "apt" / "auth.conf"
+            path = directory / "apt" / "auth.conf"
             path.touch(mode=0o600)
             path.write_text(login, "utf-8")
 
@@ -207,12 +197,9 @@ def bake_image(
     *,
     force: bool = False,
 ) -> Image:
-    """Bake and test an image, unless one with the same recipe exists already.
+    """Bake and test an image, unless one with the same recipe exists and ``force`` is off.
 
-    :param force: bake even then.
     :raises ConfigError: if a package, a version or a script is missing; nothing was changed.
-    :raises UnavailableError: if a program or the package repository is missing.
-    :raises UnreadableError: if the catalogue cannot be read.
     :raises StepFailedError: if the build or the trial fails; no image is left.
     """
     recipe = builder.recipe()
@@ -229,13 +216,13 @@ def bake_image(
     try:
         reporter.note(f"trial: booting {image.short} once")
         with platform.boot_trial(image) as node:
-            reporter.progress("looking at the booted image, then starting its oned")
+            reporter.progress("inspecting the booted image, then starting its oned")
             found = run_trial(node, recipe)
         tested = replace(image, schema=found.schema)
         platform.label_image(tested)
         catalogue.add(tested, found.configuration, found.packages)
     except BaseException:
-        # An image that was not tested must not stay, not even after ^C.
+        # An untested image must not stay, even after ^C.
         try:
             platform.remove_image(image)
         except OnebatonError as error:
@@ -250,7 +237,7 @@ class TrialFailedError(StepFailedError):
 
     def __init__(self, problems: Sequence[str]) -> None:
         super().__init__(
-            "the image was booted and is not fit for a node",
+            "the image failed its trial boot",
             details=problems,
             resolution="Correct the packages, `inventory.baked` or `image.scripts`, then bake "
             "again; the image was removed.",
@@ -258,12 +245,7 @@ class TrialFailedError(StepFailedError):
 
 
 class TrialResult(NamedTuple):
-    """What the trial of an image found.
-
-    :param schema: which its ``oned`` requires.
-    :param configuration: archive of its configuration files.
-    :param packages: the version of each installed package.
-    """
+    """The schema that ``oned`` requires, an archive of the configuration, and package versions."""
 
     schema: Schema
     configuration: bytes
@@ -271,14 +253,11 @@ class TrialResult(NamedTuple):
 
 
 def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
-    """Check a booted image, and start its ``oned``.
-
-    :raises TrialFailedError: naming everything that is wrong.
-    """
-    status, output = node.run(script("image/inspect.sh"), timeout_s=LOOK_TIMEOUT_S)
+    """Inspect a booted image and start its ``oned``; TrialFailedError lists every problem."""
+    status, output = node.run(script("image/inspect.sh"), timeout_s=INSPECT_TIMEOUT_S)
     facts = read_facts(output)
     if "looked" not in facts:
-        raise TrialFailedError([f"the check of it broke off with status {status}", *_tail(output)])
+        raise TrialFailedError([f"the inspection aborted with status {status}", *_tail(output)])
     problems = judge(facts, recipe)
     status, output = node.run(script("image/first_start.sh"), timeout_s=START_TIMEOUT_S)
     schema = required_schema(output)
@@ -293,7 +272,7 @@ def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
 
 
 def read_facts(output: str) -> dict[str, list[str]]:
-    """Collect the values of each fact, in the order in which they were reported."""
+    """Collect the values of each fact, in order."""
     facts: dict[str, list[str]] = defaultdict(list)
     for line in output.splitlines():
         if line.startswith(_FACT):
@@ -303,7 +282,7 @@ def read_facts(output: str) -> dict[str, list[str]]:
 
 
 def required_schema(output: str) -> Schema | None:
-    """Read the schema from the output of ``onedb version``; ``None`` if a part of it is missing."""
+    """Parse the output of ``onedb version``; ``None`` if it is incomplete."""
     required = dict(_REQUIRED.findall(output))
     if not {"shared", "local"} <= required.keys():
         return None
@@ -317,12 +296,12 @@ def judge(facts: Mapping[str, Sequence[str]], recipe: Recipe) -> list[str]:
         return " ".join(facts.get(key, ()))
 
     problems = [
-        f"{what} is {seen(key) or 'unknown'}, not {right}"
-        for key, (what, right) in _RIGHT.items()
-        if seen(key) != right
+        f"{what} is {seen(key) or 'unknown'}, not {expected}"
+        for key, (what, expected) in _EXPECTED.items()
+        if seen(key) != expected
     ]
     problems += [
-        f"the program {program} is not in PATH"
+        f"{program} is not in PATH"
         for program in ("oned", "onedb")
         if not seen(f"program-{program}")
     ]
@@ -332,12 +311,12 @@ def judge(facts: Mapping[str, Sequence[str]], recipe: Recipe) -> list[str]:
         for name, version in recipe.packages
         if installed.get(name) != version
     ]
-    for key, why in _LEFT.items():
+    for key, why in _FORBIDDEN.items():
         problems += [f"{file} is in the image: {why}" for file in facts.get(key, ())]
     if not seen("host-key"):
-        problems.append("no ssh host key was made at boot")
+        problems.append("no ssh host key was generated at boot")
     if not re.fullmatch(r"[0-9a-f]{32}", seen("machine-id")):
-        problems.append("no machine-id was made at boot")
+        problems.append("no machine-id was generated at boot")
     return problems
 
 

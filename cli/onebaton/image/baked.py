@@ -10,26 +10,24 @@ from pathlib import Path
 from onebaton.config.inventory import InventoryConfig
 from onebaton.errors import ConfigError
 
-#: Its name in the build folder.
+#: File name in the build directory.
 ARCHIVE = "inventory.tar"
-#: Holds its SHA-256, in the archive of an image's configuration files.
+#: Holds the archive's SHA-256, among an image's configuration files.
 DIGEST_FILE = "usr/share/onebaton/inventory.sha256"
 LIMIT_BYTES = 256 << 20
 _PRIVATE_KEY = re.compile(rb"^-----BEGIN [A-Z ]*PRIVATE KEY", re.MULTILINE)
 
 
 def local_copy(fates: InventoryConfig, path: str) -> Path:
-    """Where the content of a baked file is on this machine."""
     return Path(fates.directory, path.removeprefix("/"))
 
 
 def pack(fates: InventoryConfig) -> bytes:
-    """The archive: a list of each kind of item, and the files below ``root/``.
+    """Build a reproducible archive: a list per kind of item, and the files under ``root/``.
 
-    The same items and contents give the same bytes. Of a file's permissions only the one to execute
-    counts, as in git.
+    As in git, the executable bit is the only permission that counts.
 
-    :raises ConfigError: if a file is missing, holds a private key, or all are too large.
+    :raises ConfigError: if a file is missing or holds a private key, or the total is too large.
     """
     lists = {kind: fates.baked_names(kind) for kind in ("user", "removed", "unit", "disabled")}
     packed = io.BytesIO()
@@ -61,7 +59,7 @@ def _read_files(fates: InventoryConfig) -> Iterator[tuple[str, bytes, int]]:
             problems.append(f"{path}: holds a private key; move it to inventory.carried")
         yield path, content, 0o755 if os.access(file, os.X_OK) else 0o644
     if size > LIMIT_BYTES:
-        problems.append(f"together they have more than {LIMIT_BYTES >> 20} MiB")
+        problems.append(f"the total size exceeds {LIMIT_BYTES >> 20} MiB")
     if problems:
         raise ConfigError(
             "files of inventory.baked cannot be baked",
@@ -76,7 +74,7 @@ def _list_files(fates: InventoryConfig) -> list[str]:
     for entry in (item for item in fates.baked if item.startswith("/")):
         place = local_copy(fates, entry)
         below = (
-            f"{entry}/{one.relative_to(place)}" for one in place.rglob("*") if not one.is_dir()
+            f"{entry}/{file.relative_to(place)}" for file in place.rglob("*") if not file.is_dir()
         )
         paths |= {*below} if place.is_dir() else {entry}
     return sorted(path for path in paths if fates.fate_of(path) == "baked")

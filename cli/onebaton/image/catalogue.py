@@ -1,7 +1,7 @@
-"""The image catalogue: baked images, the channels that hold them, and revocations.
+"""The image catalogue: baked images, their channels, and revocations.
 
-Each entry is a JSON object under its own key. An image's entry is never changed: each bake gives
-its image a new name, and channels and revocations are separate entries that refer to it.
+Each entry is a JSON object under its own key. Image entries are immutable: each bake gets a new
+name, and channels and revocations are separate entries.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -24,8 +24,8 @@ CONFIGURATIONS = "configurations/"
 PACKAGES = "packages/"
 CHANNELS = "channels/"
 REVOKED = "revoked/"
-#: The command that writes an entry again if it is damaged, by the beginning of its key.
-_WAYS_OUT = {IMAGES: "bake", CHANNELS: "promote", REVOKED: "revoke"}
+#: The command that rewrites a damaged entry, by key prefix.
+_REPAIR_COMMANDS = {IMAGES: "bake", CHANNELS: "promote", REVOKED: "revoke"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class ImageRow(Image):
 
 @dataclass(frozen=True, slots=True)
 class ImageView:
-    """One image, whether the platform has it (``present``), and the names of nodes that run it."""
+    """An image, whether the platform has it, and the nodes that run it."""
 
     image: ImageRow
     present: bool
@@ -47,11 +47,7 @@ class ImageView:
 
 @dataclass(frozen=True, slots=True)
 class Channel:
-    """A channel, e.g. ``production``, and the one image that it holds.
-
-    :param image: the image's name.
-    :param promoted_at: seconds since the epoch, UTC.
-    """
+    """A channel, e.g. ``production``, and its image's name; ``promoted_at`` is Unix time."""
 
     name: str
     image: str
@@ -62,11 +58,7 @@ class Channel:
 
 @dataclass(frozen=True, slots=True)
 class Revocation:
-    """An image that must not be used any more.
-
-    :param image: the image's name.
-    :param revoked_at: seconds since the epoch, UTC.
-    """
+    """A revoked image, by name and digest; ``revoked_at`` is Unix time."""
 
     image: str
     digest: str
@@ -76,7 +68,7 @@ class Revocation:
 
 @dataclass(frozen=True, slots=True)
 class PackageRow:
-    """A package whose version differs between two images; empty where an image does not have it."""
+    """A package whose version differs between two images; empty where it is absent."""
 
     package: str
     before: str
@@ -84,7 +76,6 @@ class PackageRow:
 
 
 def changed_packages(before: Mapping[str, str], now: Mapping[str, str]) -> tuple[PackageRow, ...]:
-    """Compare the packages of two images."""
     return tuple(
         PackageRow(name, before.get(name, ""), now.get(name, ""))
         for name in sorted(before.keys() | now.keys())
@@ -93,15 +84,13 @@ def changed_packages(before: Mapping[str, str], now: Mapping[str, str]) -> tuple
 
 
 def list_packages(packages: Mapping[str, str]) -> str:
-    """The packages as text, a line each, with their versions."""
     return "".join(f"{name} {version}\n" for name, version in sorted(packages.items()))
 
 
 class Catalogue:
     """Images, channels and revocations in a store.
 
-    Every method that reads raises :class:`~onebaton.errors.UnreadableError` if an entry is damaged.
-    If it were skipped, a revoked image could be used again.
+    Reading a damaged entry raises UnreadableError: skipping it could let a revoked image be used.
     """
 
     def __init__(self, store: Store) -> None:
@@ -110,11 +99,7 @@ class Catalogue:
     def add(
         self, image: Image, configuration: bytes = b"", packages: Mapping[str, str] = NO_PACKAGES
     ) -> None:
-        """Add an image that passed its trial; raises ValueError if its schema is not known.
-
-        :param configuration: archive of its configuration files.
-        :param packages: the version of each installed package.
-        """
+        """Add a tested image, with its configuration archive and package versions."""
         if image.schema == UNKNOWN_SCHEMA:
             raise ValueError(f"the schema of {image.name} is not known")
         if configuration:
@@ -128,7 +113,7 @@ class Catalogue:
         return self._store.read(_key(CONFIGURATIONS, image.name, "tar.gz"))
 
     def packages(self, image: Image) -> Mapping[str, str]:
-        """The version of each package in an image; empty if it was baked by an earlier onebaton."""
+        """An image's package versions; empty if an earlier onebaton baked it."""
         lines = (self._store.read(_key(PACKAGES, image.name, "txt")) or b"").decode().splitlines()
         return dict(line.split(" ", 1) for line in lines)
 
@@ -136,33 +121,31 @@ class Catalogue:
         return self._image(_key(IMAGES, name))
 
     def named(self, typed: str) -> Image:
-        """Find an image by what somebody typed.
+        """Find an image by user input; raises UsageError unless exactly one matches.
 
-        That is a version (the newest image of it), or the short name (``6.10.5-9f3a``), its id
-        (``9f3a``) or the digest, of which the first characters are enough; or the full name.
-
-        :raises UsageError: if no image fits, or several do.
+        Accepts a version (its newest image), the full name, or a prefix of the short name
+        (``6.10.5-9f3a``), the id (``9f3a``) or the digest.
         """
         if (exact := self.get(typed)) is not None:
             return exact
         images = self.list()
-        fitting = [image for image in images if image.version == typed][-1:]
-        fitting = fitting or [
+        matches = [image for image in images if image.version == typed][-1:]
+        matches = matches or [
             image
             for image in images
             if typed and any(name.startswith(typed) for name in _names(image))
         ]
-        if len(fitting) == 1:
-            return fitting[0]
-        if fitting:
+        if len(matches) == 1:
+            return matches[0]
+        if matches:
             raise UsageError(
-                f"{typed!r} may be one of {len(fitting)} images",
-                details=[f"{i.short}, baked {i.built_at}" for i in fitting],
+                f"{typed!r} matches {len(matches)} images",
+                details=[f"{i.short}, baked {i.built_at}" for i in matches],
                 resolution="Type more of its name.",
             )
         raise UsageError(
             f"there is no image {typed!r}",
-            resolution="See which there are: onebaton images list",
+            resolution="List the images: onebaton images list",
         )
 
     def list(self) -> tuple[Image, ...]:
@@ -184,7 +167,7 @@ class Catalogue:
         )
 
     def remove(self, name: str) -> None:
-        """Forget an image; no error if it is not listed."""
+        """Delist an image; no error if it is not listed."""
         self._store.delete(_key(IMAGES, name))
         self._store.delete(_key(CONFIGURATIONS, name, "tar.gz"))
         self._store.delete(_key(PACKAGES, name, "txt"))
@@ -198,10 +181,7 @@ class Catalogue:
         return self._entry(Channel, _key(CHANNELS, name)).load()
 
     def promote(self, image: Image, channel: str, now: float) -> None:
-        """Put an image in a channel, in place of the one that the channel held.
-
-        :raises RefusedError: if the image was revoked.
-        """
+        """Make an image the channel's current one; raises RefusedError if it was revoked."""
         revoked = self.revoked().get(image.digest)
         if revoked is not None:
             raise RefusedError(
@@ -218,7 +198,7 @@ class Catalogue:
         self._entry(Revocation, _key(REVOKED, image.name)).save(entry)
 
     def reinstate(self, image: Image) -> None:
-        """Take a revocation back; no error if there is none."""
+        """Undo a revocation; no error if there is none."""
         self._store.delete(_key(REVOKED, image.name))
 
     def revoked(self) -> Mapping[str, Revocation]:
@@ -232,7 +212,7 @@ class Catalogue:
             raise UnreadableError(
                 f"the entry {key} of the image catalogue cannot be read",
                 details=problems,
-                resolution=_way_out(key),
+                resolution=_remedy(key),
             )
         return image
 
@@ -243,17 +223,17 @@ class Catalogue:
             key=key,
             field=None,
             about="the entry of the image catalogue",
-            resolution=_way_out(key),
+            resolution=_remedy(key),
         )
 
 
 def _names(image: Image) -> tuple[str, ...]:
-    """What an image is called besides its full name."""
+    """An image's aliases."""
     return image.short, image.short.rpartition("-")[2], image.digest.removeprefix("sha256:")
 
 
 def _problems(key: str, image: Image) -> Sequence[str]:
-    """List wrong values in an image's entry; its fields and their types were checked before."""
+    """List invalid values in an entry whose fields and types are already checked."""
     problems = []
     if _key(IMAGES, image.name) != key:
         problems.append(f"name: this is the entry of another image, {image.name}")
@@ -268,9 +248,9 @@ def _problems(key: str, image: Image) -> Sequence[str]:
     return problems
 
 
-def _way_out(key: str) -> str:
-    again = _WAYS_OUT[f"{key.partition('/')[0]}/"]
-    return f"Restore it from a copy; or remove it and {again} the image again."
+def _remedy(key: str) -> str:
+    again = _REPAIR_COMMANDS[f"{key.partition('/')[0]}/"]
+    return f"Restore the entry from a backup, or remove it and {again} the image again."
 
 
 def _key(kind: str, name: str, ending: str = "json") -> str:
@@ -294,17 +274,16 @@ def choose_pruned(
     underway: Mapping[str, str],
     keep: int,
 ) -> Pruning:
-    """Decide which images may be removed.
+    """Decide which of ``images`` (oldest first) may be removed.
 
-    :param images: oldest first.
-    :param revoked: digests; a revoked image does not stay only because it is among the newest.
-    :param underway: unfinished operations that need an image, in words, by its digest.
-    :param keep: how many of the newest images of each version stay, even if nothing uses them.
+    :param revoked: digests; these images do not count among the newest.
+    :param underway: descriptions of unfinished operations, by the digest that they need.
+    :param keep: how many of each version's newest images stay even if unused.
     """
     newest: set[str] = set()
     for version in {image.version for image in images}:
-        sound = [i for i in images if i.version == version and i.digest not in revoked]
-        newest |= {image.name for image in sound[-keep:]} if keep else set()
+        valid = [i for i in images if i.version == version and i.digest not in revoked]
+        newest |= {image.name for image in valid[-keep:]} if keep else set()
 
     def reasons(image: Image) -> Iterator[str]:
         using = [

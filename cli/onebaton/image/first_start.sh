@@ -1,7 +1,6 @@
 #!/bin/sh
-# Starts oned once, alone, on a new database, and then asks onedb which schema it requires: onedb
-# answers only if there is a database that oned has made. The passwords are random and never leave
-# this machine, which is removed afterwards.
+# Starts oned once on a new database, which onedb needs to report the required schema. The passwords
+# are random and never leave this temporary machine.
 set -eu
 umask 077
 secret() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
@@ -34,5 +33,5 @@ if ! timeout 120 systemctl start opennebula.service; then
     exit 1
 fi
 printf 'onebaton-fact started %s\n' "$(systemctl is-active opennebula.service)"
-# The exit status is ignored: it tells the state of the database, not whether onedb could answer.
+# The exit status is ignored: it reflects the database's state, not whether onedb answered.
 timeout 30 runuser -u oneadmin -- env HOME=/var/lib/one onedb version || true

@@ -1,7 +1,7 @@
 """Runs Packer: validates a template, builds it, and reads the output and the manifest.
 
-Packer 1.6.6 may exit with 0 although it built nothing, so the manifest tells whether there is an
-image. From 1.7 on builders are plugins, and older versions refuse a template that names plugins.
+Packer 1.6.6 may exit with 0 without building anything, so the manifest decides. From 1.7 on,
+builders are plugins; older versions refuse a template that names plugins.
 """
 
 import json
@@ -25,13 +25,13 @@ VALIDATE_TIMEOUT_S = 60.0
 INIT_TIMEOUT_S = 300.0
 PLUGINS_SINCE = (1, 7)
 MANIFEST = "manifest.json"
-#: Everything that Packer printed; in the build folder.
+#: Packer's complete output, in the build directory.
 LOG = "packer.log"
-#: A script that runs Packer again with the same environment; in the build folder.
+#: Reruns Packer with the same environment, in the build directory.
 AGAIN = "again.sh"
 #: Provisioning scripts print this before each milestone.
 MILESTONE = "## "
-#: The last provisioning script prints this before each file that must not be in the image.
+#: The last provisioning script prints this before each forbidden file.
 FINDING = "## found: "
 SHOWN_LINES = 15
 
@@ -39,8 +39,8 @@ _VERSION = re.compile(r"^Packer v(\d+\.\d+\.\d+)", re.MULTILINE)
 #: A script's output looks like "    docker.node: text", Packer's own like "==> docker.node: text".
 _DECORATION = re.compile(r"^(==> |--> )?\s*([a-z-]+\.node( \([a-z-]+\))?: )?")
 _SCRIPT = "Provisioning with shell script: "
-#: What Packer prints while it clears up after a failure; the cause is in the lines before.
-_AFTERMATH = re.compile(
+#: What Packer prints while it cleans up after a failure; the cause is in the lines before.
+_CLEANUP = re.compile(
     r"Killing the container|Provisioning step had errors|Step \"[^\"]*\" failed|"
     r"Some builds didn't complete|Builds finished|Wait completed|Build '[^']*' errored|"
     r"Script exited with non-zero exit status|Cancelling build|Cleanly cancelled builds"
@@ -48,7 +48,7 @@ _AFTERMATH = re.compile(
 
 
 def text_of(line: str) -> str:
-    """Extract the text meant for people from a line of ``-machine-readable`` output, if it has any.
+    """Extract the UI text, if any, from a line of ``-machine-readable`` output.
 
     Lines read ``timestamp,target,type,data…``. The type ``ui`` has the text as its second datum,
     with ``%!(PACKER_COMMA)`` for commas and ``\\n`` for line ends. Plugins also print plain lines.
@@ -64,35 +64,32 @@ def text_of(line: str) -> str:
 
 @dataclass(slots=True)
 class BuildLog:
-    """Reports a build's progress, and keeps its output to explain a failure.
-
-    :ivar lines: the output, without the builder's name before each line.
-    """
+    """Reports a build's progress, and keeps its undecorated output to explain a failure."""
 
     reporter: Reporter
     lines: list[str] = field(default_factory=list)
 
     def feed(self, line: str) -> None:
-        """Take one line of ``-machine-readable`` output."""
+        """Process one line of ``-machine-readable`` output."""
         for part in text_of(line).splitlines():
-            said = _DECORATION.sub("", part).rstrip()
-            if not said:
+            text = _DECORATION.sub("", part).rstrip()
+            if not text:
                 continue
-            self.lines.append(said)
-            if said.startswith(MILESTONE):
-                self.reporter.note(said.removeprefix(MILESTONE))
+            self.lines.append(text)
+            if text.startswith(MILESTONE):
+                self.reporter.note(text.removeprefix(MILESTONE))
             else:
-                self.reporter.progress(said)
+                self.reporter.progress(text)
 
     @property
     def findings(self) -> tuple[str, ...]:
-        """Files that must not be in the image, as the last provisioning script found them."""
+        """The forbidden files that the last provisioning script found."""
         return tuple(line.removeprefix(FINDING) for line in self.lines if line.startswith(FINDING))
 
     @property
     def last_meaningful(self) -> tuple[str, ...]:
         """The last lines of the last script, without Packer's report of clearing up."""
-        meaningful = [line for line in self.lines if not _AFTERMATH.match(line)]
+        meaningful = [line for line in self.lines if not _CLEANUP.match(line)]
         starts = [number for number, line in enumerate(meaningful) if line.startswith(_SCRIPT)]
         script = meaningful[starts[-1] :] if starts else meaningful
         shown = script[-SHOWN_LINES:]
@@ -101,10 +98,7 @@ class BuildLog:
 
 
 class Packer:
-    """The program packer.
-
-    :param env: added to this process's environment whenever Packer is started.
-    """
+    """The ``packer`` executable; ``env`` is added to its environment."""
 
     def __init__(self, env: Mapping[str, str]) -> None:
         # CHECKPOINT_DISABLE keeps Packer from asking the vendor's server for new versions.
@@ -117,10 +111,7 @@ class Packer:
 
     @cached_property
     def version(self) -> str:
-        """Packer's version, e.g. ``1.6.6``.
-
-        :raises UnavailableError: if it is not installed, or ``packer`` is some other program.
-        """
+        """Packer's version, e.g. ``1.6.6``; raises UnavailableError if this is not Packer."""
         completed = process.run(
             [self._program, "version"],
             timeout_s=VERSION_TIMEOUT_S,
@@ -143,26 +134,22 @@ class Packer:
         major, minor, _ = map(int, self.version.split("."))
         return (major, minor) >= PLUGINS_SINCE
 
-    def validate(self, folder: Path, variables: Mapping[str, str]) -> None:
-        """Download the template's plugins, and check it; raises StepFailedError if it is wrong."""
+    def validate(self, directory: Path, variables: Mapping[str, str]) -> None:
+        """Fetch plugins and validate the template; raises StepFailedError."""
         if self.has_plugins:
-            self._run("init", folder, variables, INIT_TIMEOUT_S)
-        self._run("validate", folder, variables, VALIDATE_TIMEOUT_S)
+            self._run("init", directory, variables, INIT_TIMEOUT_S)
+        self._run("validate", directory, variables, VALIDATE_TIMEOUT_S)
 
     def build(
         self,
-        folder: Path,
+        directory: Path,
         variables: Mapping[str, str],
         reporter: Reporter,
         *,
         timeout_s: float,
     ) -> str:
-        """Build the template in a folder, and return the artifact's id from the manifest.
-
-        :raises StepFailedError: if no artifact was made, whatever the exit status.
-        :raises DeadlineError: if it is not done after ``timeout_s`` seconds.
-        """
-        manifest = folder / MANIFEST
+        """Return the artifact's id; without one, raise StepFailedError whatever the status."""
+        manifest = directory / MANIFEST
         manifest.unlink(missing_ok=True)
         log = BuildLog(reporter)
         argv = [self._program, "build", "-machine-readable", "."]
@@ -171,56 +158,56 @@ class Packer:
                 argv,
                 timeout_s=timeout_s,
                 env=self._environment(variables),
-                cwd=folder,
+                cwd=directory,
                 check=False,
                 what="packer build",
                 on_line=log.feed,
             )
         finally:
-            (folder / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
+            (directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
         for line in completed.stderr.splitlines():
             log.feed(line)
         artifact = None if completed.status else _artifact(manifest)
         if artifact is None:
-            raise self._failed(folder, variables, log, completed.status)
+            raise self._failed(directory, variables, log, completed.status)
         return artifact
 
     def _failed(
-        self, folder: Path, variables: Mapping[str, str], log: BuildLog, status: int
+        self, directory: Path, variables: Mapping[str, str], log: BuildLog, status: int
     ) -> StepFailedError:
-        again = self._line_to_paste(folder, variables, "build")
+        again = self._rerun_command(directory, variables, "build")
         if log.findings:
             return StepFailedError(
-                "the image would hold what must not be in an image",
+                "the image would contain forbidden files",
                 details=[*log.findings, again],
-                resolution="Correct the script under `image.scripts` that leaves it there, or the "
-                "package; the image was not made.",
+                resolution="Correct the package or the `image.scripts` entry that leaves them "
+                "there; no image was built.",
             )
-        what = f"failed with status {status}" if status else "made no image"
+        what = f"failed with status {status}" if status else "produced no image"
         return StepFailedError(
             f"packer build {what}",
-            details=[*log.last_meaningful, f"all it said: {folder / LOG}", again],
-            resolution="Correct what the lines above name; nothing is left of this bake.",
+            details=[*log.last_meaningful, f"full log: {directory / LOG}", again],
+            resolution="Fix the errors above; the bake left nothing behind.",
         )
 
     def _run(
-        self, command: str, folder: Path, variables: Mapping[str, str], timeout_s: float
+        self, command: str, directory: Path, variables: Mapping[str, str], timeout_s: float
     ) -> None:
         completed = process.run(
             [self._program, command, "."],
             timeout_s=timeout_s,
             env=self._environment(variables),
-            cwd=folder,
+            cwd=directory,
             check=False,
             what=f"packer {command}",
         )
         if completed.status != 0:
-            said = (completed.stdout + completed.stderr).strip().splitlines()
+            text = (completed.stdout + completed.stderr).strip().splitlines()
             raise StepFailedError(
                 f"packer {command} failed with status {completed.status}",
                 details=[
-                    *said[-SHOWN_LINES:],
-                    self._line_to_paste(folder, variables, command),
+                    *text[-SHOWN_LINES:],
+                    self._rerun_command(directory, variables, command),
                 ],
                 resolution="Correct the template, or install a Packer that understands it.",
             )
@@ -228,18 +215,15 @@ class Packer:
     def _environment(self, variables: Mapping[str, str]) -> dict[str, str]:
         return {**self._env, **{f"PKR_VAR_{key}": value for key, value in variables.items()}}
 
-    def _line_to_paste(self, folder: Path, variables: Mapping[str, str], command: str) -> str:
-        """Write a script that runs Packer as we did, and return the command that starts it.
-
-        A single command line would be too long: the environment fills a page.
-        """
+    def _rerun_command(self, directory: Path, variables: Mapping[str, str], command: str) -> str:
+        """Write a rerun script (the environment fills a page), and return the command for it."""
         exports = [
             f"export {key}={shlex.quote(value)}\n"
             for key, value in self._environment(variables).items()
         ]
-        script = folder / AGAIN
+        script = directory / AGAIN
         script.write_text(
-            f"cd {shlex.quote(str(folder))} || exit 1\n{''.join(exports)}"
+            f"cd {shlex.quote(str(directory))} || exit 1\n{''.join(exports)}"
             f'exec {shlex.quote(self._program)} "$@" .\n',
             "utf-8",
         )
@@ -273,24 +257,20 @@ class PlatformBuild(Protocol):
         """Return Packer with the environment that the builder needs. Starts nothing."""
 
     def base(self) -> str:
-        """Name what the image is built on. If the content changes, so should the name.
+        """Name the base image; the name should change with its content.
 
-        :raises ConfigError: if the configuration names none.
-        :raises UnavailableError: if the platform does not answer, or a program is missing.
+        :raises ConfigError: if none is configured.
+        :raises UnavailableError: if the platform is unreachable, or a tool is missing.
         """
 
     def variables(self, recipe: Recipe, tag: str) -> Mapping[str, str]:
         """Return the template's variables."""
 
     def prepare(self) -> None:
-        """Fetch or make the base if it is missing, and clear up after a bake that was killed."""
+        """Fetch or build a missing base, and clean up after a killed bake."""
 
     def clear(self, tag: str) -> None:
-        """Remove what Packer left behind if it was killed; no error if there is nothing."""
+        """Remove the leftovers of a killed Packer, if any."""
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
-        """Ask the platform for the name and digest of the image that was built.
-
-        :param artifact: the image's id in Packer's manifest.
-        :raises StepFailedError: if the platform does not have this image.
-        """
+        """Return name and digest of the manifest's artifact; StepFailedError if it is missing."""

@@ -1,8 +1,8 @@
-"""What an image is made of: packages of a repository, and the files of the build folder.
+"""An image's recipe: the packages of a repository, and the files of the build directory.
 
-The repository's index is read before the bake, to report a missing version within seconds; apt
-verifies signatures and hashes later, during the bake. The recipe's digest covers all packages and
-files, so equal digests mean equal images.
+The index is read before the bake, to report a missing version within seconds; apt verifies
+signatures and hashes during the bake. The digest covers all packages and files, so equal digests
+mean equal images.
 """
 
 import gzip
@@ -31,35 +31,33 @@ CONNECT_TIMEOUT_S = 10.0
 INDEX_LIMIT_BYTES = 64 * 1024 * 1024
 #: Debian's architectures by the output of ``uname -m``.
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64el"}
-#: How to unpack an index, by the end of its name; the smallest files are tried first, as by apt.
+#: Index decompressors by suffix; the smallest format is tried first, as by apt.
 _UNPACK: Mapping[str, Callable[[bytes], bytes]] = {
     ".xz": lzma.decompress,
     ".gz": gzip.decompress,
     "": bytes,
 }
 _DAMAGED = (OSError, EOFError, zlib.error, lzma.LZMAError)
-#: The package with the migrators of ``onedb upgrade``, from OpenNebula 7.0 on. Without it ``onedb``
-#: says that there is nothing to do, and no zone of an earlier release can be cut over.
+#: Holds the migrators of ``onedb upgrade`` from OpenNebula 7.0 on. Without it ``onedb`` reports
+#: nothing to do, and no older zone can be cut over.
 MIGRATORS = "opennebula-migration"
 _SHOWN_VERSIONS = 20
 TEMPLATE = "node.pkr.hcl"
-#: Where a local package repository is while the image is made.
+#: Path of a local package repository during the bake.
 _REPOSITORY_INSIDE = "/opt/onebaton-bake/repository"
 _KEYS_INSIDE = "/etc/apt/keyrings"
-#: Holds a folder for each platform with its own files, laid out like the folder ``packer`` itself.
+#: Has a directory per platform, laid out like ``packer/`` itself.
 _PLATFORMS = "platforms"
-#: Platforms whose nodes are virtual machines, and have the same images.
-_OF_MACHINES = {"module": "vm", "kvm": "vm"}
+#: Platforms that share the VM images.
+_VM_PLATFORMS = {"module": "vm", "kvm": "vm"}
 
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
     """Everything that goes into an image.
 
-    :param base: what the image is built on, e.g. ``mmdebstrap:bookworm``.
-    :param packages: the OpenNebula packages to install, with exact versions, ordered by name.
-    :param ingredients: all files that are used (rendered templates, scripts, files for the image,
-        packages), each with its SHA-256, ordered by name.
+    :param packages: OpenNebula's, with exact versions, ordered by name.
+    :param ingredients: each template, script, file and package with its SHA-256, ordered by name.
     """
 
     version: str
@@ -79,11 +77,7 @@ class Recipe:
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """A package file of a repository.
-
-    :param version: with Debian's revision, e.g. ``6.10.0-1``.
-    :param filename: its path in the repository.
-    """
+    """A package file of a repository; ``version`` includes Debian's revision (``6.10.0-1``)."""
 
     name: str
     version: str
@@ -101,7 +95,7 @@ class Selection:
     """Packages of one version, chosen from a repository for an image; ordered by name.
 
     :param desired: the configured packages, and :data:`MIGRATORS` if the repository has it.
-    :param release: all packages of that version: the wanted ones may depend on any of them.
+    :param release: all packages of that version: the desired ones may depend on any of them.
     """
 
     desired: tuple[Package, ...]
@@ -114,12 +108,11 @@ class Selection:
 
 
 def is_local(repository: RepositoryConfig) -> bool:
-    """Whether the repository is a folder of this machine."""
     return not repository.url.startswith(("http://", "https://"))
 
 
 def public_url(repository: RepositoryConfig) -> str:
-    """Return the repository's address without user and password, for messages and files."""
+    """The repository's URL without credentials, for messages and files."""
     if is_local(repository):
         return repository.url
     parts = urlsplit(repository.url)
@@ -127,7 +120,7 @@ def public_url(repository: RepositoryConfig) -> str:
 
 
 def with_login(repository: RepositoryConfig, login: Secret | None) -> RepositoryConfig:
-    """The repository with ``USER:PASSWORD`` in its address; ConfigError if the login is none."""
+    """Add ``USER:PASSWORD`` to the repository's URL; raises ConfigError if it is malformed."""
     if login is None:
         return repository
     user, colon, password = login.reveal().partition(":")
@@ -143,23 +136,22 @@ def with_login(repository: RepositoryConfig, login: Secret | None) -> Repository
 
 def local_directory(repository: RepositoryConfig) -> Path:
     path = repository.url.removeprefix("file:")
-    # file:///folder has an empty host name before its path.
+    # file:///path has an empty host name before its path.
     return Path(path.removeprefix("//")).expanduser().absolute()
 
 
 def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> Selection:
-    """Find the newest Debian revision of an OpenNebula version that has all wanted packages.
+    """Find the newest Debian revision (``6.10.0-1`` for ``6.10.0``) that has all packages.
 
-    :param names: of packages, e.g. ``("opennebula",)``.
-    :param version: OpenNebula's own, e.g. ``6.10.0``, which finds ``6.10.0-1``.
-    :raises ConfigError: if the repository, a package or the version is not there.
-    :raises UnavailableError: if the repository does not answer.
+    :raises ConfigError: if the repository, a package or the version is missing.
+    :raises UnavailableError: if the repository is unreachable.
     """
     packages = read_index(repository)
     missing = [name for name in names if not any(package.name == name for package in packages)]
     if missing:
         raise ConfigError(
-            f"the package repository {public_url(repository)} does not hold {', '.join(missing)}",
+            f"the package repository {public_url(repository)} does not contain "
+            f"{', '.join(missing)}",
             details=[f"packages there: {', '.join(sorted({p.name for p in packages}))}"],
             resolution="Correct `image.packages` or `image.repository` in cluster.yaml.",
         )
@@ -187,29 +179,25 @@ def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> 
 
 
 def read_index(repository: RepositoryConfig) -> tuple[Package, ...]:
-    """List all packages of a repository for this machine's architecture.
-
-    :raises ConfigError: if the repository or its index is not there, or the index is damaged.
-    :raises UnavailableError: if the repository does not answer.
-    """
+    """List all packages of a repository for this machine's architecture."""
     if is_local(repository) and not local_directory(repository).is_dir():
         raise ConfigError(
             f"there is no package repository at {local_directory(repository)}",
-            resolution="Set `image.repository.url` in cluster.yaml to a folder with a Debian "
+            resolution="Set `image.repository.url` in cluster.yaml to a directory with a Debian "
             "package repository, or to its https address.",
         )
     return tuple(
         package
-        for folder in _index_folders(repository)
-        for package in _parse(repository, *_find(repository, folder))
+        for directory in _index_directories(repository)
+        for package in _parse(repository, *_find(repository, directory))
     )
 
 
-def _index_folders(repository: RepositoryConfig) -> list[str]:
-    """List the folders with an index: one in a flat repository, otherwise one per component."""
+def _index_directories(repository: RepositoryConfig) -> list[str]:
+    """List the index directories: one in a flat repository, otherwise one per component."""
     if repository.suite.endswith("/"):
-        folder = repository.suite.strip("/").removeprefix(".").strip("/")
-        return [f"{folder}/" if folder else ""]
+        directory = repository.suite.strip("/").removeprefix(".").strip("/")
+        return [f"{directory}/" if directory else ""]
     if not repository.components:
         raise ConfigError(
             f"the suite {repository.suite!r} of the package repository needs its components",
@@ -224,18 +212,18 @@ def _index_folders(repository: RepositoryConfig) -> list[str]:
     ]
 
 
-def _find(repository: RepositoryConfig, folder: str) -> tuple[str, bytes]:
+def _find(repository: RepositoryConfig, directory: str) -> tuple[str, bytes]:
     fetch = _read if is_local(repository) else _download
     for suffix in _UNPACK:
-        name = f"{folder}Packages{suffix}"
+        name = f"{directory}Packages{suffix}"
         content = fetch(repository, name)
         if content is not None:
             return name, content
     raise ConfigError(
-        f"the package repository {public_url(repository)} holds no index",
-        details=[f"looked for {folder}Packages, .gz and .xz"],
-        resolution="Correct `url`, `suite` and `components` of `image.repository`; a folder of "
-        ".deb files becomes a repository by: dpkg-scanpackages --multiversion . > Packages",
+        f"the package repository {public_url(repository)} has no index",
+        details=[f"looked for {directory}Packages, .gz and .xz"],
+        resolution="Correct `url`, `suite` and `components` of `image.repository`. To index a "
+        "directory of .deb files: dpkg-scanpackages --multiversion . > Packages",
     )
 
 
@@ -278,15 +266,12 @@ def _read(repository: RepositoryConfig, path: str) -> bytes | None:
     except OSError as error:
         raise ConfigError(
             f"the package repository's {file} cannot be read: {error.strerror}",
-            resolution="Give yourself the right to read it.",
+            resolution="Check the file's permissions.",
         ) from error
 
 
 def _download(repository: RepositoryConfig, path: str) -> bytes | None:
-    """Download a file of a repository; ``None`` if there is none.
-
-    :raises UnavailableError: if the server does not answer in time or with an error.
-    """
+    """Download a repository file; ``None`` if it is missing, UnavailableError on other errors."""
     url, public = repository.url.rstrip("/"), public_url(repository).rstrip("/")
 
     def fetch() -> tuple[requests.Response, bytes]:
@@ -310,28 +295,24 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
         if answer.status_code in (requests.codes.unauthorized, requests.codes.forbidden):
             problem += ": it needs a valid login in `image.repository.login`"
     except TimeoutError:
-        problem = f"not complete after {DOWNLOAD_TIMEOUT_S:g} s"
+        problem = f"timed out after {DOWNLOAD_TIMEOUT_S:g} s"
     except requests.RequestException as error:
         problem = f"{type(error).__name__}: {error}"
     # Messages of requests may contain the address, and with it a password.
     raise UnavailableError(
-        f"the package repository {public} does not answer as it should",
+        f"the package repository {public} is unavailable",
         details=[f"GET {public}/{path}", problem.replace(url, "…")],
-        resolution="Check `image.repository.url` in cluster.yaml and the way to it (name "
-        "service, proxy, firewall, password).",
+        resolution="Check `image.repository.url` in cluster.yaml, DNS, proxy, firewall and "
+        "password.",
     )
 
 
 def ingredients(image: ImageConfig, platform: str, version: str) -> dict[str, bytes]:
-    """Collect the files of the build folder, without the template and the operator's scripts.
-
-    :param version: of OpenNebula's packages, with Debian's revision.
-    :raises ConfigError: if the repository's key cannot be read.
-    """
+    """Collect the build directory's files, except the template and the operator's scripts."""
     files: dict[str, bytes] = {}
-    for folder in _folders(platform):
-        files |= _files_below(folder / "files", "files")
-        files |= _files_below(folder / "provision", "provision")
+    for directory in _directories(platform):
+        files |= _files_below(directory / "files", "files")
+        files |= _files_below(directory / "provision", "provision")
     return {
         **files,
         "packages.list": _package_list(platform).encode(),
@@ -340,7 +321,6 @@ def ingredients(image: ImageConfig, platform: str, version: str) -> dict[str, by
 
 
 def debian_packages(platform: str) -> tuple[str, ...]:
-    """List the Debian packages that a platform's nodes need besides OpenNebula."""
     lines = _package_list(platform).splitlines()
     words = (line.split("#", 1)[0].strip() for line in lines)
     return tuple(word for word in words if word)
@@ -354,15 +334,12 @@ def node_template(
     *,
     plugins: bool = False,
 ) -> bytes:
-    """Render the Packer template.
+    """Render the Packer template. Without ``plugins``, Packer 1.6.6 can read it too.
 
-    :param desired: packages with exact versions.
-    :param scripts: paths in the build folder, in the order in which they run.
-    :param plugins: use options that only Packer 1.7 and later have; without them Packer 1.6.6 can
-        read the template too.
+    :param scripts: paths in the build directory, in execution order.
     """
     text = render_template(
-        f"packer/{_OF_MACHINES.get(platform, platform)}.pkr.hcl.j2",
+        f"packer/{_VM_PLATFORMS.get(platform, platform)}.pkr.hcl.j2",
         {
             "version": image.version,
             "local_repository": is_local(image.repository),
@@ -375,9 +352,9 @@ def node_template(
 
 
 def plugin_file(name: str, version: str) -> bytes:
-    """Render the file that tells Packer 1.7 and later which plugin to use; older ones refuse it.
+    """Render the plugin requirement for Packer 1.7+; older versions refuse it.
 
-    It is not part of the recipe, because every version of Packer makes the same image.
+    It is not part of the recipe, because every Packer version builds the same image.
     """
     text = render_template("packer/plugins.pkr.hcl.j2", {"name": name, "version": version})
     return text.encode()
@@ -391,8 +368,8 @@ def script_order(files: Mapping[str, bytes]) -> list[str]:
     return [*(name for name in ours if name not in closing), *operators, *closing]
 
 
-def operators_scripts(image: ImageConfig) -> dict[str, bytes]:
-    """Read the scripts that ``image.scripts`` names; raises ConfigError if some cannot be read."""
+def read_custom_scripts(image: ImageConfig) -> dict[str, bytes]:
+    """Read the scripts of ``image.scripts``; raises ConfigError."""
     problems, found = [], {}
     for number, path in enumerate(image.scripts):
         try:
@@ -408,21 +385,21 @@ def operators_scripts(image: ImageConfig) -> dict[str, bytes]:
     return found
 
 
-def _folders(platform: str) -> tuple[Path, ...]:
-    """Folders with the files of all platforms' images, and with those of this platform's only."""
-    own = part("packer") / _PLATFORMS / _OF_MACHINES.get(platform, platform)
+def _directories(platform: str) -> tuple[Path, ...]:
+    """The directory shared by all platforms, and this platform's own."""
+    own = part("packer") / _PLATFORMS / _VM_PLATFORMS.get(platform, platform)
     return (part("packer"), own) if own.is_dir() else (part("packer"),)
 
 
 def _package_list(platform: str) -> str:
-    lists = (folder / "packages.list" for folder in _folders(platform))
+    lists = (directory / "packages.list" for directory in _directories(platform))
     return "".join(path.read_text("utf-8") for path in lists)
 
 
-def _files_below(folder: Path, prefix: str) -> dict[str, bytes]:
+def _files_below(directory: Path, prefix: str) -> dict[str, bytes]:
     return {
-        f"{prefix}/{path.relative_to(folder).as_posix()}": path.read_bytes()
-        for path in sorted(folder.rglob("*"))
+        f"{prefix}/{path.relative_to(directory).as_posix()}": path.read_bytes()
+        for path in sorted(directory.rglob("*"))
         if path.is_file()
     }
 
@@ -440,7 +417,7 @@ def _apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:
         files[f"apt/{name}"] = content
         lines.append(f"Signed-By: {_KEYS_INSIDE}/{name}")
     elif local:
-        lines.append("Trusted: yes")  # a folder on this machine needs no signature
+        lines.append("Trusted: yes")  # a local directory needs no signature
     else:
         raise ConfigError(
             f"the package repository {public_url(repository)} needs its public key",
@@ -466,8 +443,8 @@ def _key(path: Path) -> tuple[str, bytes]:
     return ("onebaton.asc" if armoured else "onebaton.gpg"), content
 
 
-def login_of(repository: RepositoryConfig) -> str | None:
-    """Write user and password of the repository's address in the form of apt's auth.conf."""
+def render_auth_conf(repository: RepositoryConfig) -> str | None:
+    """Render the URL's credentials as apt's auth.conf."""
     if is_local(repository):
         return None
     parts = urlsplit(repository.url)

@@ -1,7 +1,7 @@
-"""The platform ``aws``: each node is an EC2 instance with its own network interface.
+"""The ``aws`` platform: each node is an EC2 instance with its own network interface.
 
-Terraform makes both, and tags both with the node's name and image. The interface remains when the
-instance is gone, so its tags show that a node was lost, even without Terraform's state.
+Both are tagged with the node's name and image. The interface outlives the instance, so its tags
+reveal a lost node even without Terraform's state.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from onebaton.platform.aws_images import (
     CLUSTER,
     TAG,
     AwsImages,
-    end_instances,
     find_instances,
     named,
-    wait_for_end,
+    terminate_and_wait,
+    wait_terminated,
 )
 from onebaton.platform.nodes import (
     Difference,
@@ -72,12 +72,12 @@ MACHINE = "aws_instance.node"
 INTERFACE = "aws_network_interface.node"
 
 _ENDING = ("shutting-down", "terminated")
-#: A trial's machine shuts down by itself after this time, in case we were killed.
+#: A trial instance shuts itself down after this time, in case onebaton was killed.
 LIFETIME_S = 1800
 #: Size of MariaDB's disk in a trial, where the database is empty.
 TRIAL_DATA_GIB = 8
 
-#: Route targets that cannot lead to another private network: the VPC itself and the internet.
+#: Route targets that reach no other private network: the VPC and the internet.
 _HARMLESS = ("local", "igw-", "nat-", "eigw-")
 #: Endpoints in the VPC lead to AWS's own services only.
 _ENDPOINT = "vpce-"
@@ -95,7 +95,7 @@ _TARGETS = (
     "InstanceId",
 )
 
-#: A host key as cloud-init prints it on the console. Lines that kernel messages broke do not match.
+#: A host key in cloud-init's console output. Lines broken by kernel messages do not match.
 _PRINTED_KEY = re.compile(r"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI[A-Za-z0-9+/]{43}(?=\s)")
 
 
@@ -104,35 +104,32 @@ def take_inventory(
     interfaces: Iterable[NetworkInterfaceTypeDef],
     resources: Iterable[Resource] = (),
 ) -> Inventory:
-    """Combine what EC2 shows with Terraform's state.
-
-    :param instances: with this cluster's tags, including terminated ones.
-    :param interfaces: with this cluster's tags.
-    :raises RefusedError: if two machines carry the tags of the same node.
-    """
+    """Combine the cluster's instances (also terminated ones) and interfaces with the state."""
     recorded = {resource.address: resource for resource in resources}
-    living: dict[str, InstanceTypeDef] = {}
+    existing: dict[str, InstanceTypeDef] = {}
     last: dict[str, str] = {}
     for item in sorted(instances, key=lambda item: item["LaunchTime"]):
         spec = _spec(item.get("Tags", []))
         if item["State"]["Name"] in _ENDING:
             last[spec.name] = item["InstanceId"]
-        elif spec.name in living:
-            both = living[spec.name], item
+        elif spec.name in existing:
+            both = existing[spec.name], item
             raise RefusedError(
                 f"two machines carry the tags of the node {spec.name}",
                 details=[f"{i['InstanceId']} at {_spec(i['Tags']).address}" for i in both],
-                resolution="See which one is in the zone, and terminate the other.",
+                resolution="Check which one is in the zone, and terminate the other.",
             )
         else:
-            living[spec.name] = item
-    parts = {name: {address_of(MACHINE, name): item["InstanceId"]} for name, item in living.items()}
+            existing[spec.name] = item
+    parts = {
+        name: {address_of(MACHINE, name): item["InstanceId"]} for name, item in existing.items()
+    }
     lost: dict[str, Node] = {}
     leftovers: dict[str, str] = {}
-    for interface in sorted(interfaces, key=lambda one: one["NetworkInterfaceId"]):
+    for interface in sorted(interfaces, key=lambda item: item["NetworkInterfaceId"]):
         spec, identity = _spec(interface.get("TagSet", [])), interface["NetworkInterfaceId"]
         address = address_of(INTERFACE, spec.name)
-        machine = living.get(spec.name)
+        machine = existing.get(spec.name)
         if machine is None:
             lost[spec.name] = Node(spec, NodeState.VANISHED, last.get(spec.name, ""))
             if address not in recorded or not recorded[address].holds(identity):
@@ -150,7 +147,7 @@ def take_inventory(
                 parts=parts[name],
                 subnet=item.get("SubnetId", ""),
             )
-            for name, item in living.items()
+            for name, item in existing.items()
         },
         lost=lost,
         leftovers=leftovers,
@@ -169,16 +166,16 @@ def _spec(tags: Sequence[TagTypeDef]) -> NodeSpec:
 
 def _leads_to(route: RouteTypeDef, ranges: Sequence[IPv4Network]) -> Iterator[str]:
     """Describe how a route may lead to one of these ranges; a prefix list may hold any range."""
-    target = next((str(route[key]) for key in _TARGETS if route.get(key)), "nothing known")  # type: ignore[literal-required] # the keys are those of _TARGETS
+    target = next((str(route[key]) for key in _TARGETS if route.get(key)), "unknown target")  # type: ignore[literal-required] # the keys are those of _TARGETS
     if route.get("State") == "blackhole" or target.startswith(_HARMLESS):
         return
     listed = route.get("DestinationPrefixListId")
     if listed is not None and not target.startswith(_ENDPOINT):
-        yield f"{listed} by {target}: a list of ranges that may hold production's"
+        yield f"{listed} via {target}: a prefix list that may include production"
     cidr = route.get("DestinationCidrBlock")
     for other in ranges if cidr is not None else ():
         if IPv4Network(cidr).overlaps(other):
-            yield f"{cidr} by {target}: {other} is production's"
+            yield f"{cidr} via {target}: {other} belongs to production"
 
 
 class RemoteShell(Protocol):
@@ -198,7 +195,7 @@ class AwsTrial:
     host: SshTarget
 
     def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:
-        # The ssh layer's shell stops at the first command that fails; these scripts must go on.
+        # The ssh layer's shell exits at the first failing command; these scripts must continue.
         done = self.ssh.run(
             self.host,
             f"set +eu +o pipefail\nexec 2>&1\n{script}",
@@ -212,12 +209,9 @@ class AwsTrial:
 class AwsPlatform(TerraformPlatform):
     """Nodes of one cluster on EC2.
 
-    :param oned_port: of oned's XML-RPC.
-    :param packages: in the image; the security group opens the ports of their services.
-    :param ports: further ports that it opens to clients.
-    :param fence: settings of the clone that these nodes belong to, which must not reach production;
-        ``None`` if they are no clone.
-    :param ssh: makes the ssh access to a trial's machine when it is needed.
+    :param packages: of the image; the security group opens their services' ports, and ``ports``.
+    :param fence: set if these nodes are a clone, which must not reach production.
+    :param ssh: connects to a trial instance on demand.
     """
 
     kind = "aws"
@@ -265,14 +259,11 @@ class AwsPlatform(TerraformPlatform):
         self._ssh = ssh
 
     def check(self) -> None:
-        """Check Terraform, and that the subnets have the configured ranges and VPC.
-
-        :raises ConfigError: if a subnet has another range, or is in another VPC.
-        """
+        """Check Terraform, and that the subnets have the configured ranges and VPC."""
         self._terraform.check()
         ids = [subnet.id for subnet in self._settings.subnets]
         answer = self._ec2.call(
-            "look at the subnets", lambda client: client.describe_subnets(SubnetIds=ids)
+            "describe the subnets", lambda client: client.describe_subnets(SubnetIds=ids)
         )
         found = {item["SubnetId"]: item for item in answer["Subnets"]}
         wrong = []
@@ -284,45 +275,43 @@ class AwsPlatform(TerraformPlatform):
                 wrong.append(f"{subnet.id} is in {item['VpcId']}, not {self._settings.vpc_id}")
         if wrong:
             raise ConfigError(
-                "the subnets are not as cluster.yaml describes them",
+                "the subnets do not match cluster.yaml",
                 details=wrong,
                 resolution="Correct platform.subnets and platform.vpc_id in cluster.yaml.",
             )
 
     def nodes(self) -> tuple[Node, ...]:
         """List the nodes by their tags, without Terraform's state."""
-        return self._seen().nodes()
+        return self._read_inventory().nodes()
 
     def host_key(self, machine: str) -> str:
-        """Read the public ssh host key of an instance from its tag, or else from its console.
+        """Read an instance's public ssh host key from its tag, or else from its console.
 
-        cloud-init prints the key at each boot. EC2 keeps the console's output for at least an hour,
-        but not for ever, so the key is stored in a tag when it is first read.
-
-        :raises UnavailableError: if the key was not printed yet.
+        cloud-init prints the key at each boot. EC2 guarantees console output for only an hour, so
+        the key is saved in a tag when it is first read.
         """
 
-        def look(client: EC2Client) -> tuple[str, str]:
+        def read_key(client: EC2Client) -> tuple[str, str]:
             desired = [named("resource-id", machine), named("key", HOST_KEY)]
             for tag in client.describe_tags(Filters=desired)["Tags"]:
                 return tag["Value"], ""
             console = client.get_console_output(InstanceId=machine, Latest=True).get("Output", "")
             return "", ["", *_PRINTED_KEY.findall(console)][-1]
 
-        def note(client: EC2Client) -> None:
+        def save_key(client: EC2Client) -> None:
             client.create_tags(Resources=[machine], Tags=[{"Key": HOST_KEY, "Value": printed}])
 
-        noted, printed = self._ec2.call(f"ask for the ssh host key of {machine}", look)
+        tagged, printed = self._ec2.call(f"read the ssh host key of {machine}", read_key)
         if printed:
-            # If our AWS keys may only read, a later run will write the tag.
+            # With read-only credentials, a later run writes the tag.
             with contextlib.suppress(UnavailableError):
-                self._ec2.call(f"note the ssh host key of {machine}", note)
-        if not (noted or printed):
+                self._ec2.call(f"save the ssh host key of {machine}", save_key)
+        if not (tagged or printed):
             raise UnavailableError(
                 f"{machine} has not printed its ssh host key yet",
-                resolution="See on its console whether it boots; a reboot prints the key again.",
+                resolution="Check its console for boot errors; a reboot prints the key again.",
             )
-        return noted or printed
+        return tagged or printed
 
     def remove_image(self, image: Image) -> None:
         self._images.remove(image)
@@ -337,7 +326,7 @@ class AwsPlatform(TerraformPlatform):
         name = f"onebaton-trial-{secrets.token_hex(4)}"
         started: list[str] = []
         try:
-            group = self._make_trial_group(name)
+            group = self._create_trial_group(name)
             host = self._start_trial(name, image.digest, group)
             started.append(host.identity)
             self._wait_started(host.identity, image.name)
@@ -345,21 +334,21 @@ class AwsPlatform(TerraformPlatform):
             self._wait_booted(
                 trial,
                 image.name,
-                # The machine shuts down by itself, in case we are killed.
-                question=f"systemd-run --quiet --on-active={LIFETIME_S} --unit=onebaton-trial-end "
+                # The instance shuts itself down in case onebaton is killed.
+                query=f"systemd-run --quiet --on-active={LIFETIME_S} --unit=onebaton-trial-end "
                 "poweroff 2>/dev/null; systemctl is-system-running",
                 timeout_s=self._settings.timeouts.trial_s,
-                way_out="See that platform.access.operators holds this machine's address and that "
-                "it reaches the subnet; then bake the image again.",
+                resolution="Check that platform.access.operators includes this machine's address "
+                "and that the subnet is reachable, then bake again.",
             )
             yield trial
         finally:
             self._clear_trials(started)
 
-    def _make_trial_group(self, name: str) -> str:
+    def _create_trial_group(self, name: str) -> str:
         """Create a security group that allows ssh: the nodes' own may not exist yet."""
 
-        def make(client: EC2Client) -> str:
+        def create(client: EC2Client) -> str:
             group = client.create_security_group(
                 GroupName=name,
                 Description=f"Trial of an image of the zone {self._cluster}",
@@ -381,7 +370,7 @@ class AwsPlatform(TerraformPlatform):
             )
             return group
 
-        return self._ec2.call("make a security group for a trial", make)
+        return self._ec2.call("create a security group for a trial", create)
 
     def _start_trial(self, name: str, ami: str, group: str) -> SshTarget:
         """Start an instance with the files that a node's first boot needs."""
@@ -395,8 +384,8 @@ class AwsPlatform(TerraformPlatform):
         }
 
         def run(client: EC2Client) -> SshTarget:
-            # boto3 adds a token to the request, so that a retry does not start a second machine.
-            (made,) = client.run_instances(
+            # boto3 adds an idempotency token, so a retry starts no second instance.
+            (instance,) = client.run_instances(
                 ImageId=ami,
                 InstanceType=settings.instance_type,  # type: ignore[arg-type] # any type there is
                 MinCount=1,
@@ -409,7 +398,7 @@ class AwsPlatform(TerraformPlatform):
                 BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item] # a plain dict with boto3's keys
                 TagSpecifications=self._trial_tags(name, "instance", "volume", "network-interface"),
             )["Instances"]
-            return SshTarget(name, made["PrivateIpAddress"], made["InstanceId"])
+            return SshTarget(name, instance["PrivateIpAddress"], instance["InstanceId"])
 
         return self._ec2.call(f"boot {ami} for a trial", run)
 
@@ -419,13 +408,13 @@ class AwsPlatform(TerraformPlatform):
         return [{"ResourceType": kind, "Tags": shown} for kind in kinds]
 
     def _wait_started(self, machine: str, image: str) -> None:
-        """Wait until a trial's instance runs. If EC2 cannot start it, it terminates it at once."""
+        """Wait until a trial instance runs. EC2 terminates an instance that it cannot start."""
         resolution = "Check that platform.instance_type fits the image's architecture."
 
         def poll() -> Pending | None:
             # EC2 may not show a new instance yet.
-            mine = named("instance-id", machine)
-            found = self._ec2.call("look at the trial", lambda ec2: find_instances(ec2, mine))
+            filters = named("instance-id", machine)
+            found = self._ec2.call("describe the trial", lambda ec2: find_instances(ec2, filters))
             state = found[-1]["State"]["Name"] if found else "pending"
             reason = f"instance {machine} is {state}"
             if state in _ENDING:
@@ -446,29 +435,29 @@ class AwsPlatform(TerraformPlatform):
         )
 
     def _clear_trials(self, started: Sequence[str] = ()) -> None:
-        """End all trials of this cluster. No other run needs them: only one can hold the lock.
+        """Terminate all trials of this cluster; the lock guarantees that no other run needs them.
 
-        :param started: ids of instances that EC2 may not show yet.
+        :param started: ids of instances that EC2 may not list yet.
         """
-        mine = named(f"tag:{TRIAL}", self._cluster)
+        filters = named(f"tag:{TRIAL}", self._cluster)
 
-        def look(client: EC2Client) -> tuple[list[str], list[str]]:
-            machines = find_instances(client, mine)
-            groups = client.describe_security_groups(Filters=[mine])["SecurityGroups"]
-            living = [m["InstanceId"] for m in machines if m["State"]["Name"] != "terminated"]
-            return living, [group["GroupId"] for group in groups]
+        def list_trials(client: EC2Client) -> tuple[list[str], list[str]]:
+            machines = find_instances(client, filters)
+            groups = client.describe_security_groups(Filters=[filters])["SecurityGroups"]
+            active = [m["InstanceId"] for m in machines if m["State"]["Name"] != "terminated"]
+            return active, [group["GroupId"] for group in groups]
 
         try:
-            living, groups = self._ec2.call("look for trials", look)
-            if machines := sorted({*living, *started}):
-                end_instances(self._ec2, machines, self._reporter, self._clock)
+            active, groups = self._ec2.call("list trials", list_trials)
+            if machines := sorted({*active, *started}):
+                terminate_and_wait(self._ec2, machines, self._reporter, self._clock)
             for group in groups:
                 self._ec2.unless_missing(
                     f"remove the security group {group}",
                     lambda client, group=group: client.delete_security_group(GroupId=group),  # type: ignore[misc] # mypy cannot infer a lambda with a default
                 )
         except OnebatonError as error:
-            self._reporter.warn(f"{error.message}; the next trial clears it up")
+            self._reporter.warn(f"{error.message}; the next trial cleans up")
 
     def _image_problem(self, name: str, digest: str) -> str | None:
         found = self._images.find(digest)
@@ -476,7 +465,7 @@ class AwsPlatform(TerraformPlatform):
             return None
         if found is None:
             return "is not in this account and region, or cannot be used"
-        return f"is not the one that was chosen, which is {found}"
+        return f"is not the selected image, which is {found}"
 
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         found, wrong = {}, {}
@@ -502,35 +491,34 @@ class AwsPlatform(TerraformPlatform):
         }
 
     def _inventory(self) -> Inventory:
-        return self._seen(self._terraform.resources())
+        return self._read_inventory(self._terraform.resources())
 
     @property
-    def _mine(self) -> list[FilterTypeDef]:
-        """Filters for the instances and interfaces of this cluster's nodes."""
+    def _node_filters(self) -> list[FilterTypeDef]:
         return [named(f"tag:{CLUSTER}", self._cluster), named("tag-key", NODE)]
 
-    def _seen(self, records: Sequence[Resource] = ()) -> Inventory:
-        mine = self._mine
+    def _read_inventory(self, records: Sequence[Resource] = ()) -> Inventory:
+        filters = self._node_filters
 
         def interfaces(client: EC2Client) -> list[NetworkInterfaceTypeDef]:
-            pages = client.get_paginator("describe_network_interfaces").paginate(Filters=mine)
+            pages = client.get_paginator("describe_network_interfaces").paginate(Filters=filters)
             return list(pages.search("NetworkInterfaces[]"))
 
         return take_inventory(
-            self._ec2.call("look for the nodes", lambda client: find_instances(client, *mine)),
-            self._ec2.call("look for the nodes' interfaces", interfaces),
+            self._ec2.call("list the nodes", lambda client: find_instances(client, *filters)),
+            self._ec2.call("list the nodes' interfaces", interfaces),
             records,
         )
 
-    def _require_room(
+    def _require_no_conflicts(
         self,
         inventory: Inventory,  # noqa: ARG002 - EC2 itself refuses addresses that are in use
         desired: Sequence[NodeSpec],
-        todo: Difference,  # noqa: ARG002 - the routes decide, whatever is to be made
+        todo: Difference,  # noqa: ARG002 - only the routes matter
     ) -> None:
-        """Refuse to make a clone in a VPC that has a route to production.
+        """Refuse to create a clone in a VPC that has a route to production.
 
-        All route tables of the VPC are checked, not only those of the clone's subnets: a NAT
+        All route tables of the VPC count, not only those of the clone's subnets: a NAT
         gateway forwards packets by the table of its own subnet.
         """
         fence = self._fence
@@ -544,7 +532,7 @@ class AwsPlatform(TerraformPlatform):
 
         wrong = [
             f"{table['RouteTableId']}: {line}"
-            for table in self._ec2.call("look at the routes", tables)
+            for table in self._ec2.call("list the routes", tables)
             for route in table["Routes"]
             for line in _leads_to(route, fence.apart_from)
         ]
@@ -552,18 +540,18 @@ class AwsPlatform(TerraformPlatform):
             raise RefusedError(
                 "the VPC of clones has a route to production",
                 details=wrong,
-                resolution="Take it away, or name another VPC in platform.clones.",
+                resolution="Remove the route, or set another VPC in platform.clones.",
             )
 
     def _shared(self) -> dict[str, str]:
         name = f"onebaton-{self._cluster}"
-        mine = [
+        filters = [
             named(f"tag:{CLUSTER}", self._cluster),
             named("group-name", name),
             named("vpc-id", self._settings.vpc_id),
         ]
         groups = self._ec2.call(
-            "look for the security group", lambda ec2: ec2.describe_security_groups(Filters=mine)
+            "find the security group", lambda ec2: ec2.describe_security_groups(Filters=filters)
         )["SecurityGroups"]
         found = {"aws_security_group.nodes[0]": groups[0]["GroupId"]} if groups else {}
         if self._settings.instance_profile is None:
@@ -584,8 +572,8 @@ class AwsPlatform(TerraformPlatform):
         }
         return {
             address: identity
-            for address, (identity, look) in parts.items()
-            if self._iam.unless_missing("look for the nodes' role", look)
+            for address, (identity, lookup) in parts.items()
+            if self._iam.unless_missing("find the nodes' role", lookup)
         }
 
     def _remove_leftover(self, identity: str) -> None:
@@ -595,6 +583,6 @@ class AwsPlatform(TerraformPlatform):
         )
 
     def _wait_for_terminations(self) -> None:
-        # An instance keeps its interface, and so its address, until it is terminated.
+        # An instance holds its interface and address until it is terminated.
         ending = named("instance-state-name", "shutting-down")
-        wait_for_end(self._ec2, self._reporter, self._clock, *self._mine, ending)
+        wait_terminated(self._ec2, self._reporter, self._clock, *self._node_filters, ending)

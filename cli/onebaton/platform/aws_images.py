@@ -1,8 +1,8 @@
 """AMIs: finding the source AMI, baking images on EC2, and removing them with their snapshots.
 
-AWS never uses an AMI's id again, so the id identifies an image; its name is for people. Snapshots
-would cost money after their AMI is gone, so they are deleted with it. They are tagged first: if a
-removal is interrupted, the next one finds the rest by that tag.
+AWS never reuses an AMI id, so the id identifies an image. Orphaned snapshots cost money, so they
+are deleted with their AMI. They are tagged first, so that the next removal can finish an
+interrupted one.
 """
 
 from __future__ import annotations
@@ -31,42 +31,43 @@ TAG = "onebaton:"
 CLUSTER = f"{TAG}cluster"
 #: Tag of everything that exists only during a bake.
 BAKE = f"{TAG}bake"
-#: Tag of a snapshot that must be deleted, because the AMI that it names was removed.
+#: Marks a snapshot for deletion, and names its removed AMI.
 REMOVED_WITH = f"{TAG}removed-with"
-#: States of instances that still need their AMI: not those that are being terminated.
-_LIVING = ("pending", "running", "stopping", "stopped")
-#: The names of security groups that Packer makes for a build begin with this.
+#: States of instances that still need their AMI.
+_ACTIVE = ("pending", "running", "stopping", "stopped")
+#: Name prefix of the security groups that Packer creates for a build.
 _PACKERS_GROUP = "packer_"
-#: How long an instance may take to terminate.
 END_TIMEOUT_S = 300.0
 
 
 def named(name: str, *values: str) -> FilterTypeDef:
-    """Make a filter for EC2 that accepts any of these values."""
+    """An EC2 filter that matches any of these values."""
     return {"Name": name, "Values": list(values)}
 
 
 def find_instances(ec2: EC2Client, *filters: FilterTypeDef) -> list[InstanceTypeDef]:
-    """Find the instances that pass all filters. EC2 shows terminated ones for about an hour."""
+    """Find the instances that match all filters. EC2 shows terminated ones for about an hour."""
     pages = ec2.get_paginator("describe_instances").paginate(Filters=list(filters))
     return list(pages.search("Reservations[].Instances[]"))
 
 
-def end_instances(
+def terminate_and_wait(
     ec2: Service[EC2Client], ids: Sequence[str], reporter: Reporter, clock: Clock
 ) -> None:
     """Terminate instances and wait until they are gone; raises DeadlineError if one remains."""
-    ec2.call(f"end {', '.join(ids)}", lambda client: client.terminate_instances(InstanceIds=ids))
-    wait_for_end(ec2, reporter, clock, named("instance-id", *ids))
+    ec2.call(
+        f"terminate {', '.join(ids)}", lambda client: client.terminate_instances(InstanceIds=ids)
+    )
+    wait_terminated(ec2, reporter, clock, named("instance-id", *ids))
 
 
-def wait_for_end(
+def wait_terminated(
     ec2: Service[EC2Client], reporter: Reporter, clock: Clock, *filters: FilterTypeDef
 ) -> None:
-    """Wait until instances that pass all filters are gone; raises DeadlineError if one remains."""
+    """Wait until the matching instances are terminated, or raise DeadlineError."""
 
     def poll() -> Pending | None:
-        found = ec2.call("look at instances", lambda client: find_instances(client, *filters))
+        found = ec2.call("list instances", lambda client: find_instances(client, *filters))
         left = [i["InstanceId"] for i in found if i["State"]["Name"] != "terminated"]
         return Pending(", ".join(left)) if left else None
 
@@ -90,8 +91,8 @@ class AwsImages:
         self._cluster = cluster
 
     def find(self, ami: str) -> str | None:
-        """Return the name of an AMI of this account; ``None`` if it is missing or not available."""
-        found = self._ec2.call(f"look for {ami}", lambda ec2: _image(ec2, ami))
+        """The name of an AMI of this account; ``None`` if it is missing or unavailable."""
+        found = self._ec2.call(f"find {ami}", lambda ec2: _image(ec2, ami))
         return found.get("Name") if found and found.get("State") == "available" else None
 
     def label(self, image: Image) -> None:
@@ -108,31 +109,32 @@ class AwsImages:
         self._ec2.call(f"tag {image.name}", work)
 
     def remove(self, image: Image) -> None:
-        """Deregister the AMI and delete its snapshots; no error if it is not there.
+        """Deregister the AMI, delete its snapshots, and finish interrupted removals. Idempotent.
 
-        This also completes earlier removals that were interrupted.
-
-        :raises RefusedError: if any instance or launch template of this account uses the AMI. Use
-            by other accounts, if the AMI was shared with them, cannot be seen.
+        :raises RefusedError: if an instance or launch template of this account uses the AMI. Use by
+            accounts that it was shared with is not detected.
         """
         ami = image.digest
-        found = self._ec2.call(f"look for {ami}", lambda ec2: _image(ec2, ami))
+        found = self._ec2.call(f"find {ami}", lambda ec2: _image(ec2, ami))
         if found is not None and found.get("Name") == image.name:
-            users = self._ec2.call(f"see what uses {ami}", lambda ec2: _users_of(ec2, ami))
+            users = self._ec2.call(f"list users of {ami}", lambda ec2: _users_of(ec2, ami))
             if users:
                 raise RefusedError(
                     f"the image {image.name} is still in use in this account",
                     details=[f"{ami} is used by {user}" for user in users],
-                    resolution="Terminate or change what uses it, then run the same command again.",
+                    resolution="Terminate or change these resources, then run the same command "
+                    "again.",
                 )
-            going = [ami, *_snapshots_of(found)]
-            marks: list[TagTypeDef] = [
+            resources = [ami, *_snapshots_of(found)]
+            tags: list[TagTypeDef] = [
                 {"Key": CLUSTER, "Value": self._cluster},
                 {"Key": REMOVED_WITH, "Value": ami},
             ]
-            self._ec2.call(f"mark {ami}", lambda ec2: ec2.create_tags(Resources=going, Tags=marks))
+            self._ec2.call(
+                f"tag {ami}", lambda ec2: ec2.create_tags(Resources=resources, Tags=tags)
+            )
             self._ec2.call(f"deregister {ami}", lambda ec2: ec2.deregister_image(ImageId=ami))
-        self._ec2.call("delete snapshots of AMIs that are gone", self._sweep)
+        self._ec2.call("delete snapshots of removed AMIs", self._sweep)
 
     def _sweep(self, ec2: EC2Client) -> None:
         """Delete the snapshots of removed AMIs, unless another AMI of this account uses them."""
@@ -153,7 +155,7 @@ def _images(ec2: EC2Client, owner: str, *filters: FilterTypeDef) -> Iterator[Ima
 
 
 def _image(ec2: EC2Client, ami: str) -> ImageTypeDef | None:
-    # With a filter, unlike with ImageIds, EC2 does not fail if the AMI does not exist.
+    # Unlike ImageIds, a filter does not fail for a missing AMI.
     return next(_images(ec2, "self", named("image-id", ami)), None)
 
 
@@ -163,9 +165,9 @@ def _snapshots_of(image: ImageTypeDef) -> list[str]:
 
 
 def _users_of(ec2: EC2Client, ami: str) -> list[str]:
-    """List instances of the AMI, and launch templates that name it in any of their versions."""
+    """List the instances and launch templates (any version) that use the AMI."""
     users = []
-    for item in find_instances(ec2, named("image-id", ami), named("instance-state-name", *_LIVING)):
+    for item in find_instances(ec2, named("image-id", ami), named("instance-state-name", *_ACTIVE)):
         names = [tag["Value"] for tag in item.get("Tags", []) if tag["Key"] == "Name"]
         users.append(" ".join(["the instance", item["InstanceId"], *names]))
     for page in ec2.get_paginator("describe_launch_templates").paginate():
@@ -195,11 +197,11 @@ class AwsBuild:
         self._clock = clock
 
     def packer(self) -> Packer:
-        """Return Packer, which finds AWS keys in the same places as we do."""
+        """Return Packer, which finds AWS credentials in the same places as boto3."""
         return Packer({})
 
     def base(self) -> str:
-        """Name the source AMI with its id, so that a newer source AMI makes another recipe."""
+        """Name the source AMI with its id, so that a newer source AMI changes the recipe."""
         return f"{self._source.get('Name', '')} ({self._source['ImageId']})"
 
     def variables(self, recipe: Recipe, tag: str) -> Mapping[str, str]:
@@ -226,14 +228,14 @@ class AwsBuild:
         }
 
     def prepare(self) -> None:
-        """Clear up after a bake that was killed. No other bake is running: we hold the lock."""
+        """Clean up after a killed bake. The lock guarantees that no other bake is running."""
         self._clear()
 
     def clear(self, tag: str) -> None:  # noqa: ARG002 - one bake of a cluster at a time
         try:
             self._clear()
         except OnebatonError as error:
-            self._reporter.warn(f"what the bake left on AWS could not be removed: {error.message}")
+            self._reporter.warn(f"cannot remove the bake's leftovers on AWS: {error.message}")
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
         """Check that EC2 has the AMI that the manifest names as ``region:ami-…``."""
@@ -243,7 +245,7 @@ class AwsBuild:
             raise StepFailedError(
                 f"packer reported the AMI {artifact}, but EC2 in {self._settings.region} has none "
                 f"of this id named {self._name(tag)}",
-                resolution="See what aws ec2 describe-images --owners self shows, then bake again.",
+                resolution="Check `aws ec2 describe-images --owners self`, then bake again.",
             )
         return name, ami
 
@@ -252,7 +254,7 @@ class AwsBuild:
         """The newest AMI that matches ``platform.source_ami``."""
         desired = self._settings.source_ami
         found = self._ec2.call(
-            "look for the source AMI",
+            "find the source AMI",
             lambda ec2: list(_images(ec2, desired.owner, named("name", desired.name))),
         )
         fit = [image for image in found if image.get("State") == "available"]
@@ -260,33 +262,31 @@ class AwsBuild:
             raise ConfigError(
                 f"there is no AMI {desired.name!r} of {desired.owner} in this region",
                 resolution="Correct `platform.source_ami` (and `platform.region`) in cluster.yaml; "
-                "aws ec2 describe-images shows what there is.",
+                "aws ec2 describe-images lists the AMIs.",
             )
         return max(fit, key=lambda image: (image.get("CreationDate", ""), image["ImageId"]))
 
     def _name(self, tag: str) -> str:
-        """Name the AMI; AWS refuses two AMIs of one account and region with the same name."""
+        """AMI names must be unique within an account and region."""
         return f"onebaton-{self._cluster}-{tag}"
 
     def _clear(self) -> None:
-        """Terminate instances that bakes left, then delete what Packer had made for them."""
+        """Terminate leftover bake instances, then delete Packer's resources for them."""
         filters = (
             named(f"tag:{CLUSTER}", self._cluster),
             named("tag-key", BAKE),
-            named("instance-state-name", *_LIVING, "shutting-down"),
+            named("instance-state-name", *_ACTIVE, "shutting-down"),
         )
-        left = self._ec2.call(
-            "look for instances of bakes", lambda ec2: find_instances(ec2, *filters)
-        )
+        left = self._ec2.call("list bake instances", lambda ec2: find_instances(ec2, *filters))
         if left:
             ids = [instance["InstanceId"] for instance in left]
-            end_instances(self._ec2, ids, self._reporter, self._clock)
+            terminate_and_wait(self._ec2, ids, self._reporter, self._clock)
             self._ec2.call(
-                "delete what Packer made", lambda ec2: _delete_what_packer_made(ec2, left)
+                "delete Packer's resources", lambda ec2: _delete_packer_resources(ec2, left)
             )
 
 
-def _delete_what_packer_made(ec2: EC2Client, instances: Sequence[InstanceTypeDef]) -> None:
+def _delete_packer_resources(ec2: EC2Client, instances: Sequence[InstanceTypeDef]) -> None:
     """Delete the key pairs and security groups of builds whose instances are terminated."""
     for instance in instances:
         for group in instance.get("SecurityGroups", []):

@@ -1,7 +1,7 @@
-"""Bakes disks of virtual machines: the file system of a container image, made bootable.
+"""Bakes VM disks by making the file system of a container image bootable.
 
-The recipe is that of the container images, with ``packer/platforms/vm`` besides. So an image is
-tried as a container, which takes seconds, and no virtual machine is needed to make it.
+The recipe is the container recipe plus ``packer/platforms/vm``. So the trial runs in a container,
+which takes seconds, and the bake needs no virtual machine.
 """
 
 import hashlib
@@ -13,9 +13,9 @@ from onebaton.platform.podman_images import Podman, PodmanBuild
 from onebaton.ports import Reporter
 from onebaton.shell import script
 
-#: Folder of the disks below ``local``. Not ``images``, which the catalogue may use there.
+#: Directory of the disks under ``local``. The catalogue may use ``images`` there.
 FOLDER = "disks"
-#: It takes half a minute with two cores.
+#: A disk takes half a minute on two cores.
 DISK_TIMEOUT_S = 1800.0
 MOUNT_TIMEOUT_S = 60.0
 #: What ``make_disk.sh`` uses, by the Debian package that has it.
@@ -32,50 +32,46 @@ TOOLS = {
 
 
 class DiskBuild(PodmanBuild):
-    """Implements :class:`~onebaton.image.packer.PlatformBuild` for virtual machines.
-
-    :param kind: the platform that the images are for.
-    :param images: folder for the disks.
-    """
+    """Implements :class:`~onebaton.image.packer.PlatformBuild` for VM disks in ``images``."""
 
     def __init__(
         self,
         base: str,
         podman: Podman,
-        folder: Path,
+        directory: Path,
         reporter: Reporter,
         *,
         kind: str,
         images: Path,
     ) -> None:
-        super().__init__(base, podman, folder, reporter)
+        super().__init__(base, podman, directory, reporter)
         self.kind = kind
         self._images = images
 
     def base(self) -> str:
-        """Name the base as configured, and check that all tools are here."""
+        """Name the base as configured, and check that all tools are installed."""
         missing = [package for package, file in TOOLS.items() if not Path(file).exists()]
         if missing:
             raise UnavailableError(
-                "programs to make a disk are missing",
+                "tools for building a disk are missing",
                 resolution=f"Install the Debian packages {' '.join(missing)}, then run the same "
                 "command again.",
             )
         return super().base()
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
-        """Make the disk; its name is the file's, its digest the file's SHA-256."""
+        """Build the disk; return its file name and SHA-256."""
         image, _ = super().built(artifact, tag)
         self._images.mkdir(parents=True, exist_ok=True)
         disk = self._images / f"{tag}.qcow2"
         mounted = self._podman.run(["image", "mount", image], timeout_s=MOUNT_TIMEOUT_S)
-        self._reporter.progress(f"making the disk {disk.name}")
+        self._reporter.progress(f"building the disk {disk.name}")
         try:
             text = script("platform/make_disk.sh", tree=mounted.stdout.strip(), disk=str(disk))
             process.run(
                 ["bash", "-euo", "pipefail", "-c", text],
                 timeout_s=DISK_TIMEOUT_S,
-                what="making a disk of the image",
+                what="building a disk from the image",
             )
         finally:
             self._podman.run(["image", "unmount", image], timeout_s=MOUNT_TIMEOUT_S, check=False)

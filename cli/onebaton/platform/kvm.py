@@ -1,7 +1,6 @@
-"""The platform ``kvm``: virtual machines of libvirt on one or more hosts.
+"""The ``kvm`` platform: libvirt virtual machines on one or more hosts.
 
-Its Terraform module keeps the same contract as an operator's own. Only what virsh can tell about
-machines is known here.
+Its Terraform module follows the same contract as a custom one. This file adds the virsh queries.
 """
 
 import base64
@@ -18,7 +17,7 @@ from onebaton.parallel import on_each
 from onebaton.platform.module import ModulePlatform, Seen
 from onebaton.templates import part
 
-#: Short, because a host that is down is asked again at every step.
+#: Short, because a host that is down is queried again at every step.
 VIRSH_TIMEOUT_S = 15.0
 #: What ``create-node.sh`` writes into a machine's metadata; libvirt chooses the quotes.
 LABELS = "urn:onebaton:node"
@@ -27,7 +26,7 @@ HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def as_module(settings: schema.KvmConfig) -> schema.ModuleConfig:
-    """Describe our KVM module with the settings of the platform ``module``."""
+    """Express the KVM settings as those of the ``module`` platform."""
     return schema.ModuleConfig(
         kind="module",
         module=part("terraform", "kvm"),
@@ -37,16 +36,12 @@ def as_module(settings: schema.KvmConfig) -> schema.ModuleConfig:
 
 
 def virsh(host: str, *commands: str) -> str:
-    """Run commands of virsh on a host by one connection; returns what they print.
-
-    :param host: libvirt's address of it.
-    :raises ProgramError: if the last of them fails.
-    """
+    """Run virsh commands over one connection to a libvirt URI; fails only if the last one does."""
     program = process.require_program("virsh", package="the Debian package libvirt-clients")
     return process.run(
         [program, "--quiet", "--connect", host, "; ".join(commands)],
         timeout_s=VIRSH_TIMEOUT_S,
-        what=f"asking {host}",
+        what=f"querying {host}",
     ).stdout
 
 
@@ -55,12 +50,12 @@ def list_machines(host: str, cluster: str) -> dict[str, Seen]:
     ids = virsh(host, "list --all --uuid").split()
     if not ids:
         return {}
-    # A machine of somebody else has no such metadata; virsh goes on with the next one.
-    asked = [f"metadata {id_} {LABELS}" for id_ in ids]
-    said = virsh(host, *asked, "list --uuid")
-    running = {line.strip() for line in said.splitlines()}
+    # Foreign machines lack this metadata; virsh continues with the next command.
+    request = [f"metadata {id_} {LABELS}" for id_ in ids]
+    output = virsh(host, *request, "list --uuid")
+    running = {line.strip() for line in output.splitlines()}
     found = {}
-    for line in said.splitlines():
+    for line in output.splitlines():
         labels = dict(_LABEL.findall(line))
         if labels.get("cluster") == cluster:
             state = NodeState.RUNNING if labels["instance"] in running else NodeState.STOPPED
@@ -69,8 +64,6 @@ def list_machines(host: str, cluster: str) -> dict[str, Seen]:
 
 
 class KvmPlatform(ModulePlatform):
-    """Nodes of one cluster on hosts with libvirt."""
-
     kind = "kvm"
 
     def _environment(self) -> dict[str, str]:
@@ -81,7 +74,7 @@ class KvmPlatform(ModulePlatform):
         return list(self._settings.settings["hosts"])
 
     def check(self) -> None:
-        """Check the programs, and that each host answers."""
+        """Check the tools, and that each host responds."""
         super().check()
         process.require_program("mcopy", package="the Debian packages mtools and dosfstools")
         for host in self._hosts:
@@ -89,35 +82,35 @@ class KvmPlatform(ModulePlatform):
 
     def host_key(self, machine: str) -> str:
         """Read the key through the machine's guest agent, not over the network."""
-        told = self._terraform.outputs().get("nodes") or {}
-        name = next((name for name in told if told[name]["instance"] == machine), None)
+        outputs = self._terraform.outputs().get("nodes") or {}
+        name = next((name for name in outputs if outputs[name]["instance"] == machine), None)
         if name is None:
             raise UnavailableError(
                 f"there is no machine {machine}",
-                resolution="Run the same command again: a machine that is gone is made anew.",
+                resolution="Run the same command again to re-create the machine.",
             )
-        host = told[name]["host"]
+        host = outputs[name]["host"]
         try:
-            handle = _ask_agent(host, machine, "guest-file-open", path=HOST_KEY)
-            read = _ask_agent(host, machine, "guest-file-read", handle=handle)
-            _ask_agent(host, machine, "guest-file-close", handle=handle)
+            handle = _call_agent(host, machine, "guest-file-open", path=HOST_KEY)
+            read = _call_agent(host, machine, "guest-file-read", handle=handle)
+            _call_agent(host, machine, "guest-file-close", handle=handle)
         except process.ProgramError as error:
             raise UnavailableError(
                 f"the guest agent of {name} does not report its ssh host key yet",
                 details=error.completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
-                resolution="See on its console whether it boots (virsh console), then run the same "
-                "command again.",
+                resolution="Check for boot errors with `virsh console`, then run the same command "
+                "again.",
             ) from error
         return " ".join(base64.b64decode(read["buf-b64"]).decode().split()[:2])
 
-    def _see(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
-        """Ask all hosts, also those that are not configured any more and have nodes.
+    def _find_machines(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
+        """Query the configured hosts, and removed hosts that still have nodes.
 
-        Nodes on a host that does not answer keep their recorded state. If that host was removed
-        from the configuration, they count as gone.
+        Nodes on an unreachable host keep their recorded state, or count as lost if the host was
+        removed from the configuration.
         """
-        told = self._terraform.outputs().get("nodes") or {}
-        places = {name: told[name]["host"] for name in nodes}
+        outputs = self._terraform.outputs().get("nodes") or {}
+        places = {name: outputs[name]["host"] for name in nodes}
         hosts = {host: SshTarget(host, host) for host in (*self._hosts, *places.values())}
         answers = on_each([*hosts.values()], lambda host: list_machines(host.name, self._cluster))
         found: dict[str, Seen] = {}
@@ -125,12 +118,12 @@ class KvmPlatform(ModulePlatform):
             if not isinstance(answer, OnebatonError):
                 found |= answer
             elif host.name in self._hosts:
-                self._reporter.warn(f"{host.name} does not answer: its machines are not seen")
-                there = (nodes[name] for name, place in places.items() if place == host.name)
-                found |= {node.spec.name: Seen(node.instance, node.state) for node in there}
+                self._reporter.warn(f"{host.name} is unreachable: its machines were not checked")
+                hosted = (nodes[name] for name, place in places.items() if place == host.name)
+                found |= {node.spec.name: Seen(node.instance, node.state) for node in hosted}
         return found
 
 
-def _ask_agent(host: str, machine: str, command: str, **arguments: object) -> Any:  # noqa: ANN401 - each command has its own answer
-    asked = json.dumps({"execute": command, "arguments": arguments})
-    return json.loads(virsh(host, f"qemu-agent-command {machine} '{asked}'"))["return"]
+def _call_agent(host: str, machine: str, command: str, **arguments: object) -> Any:  # noqa: ANN401 - each command has its own answer
+    request = json.dumps({"execute": command, "arguments": arguments})
+    return json.loads(virsh(host, f"qemu-agent-command {machine} '{request}'"))["return"]

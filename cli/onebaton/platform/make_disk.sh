@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Makes a bootable disk of a file system, for BIOS and for UEFI. Nothing is mounted, and no device is
-# made: mke2fs copies the files itself.
+# Builds a disk that boots with BIOS and UEFI. Needs no mount or device: mke2fs copies the files.
 : "${tree:?}" "${disk:?}"
 work=$(mktemp -d "$disk.XXXXXX")
 trap 'rm -rf "$work"' EXIT
@@ -31,7 +30,7 @@ mcopy -i "$work/boot" /usr/lib/systemd/boot/efi/systemd-bootx64.efi ::/EFI/BOOT/
 syslinux --install "$work/boot"
 
 truncate -s "$((boot_mib + root_mib + 2))M" "$work/disk"
-# The second type is that of the root of x86-64, by which systemd-repart finds it.
+# The second type is "root (x86-64)", by which systemd-repart finds the partition.
 sfdisk --quiet "$work/disk" <<END
 label: gpt
 start=1MiB, size=${boot_mib}MiB, type=uefi, attrs=LegacyBIOSBootable

@@ -1,7 +1,7 @@
-"""The platform ``module``: the operator's own Terraform module makes the nodes.
+"""The ``module`` platform: a custom Terraform module creates the nodes.
 
-It keeps the contract in docs/platforms.md, whose rules are :data:`RULES`. Which machines exist is
-told by a program of the operator, or else by Terraform's provider.
+The module follows the contract in docs/platforms.md (:data:`RULES`). The operator's inventory
+command, or else Terraform's provider, reports which machines exist.
 """
 
 import contextlib
@@ -42,31 +42,29 @@ from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, 
 from onebaton.platform.terraform import S3Backend, SavedPlan
 from onebaton.ports import Clock, Reporter
 
-#: The contract's rules that can be checked, as docs/platforms.md has them.
+#: The checkable rules of the contract, as in docs/platforms.md.
 RULES = {
     1: "The module has the variables cluster, settings and nodes. Each node's machine has "
     "for_each = var.nodes, so that its key is the node's name.",
     2: "The output nodes has for each node what the module was given, and its instance: the "
     "machine's own identity, another one after each replacement.",
-    3: "Nothing changes, restarts or replaces a living node, unless onebaton asks for it.",
+    3: "Nothing changes, restarts or replaces an existing node, unless onebaton asks for it.",
 }
 VARIABLES = frozenset({"cluster", "settings", "nodes"})
 #: What the output ``nodes`` has to repeat of each node.
 REPEATED = ("address", "image", "image_digest", "generation")
-#: How long the answer of Terraform's provider is reused: it takes seconds, and each step needs it.
-LOOK_AGAIN_S = 120.0
-#: How long a machine may take to answer at an address that should be free.
-KNOCK_TIMEOUT_S = 1.0
-#: An empty image, for a plan that is not carried out.
+#: How long the provider's answer is cached: it takes seconds, and each step needs it.
+CACHE_S = 120.0
+#: Connection timeout for an address that should be free.
+CONNECT_TIMEOUT_S = 1.0
+#: Placeholder for a plan that is never applied.
 NO_IMAGE = "/dev/null"
-
-
-#: Prefix of the digest of an image that the operator made: only its name is known, not its content.
+#: Digest prefix of an externally built image: only its name is known, not its content.
 NAMED = "name:"
 
 
 def describe_named(name: str, *, version: str, schema: Schema, now: float) -> Image:
-    """Describe an image that is on the platform already, under a name that the module knows."""
+    """Describe an image that already exists on the platform, under a name that the module knows."""
     return Image(
         name=name,
         digest=f"{NAMED}{name}",
@@ -82,17 +80,12 @@ def describe_named(name: str, *, version: str, schema: Schema, now: float) -> Im
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """A machine that exists."""
-
     instance: str
     state: NodeState
 
 
 def parse_machines(text: str) -> dict[str, Seen]:
-    """Parse the lines ``NAME INSTANCE running|stopped`` of an inventory program, by name.
-
-    :raises UnavailableError: if a line is something else: a node must not seem to be gone.
-    """
+    """Parse ``NAME INSTANCE running|stopped`` lines. A bad line raises: no node may seem lost."""
     found = {}
     states = {"running": NodeState.RUNNING, "stopped": NodeState.STOPPED}
     for line in text.splitlines():
@@ -103,16 +96,15 @@ def parse_machines(text: str) -> dict[str, Seen]:
                 found[name] = Seen(instance, states[state])
             case _:
                 raise UnavailableError(
-                    "the inventory program printed something else than machines",
+                    "the inventory command printed an invalid line",
                     details=[f"it printed: {line}"],
-                    resolution="It has to print a line for each machine: the node's name, its "
-                    "instance, and running or stopped (docs/platforms.md).",
+                    resolution="Print one line per machine: node name, instance, and running or "
+                    "stopped (docs/platforms.md).",
                 )
     return found
 
 
-def break_rule(number: int, details: Sequence[str], resolution: str) -> ConfigError:
-    """Make the error for a module that breaks a rule of the contract."""
+def contract_error(number: int, details: Sequence[str], resolution: str) -> ConfigError:
     return ConfigError(
         f"the Terraform module breaks rule {number} of the contract: {RULES[number]}",
         details=details,
@@ -121,7 +113,7 @@ def break_rule(number: int, details: Sequence[str], resolution: str) -> ConfigEr
 
 
 def find_actions(changes: Iterable[RecordedChange]) -> Mapping[str, frozenset[str]]:
-    """Collect what a plan does to the resources of each node, by the key of the resources."""
+    """A plan's actions by node name."""
     found: dict[str, frozenset[str]] = defaultdict(frozenset)
     for change in changes:
         found[node_of(change.address)] |= frozenset(change.actions) - {"read"}
@@ -129,15 +121,13 @@ def find_actions(changes: Iterable[RecordedChange]) -> Mapping[str, frozenset[st
 
 
 def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name: str) -> None:
-    """Check Terraform's plan for a new node against those rules that can be seen in a plan.
+    """Check the plan (``terraform show -json``) for a new node against the contract.
 
-    :param shown: the plan, as ``terraform show -json`` prints it.
-    :param node: the node as the variable ``nodes`` describes it.
-    :raises ConfigError: with the words of the rule that is broken.
+    :param node: its entry in the variable ``nodes``.
     """
     missing = VARIABLES - shown["configuration"]["root_module"].get("variables", {}).keys()
     if missing:
-        raise break_rule(
+        raise contract_error(
             1, [f"missing variables: {', '.join(sorted(missing))}"], "Declare these variables."
         )
     output = (shown.get("output_changes") or {}).get("nodes") or {}
@@ -152,23 +142,19 @@ def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name:
     if not (known.get("instance") or unknown is True or unknown.get("instance")):
         wrong.append("instance is missing")
     if wrong:
-        raise break_rule(
+        raise contract_error(
             2,
-            [f"of the node {name}: {line}" for line in wrong],
+            [f"node {name}: {line}" for line in wrong],
             "Write the output as: { for name, node in var.nodes : name => merge(node, "
             "{ instance = MACHINE[name].id }) }.",
         )
 
 
 class ModulePlatform(TerraformPlatform):
-    """Nodes of one cluster that a module of the operator makes.
-
-    :param interface: the nodes' network interface.
-    :param podman: boots images for their trial, as containers.
-    """
+    """Nodes created by a custom module. ``podman`` boots trial images as containers."""
 
     kind = "module"
-    # Some providers say that a machine is gone before it is.
+    # Some providers report a machine as deleted too early.
     shown_s = 30.0
 
     def __init__(
@@ -210,31 +196,32 @@ class ModulePlatform(TerraformPlatform):
         self._terraform.check()
 
     def check_contract(self) -> None:
-        """Plan a new node beside the living ones, and check the plan. Nothing is made.
-
-        :raises ConfigError: with the words of the rule that the module breaks.
-        """
+        """Check the contract on a plan that adds one node. Creates nothing; raises ConfigError."""
         self.check()
-        living = [machine.node.spec for machine in self._inventory().machines.values()]
-        taken = {spec.address for spec in living}
+        existing = [machine.node.spec for machine in self._inventory().machines.values()]
+        taken = {spec.address for spec in existing}
         free = (str(a) for _, group in self._network.generations for a in group)
         address = next((a for a in free if a not in taken), str(self._network.subnet[-2]))
         digest = f"sha256:{hashlib.sha256().hexdigest()}"
         new = NodeSpec(f"{self._cluster}-check", address, NO_IMAGE, digest, "check")
         self._terraform.prepare()
         try:
-            with self._plan(dict.fromkeys([*living, new], "")) as plan:
+            with self._plan(dict.fromkeys([*existing, new], "")) as plan:
                 require_contract(plan.shown, self._describe(new, ""), new.name)
-                self._require_actions(plan.changes, {new.name: "create"}, [s.name for s in living])
+                self._require_actions(
+                    plan.changes, {new.name: "create"}, [s.name for s in existing]
+                )
         except StepFailedError as error:
             if any("input variable" in line for line in error.details):
-                raise break_rule(1, error.details, "Declare exactly these variables.") from error
+                raise contract_error(
+                    1, error.details, "Declare exactly these variables."
+                ) from error
             raise
 
     def host_key(self, machine: str) -> str:
         if not self._settings.host_key:
             return ""
-        key = self._ask("host key", [*self._settings.host_key, machine]).strip()
+        key = self._run_command("host key", [*self._settings.host_key, machine]).strip()
         if not key.startswith("ssh-"):
             raise UnavailableError(
                 f"the ssh host key of {machine} is not known yet",
@@ -249,7 +236,7 @@ class ModulePlatform(TerraformPlatform):
         if users:
             raise RefusedError(
                 f"the image {image.name} is still in use",
-                details=[f"{name} was made from it" for name in users],
+                details=[f"{name} was created from it" for name in users],
                 resolution="Replace these nodes, then run the same command again.",
             )
         if not image.digest.startswith(NAMED):
@@ -258,7 +245,7 @@ class ModulePlatform(TerraformPlatform):
 
     @contextlib.contextmanager
     def boot_trial(self, image: Image) -> Iterator[PodmanTrial]:
-        """Boot the image as a container: the disk was made from the same file system."""
+        """Boot the image as a container: the disk was built from the same file system."""
         self._require_image(image.name, image.digest)
         container = f"{IMAGE_REPOSITORY}:{Path(image.name).stem}"
         with boot_container(self._podman, container, cluster=self._cluster) as trial:
@@ -266,8 +253,8 @@ class ModulePlatform(TerraformPlatform):
                 trial,
                 image.name,
                 timeout_s=120.0,
-                pause_s=0.3,
-                way_out="Bake it again.",
+                interval_s=0.3,
+                resolution="Bake the image again.",
             )
             yield trial
         self._remove_container_image(image)
@@ -278,12 +265,12 @@ class ModulePlatform(TerraformPlatform):
 
     def _image_problem(self, name: str, digest: str) -> str | None:
         if digest.startswith(NAMED):
-            return None if digest == f"{NAMED}{name}" else "is another one"
+            return None if digest == f"{NAMED}{name}" else "has a different digest"
         file = self._images / name
         if not file.is_file():
             return f"is not in {self._images}"
         found = _digest(file, file.stat().st_mtime_ns)
-        return None if found == digest else f"is not the one that was chosen; it has {found}"
+        return None if found == digest else f"is not the selected image; its digest is {found}"
 
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         require_addresses(desired, {})
@@ -320,10 +307,10 @@ class ModulePlatform(TerraformPlatform):
         recorded: dict[str, set[object]] = defaultdict(set)
         for resource in resources:
             recorded[node_of(resource.address)].add(resource.values.get("id"))
-        told = self._terraform.outputs().get("nodes") or {}
-        # After a failed apply the output still has nodes that are not recorded any more.
-        nodes = {name: self._node(name, told[name]) for name in told if name in recorded}
-        seen = self._see(nodes)
+        outputs = self._terraform.outputs().get("nodes") or {}
+        # After a failed apply, the output still lists nodes that have left the state.
+        nodes = {name: self._node(name, outputs[name]) for name in outputs if name in recorded}
+        seen = self._find_machines(nodes)
         machines, lost = {}, {}
         unknown = seen.keys() - recorded.keys()
         for name, node in nodes.items():
@@ -337,7 +324,7 @@ class ModulePlatform(TerraformPlatform):
                 machines[name] = Machine(found, parts={})
                 if machine.instance not in {node.instance, *recorded[name]}:
                     unknown.add(name)
-        ours = {name for name in recorded if name in nodes or self._is_name(name)}
+        ours = {name for name in recorded if name in nodes or self._is_node_name(name)}
         return Inventory(
             parts=("",),
             sees_losses=True,
@@ -347,83 +334,79 @@ class ModulePlatform(TerraformPlatform):
             unknown=tuple(sorted(unknown)),
         )
 
-    def _is_name(self, key: str) -> bool:
-        """Whether a resource's key is the name of a node, and not of something else."""
+    def _is_node_name(self, key: str) -> bool:
         return key.startswith(f"{self._cluster}-")
 
-    def _node(self, name: str, told: Mapping[str, str]) -> Node:
-        """Read a node from the module's output."""
-        address, image, digest, generation = (str(told[key]) for key in REPEATED)
+    def _node(self, name: str, outputs: Mapping[str, str]) -> Node:
+        address, image, digest, generation = (str(outputs[key]) for key in REPEATED)
         if not digest.startswith(NAMED):
-            image = Path(image).name  # the folder may be another one by now
+            image = Path(image).name  # the directory may have moved
         spec = NodeSpec(name, address.partition("/")[0], image, digest, generation)
-        return Node(spec, NodeState.RUNNING, str(told["instance"]))
+        return Node(spec, NodeState.RUNNING, str(outputs["instance"]))
 
-    def _see(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
-        """Find out which machines exist; ``nodes`` are the recorded ones."""
+    def _find_machines(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
+        """Find the machines that exist; ``nodes`` are the recorded ones."""
         if self._settings.inventory:
-            said = self._ask("inventory", [*self._settings.inventory, self._cluster])
-            return parse_machines(said)
+            output = self._run_command("inventory", [*self._settings.inventory, self._cluster])
+            return parse_machines(output)
         gone = self._find_vanished(nodes) if nodes else frozenset()
         return {n: Seen(node.instance, node.state) for n, node in nodes.items() if n not in gone}
 
-    def _ask(self, what: str, argv: Sequence[str]) -> str:
-        """Run a program of the operator in the module's folder; returns what it prints."""
-        folder, timeout_s = self._settings.module, self._settings.inventory_s
+    def _run_command(self, what: str, argv: Sequence[str]) -> str:
+        """Run an operator's command in the module's directory, and return its output."""
+        directory, timeout_s = self._settings.module, self._settings.inventory_s
         try:
-            return process.run(argv, cwd=folder, timeout_s=timeout_s).stdout
+            return process.run(argv, cwd=directory, timeout_s=timeout_s).stdout
         except process.ProgramError as error:
             raise UnavailableError(
-                f"the {what} program of the platform failed",
+                f"the platform's {what} command failed",
                 details=error.details,
-                resolution="Make it work, then run the same command again.",
+                resolution="Fix the command, then run the same command again.",
             ) from error
 
     def _find_vanished(self, nodes: Mapping[str, Node]) -> frozenset[str]:
-        """Ask Terraform's provider which nodes it does not find any more.
-
-        If it cannot say, none counts as gone: a machine that lives must not be made a second time.
-        """
+        """Ask the provider for lost nodes. If it fails, none is lost: never duplicate a machine."""
         now = self._clock.monotonic()
-        if self._vanished is None or now - self._vanished[0] > LOOK_AGAIN_S:
+        if self._vanished is None or now - self._vanished[0] > CACHE_S:
             found: frozenset[str] = frozenset()
             self._terraform.prepare()
             specs = dict.fromkeys((node.spec for node in nodes.values()), "")
             try:
-                with self._plan(specs, look_only=True) as plan:
+                with self._plan(specs, read_only=True) as plan:
                     found = frozenset(map(node_of, plan.vanished()))
             except OnebatonError as error:
-                self._reporter.warn(f"whether a machine is gone is not known: {error.message}")
+                self._reporter.warn(f"cannot check for lost machines: {error.message}")
             self._vanished = (now, found)
         return self._vanished[1]
 
-    def _require_room(
+    def _require_no_conflicts(
         self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
         if inventory.unknown:
             raise RefusedError(
                 "the zone has machines that Terraform's state does not record",
                 details=[f"{name} exists" for name in inventory.unknown],
-                resolution="Restore Terraform's state from a copy, or add them to it with "
-                f"terraform -chdir={self._folder} import. If they are of no use, remove them.",
+                resolution="Restore Terraform's state from a backup, or add the machines with "
+                f"terraform -chdir={self._directory} import. Remove them if they are unused.",
             )
-        # An inventory may be wrong, and a machine with a living node's address would be fatal.
+        # An inventory may be wrong, and reusing a running node's address would be fatal.
         gone = {n for n, node in inventory.lost.items() if node.state is NodeState.VANISHED}
         absent = gone | {spec.name for spec in todo.create}
         hosts = [SshTarget(s.name, s.address) for s in desired if s.name in todo.made & absent]
-        there = [host for host, answers in on_all(hosts, self._answers).items() if answers]
-        if there:
+        occupied = [
+            host for host, answers in on_all(hosts, self._has_ssh_server).items() if answers
+        ]
+        if occupied:
             raise RefusedError(
                 "machines answer at addresses of nodes that do not exist",
-                details=[f"{host.address}, for {host.name}, answers over ssh" for host in there],
-                resolution="See which machines these are, and whether platform.inventory is right.",
+                details=[f"{host.address}, for {host.name}, answers over ssh" for host in occupied],
+                resolution="Identify these machines, and check platform.inventory.",
             )
 
-    def _answers(self, host: SshTarget) -> bool:
-        """Whether an ssh server answers at a machine's address."""
+    def _has_ssh_server(self, host: SshTarget) -> bool:
         with contextlib.suppress(OSError):
             place = host.address, self._ssh_port
-            with socket.create_connection(place, timeout=KNOCK_TIMEOUT_S) as connection:
+            with socket.create_connection(place, timeout=CONNECT_TIMEOUT_S) as connection:
                 return connection.recv(4) == b"SSH-"
         return False
 
@@ -442,26 +425,23 @@ class ModulePlatform(TerraformPlatform):
         self,
         changes: Iterable[RecordedChange],
         announced: Mapping[str, str],
-        living: Iterable[str],
+        existing: Iterable[str],
     ) -> None:
-        """Check that a plan does what was announced, and touches no other living node.
-
-        :param announced: the action that each of these nodes must get.
-        """
+        """Check that a plan has each node's announced action, and touches no other node."""
         actions = find_actions(changes)
         idle = [name for name, action in announced.items() if action not in actions.get(name, ())]
         if idle:
-            raise break_rule(
+            raise contract_error(
                 1,
-                [f"Terraform would {announced[name]} nothing that is {name}'s" for name in idle],
+                [f"Terraform would {announced[name]} no resource of {name}" for name in idle],
                 "Nothing was changed. Give the machine for_each = var.nodes.",
             )
-        touched = [n for n in living if n not in announced and actions.get(n)]
+        touched = [n for n in existing if n not in announced and actions.get(n)]
         if touched:
-            raise break_rule(
+            raise contract_error(
                 3,
                 [f"Terraform would {' and '.join(sorted(actions[n]))} {n}" for n in touched],
-                "Nothing was changed. Let the machine ignore other changes: lifecycle { "
+                "Nothing was changed. Make the machine ignore other changes: lifecycle { "
                 "ignore_changes = all }.",
             )
 

@@ -1,8 +1,7 @@
 """Creates, replaces and destroys a cluster's nodes with a Terraform module.
 
-It works with every module that keeps these rules: the variable ``nodes`` holds exactly the wanted
-nodes by name, every resource of a node has that name as its key in ``for_each``, and a node whose
-specification changes is replaced.
+The module's variable ``nodes`` holds exactly the desired nodes, each resource of a node has the
+node's name as its ``for_each`` key, and a changed specification replaces the node.
 """
 
 import json
@@ -37,14 +36,14 @@ from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terrafor
 from onebaton.ports import Clock, Reporter, TrialNode
 from onebaton.waiting import Pending, wait_for
 
-QUESTION_TIMEOUT_S = 30.0
+QUERY_TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """A node that has a machine, running or stopped.
+    """A node's running or stopped machine.
 
-    :param parts: ids of its machine and other resources, by Terraform's address.
+    :param parts: ids of its resources, by Terraform address.
     :param subnet: empty if the platform has only one.
     """
 
@@ -57,15 +56,14 @@ class Machine:
 class Inventory:
     """The nodes and resources that exist, and those in Terraform's state.
 
-    :param parts: the module's resources that each node has, the machine itself first.
-    :param sees_losses: Terraform notices by itself that a machine is gone.
-    :param machines: by node name.
+    :param parts: the module's per-node resources, the machine first.
+    :param sees_losses: Terraform detects a lost machine by itself.
     :param lost: nodes without a usable machine, by name.
-    :param leftovers: ids of what lost nodes left and Terraform would not remove, by node name.
+    :param leftovers: ids of lost nodes' resources that Terraform would not remove, by node name.
     :param recorded: the resources in Terraform's state, by address.
-    :param shared: resources that all nodes share, in words; Terraform may not know them.
-    :param missing: Terraform's addresses of shared resources that no longer exist.
-    :param unknown: names of machines that exist, and that Terraform cannot be told to take over.
+    :param shared: descriptions of the resources that all nodes share, recorded or not.
+    :param missing: addresses of shared resources that no longer exist.
+    :param unknown: names of existing machines that Terraform cannot import.
     """
 
     parts: tuple[str, ...]
@@ -79,27 +77,25 @@ class Inventory:
     unknown: tuple[str, ...] = ()
 
     def nodes(self) -> tuple[Node, ...]:
-        living = {name: machine.node for name, machine in self.machines.items()}
-        return tuple(node for _, node in sorted({**self.lost, **living}.items()))
+        existing = {name: machine.node for name, machine in self.machines.items()}
+        return tuple(node for _, node in sorted({**self.lost, **existing}.items()))
 
     def machine_address(self, name: str) -> str:
-        """Terraform's address of a node's machine."""
         return address_of(self.parts[0], name)
 
     def unrecorded(self, name: str) -> dict[str, str]:
-        """List resources of an existing node that are missing in Terraform's state, or differ."""
+        """A node's resources that are missing from Terraform's state, or differ."""
         return {
             address: identity
             for address, identity in self.machines[name].parts.items()
             if address not in self.recorded or not self.recorded[address].holds(identity)
         }
 
-    def useless_records(self) -> tuple[str, ...]:
-        """List the addresses that Terraform must forget before it takes over existing machines.
+    def stale_records(self) -> tuple[str, ...]:
+        """List the addresses to remove from the state before existing machines are imported.
 
-        These are all resources of nodes without a machine. Where nodes are ``terraform_data``, they
-        are also the resources that describe the other nodes: if such a description is outdated,
-        Terraform would replace a living machine.
+        These are the resources of nodes without a machine. With ``terraform_data`` nodes, they
+        include the other nodes' descriptions: an outdated one would replace a running machine.
         """
         return tuple(
             address
@@ -112,19 +108,16 @@ class Inventory:
         return address.partition("[")[0] in self.parts
 
 
-def spec_from(marks: Mapping[str, str], prefix: str) -> NodeSpec:
-    """Read a node's specification from its machine's labels or tags that begin with ``prefix``."""
+def spec_from(labels: Mapping[str, str], prefix: str) -> NodeSpec:
+    """Read a node's specification from its labels or tags."""
     keys = ("node", "address", "image", "image-digest", "generation")
-    return NodeSpec(*(marks.get(f"{prefix}{key}", "") for key in keys))
+    return NodeSpec(*(labels.get(f"{prefix}{key}", "") for key in keys))
 
 
 def user_data(
     name: str, authorized_key: str, more: Mapping[str, str] = MappingProxyType({})
 ) -> str:
-    """Write a machine's user data for cloud-init: files for its first boot, and no script.
-
-    :param more: other files, by path.
-    """
+    """Render cloud-init user data: first-boot files and ``more`` (by path), but no script."""
     files = {
         "/etc/onebaton/first-boot.env": f"NODE_NAME={name}\n",
         "/etc/onebaton/authorized_keys": f"{authorized_key}\n",
@@ -135,24 +128,23 @@ def user_data(
 
 
 def address_of(resource: str, name: str) -> str:
-    """Return Terraform's address of a node's resource."""
     return f'{resource}["{name}"]'
 
 
 def node_of(address: str) -> str:
-    """Return the name of the node that a resource belongs to; empty if all nodes share it."""
+    """The name of a resource's node; empty for shared resources."""
     return address.partition('["')[2].partition('"]')[0]
 
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """What must be done so that exactly the wanted nodes exist; names are sorted.
+    """The changes that lead to exactly the desired nodes; names are sorted.
 
-    :param replace: nodes to replace, each with the reason.
-    :param adopt: existing machines that are missing in Terraform's state. They are first added to
-        it unchanged, and not destroyed: one of them may be the zone's leader.
-    :param gone: nodes without a machine that Terraform could delete.
-    :param remove: shared resources that are removed with the last node, in words.
+    :param replace: the reason, by node name.
+    :param adopt: machines missing from Terraform's state. They are imported unchanged, not
+        destroyed: one may be the zone's leader.
+    :param gone: nodes without a machine for Terraform to delete.
+    :param remove: descriptions of shared resources that go with the last node.
     """
 
     create: tuple[NodeSpec, ...] = ()
@@ -181,7 +173,7 @@ class Difference:
         )
 
     def expected(self) -> dict[str, frozenset[str]]:
-        """List the actions on machines that Terraform's plan must have, by node name."""
+        """The machine actions that Terraform's plan must have, by node name."""
         made, gone = frozenset({"create"}), frozenset({"delete"})
         return {
             **{spec.name: made for spec in self.create},
@@ -193,10 +185,7 @@ class Difference:
 def difference(
     inventory: Inventory, desired: Sequence[NodeSpec], subnets: Mapping[str, str]
 ) -> Difference:
-    """Compare the existing nodes with the wanted ones.
-
-    :param subnets: of the wanted nodes by their addresses; empty if the platform has only one.
-    """
+    """Compare existing and desired nodes. ``subnets`` is by address, or empty if there is one."""
     recorded = {node_of(address) for address in inventory.recorded} - {""}
     known = {*inventory.machines, *inventory.lost, *recorded}
     create: list[NodeSpec] = []
@@ -234,11 +223,7 @@ def _why_lost(inventory: Inventory, name: str) -> str:
 
 
 def require_addresses(desired: Sequence[NodeSpec], problems: Mapping[str, str]) -> None:
-    """Check that no two nodes have the same address.
-
-    :param problems: other reasons why an address cannot be used, in words, by address.
-    :raises ConfigError: naming every address that cannot be used.
-    """
+    """Raise ConfigError for duplicate addresses, and for ``problems`` (reasons by address)."""
     holders: dict[IPv4Address, str] = {}
     found = []
     for spec in desired:
@@ -246,11 +231,11 @@ def require_addresses(desired: Sequence[NodeSpec], problems: Mapping[str, str]) 
         if spec.address in problems:
             found.append(f"{spec.name}: {address} {problems[spec.address]}")
         if address in holders:
-            found.append(f"{spec.name}: {address} is {holders[address]}'s already")
+            found.append(f"{spec.name}: {address} is already used by {holders[address]}")
         holders[address] = spec.name
     if found:
         raise ConfigError(
-            "nodes cannot have these addresses",
+            "invalid node addresses",
             details=found,
             resolution="Correct network.generations in the configuration.",
         )
@@ -259,10 +244,7 @@ def require_addresses(desired: Sequence[NodeSpec], problems: Mapping[str, str]) 
 def require_as_announced(
     changes: Iterable[RecordedChange], todo: Difference, parts: Sequence[str]
 ) -> None:
-    """Check that Terraform's plan does to the nodes exactly what was announced.
-
-    :raises RefusedError: if it does not.
-    """
+    """Raise RefusedError unless Terraform's plan does exactly the announced node changes."""
     planned: dict[str, frozenset[str]] = {}
     for change in changes:
         name, resource = node_of(change.address), change.address.partition("[")[0]
@@ -270,33 +252,30 @@ def require_as_announced(
         if resource == parts[0]:
             actions = change.actions
         elif resource in parts and "delete" in change.actions:
-            # Deleting it is right only if its machine goes too: a machine that stays needs it.
+            # Deleting it is valid only together with its machine, which needs it.
             actions = () if name in (*todo.replace, *todo.destroy) else (f"delete {resource}",)
         if actions:
             planned[name] = planned.get(name, frozenset()) | frozenset(actions)
     announced = todo.expected()
     if planned != announced:
         raise RefusedError(
-            "Terraform would do something else to the nodes than was announced",
+            "Terraform's plan differs from the announced node changes",
             details=[
-                f"{name}: announced {_words(announced.get(name))}, "
-                f"planned {_words(planned.get(name))}"
+                f"{name}: announced {_join_actions(announced.get(name))}, "
+                f"planned {_join_actions(planned.get(name))}"
                 for name in sorted({*planned, *announced})
                 if planned.get(name) != announced.get(name)
             ],
-            resolution="Nothing was changed. Make a new plan; if this persists, it is a bug.",
+            resolution="Nothing was changed. Create a new plan; if this persists, report a bug.",
         )
 
 
-def _words(actions: frozenset[str] | None) -> str:
+def _join_actions(actions: frozenset[str] | None) -> str:
     return " and ".join(sorted(actions)) if actions else "nothing"
 
 
-def require_taken_over_only(changes: Iterable[RecordedChange], parts: Sequence[str]) -> None:
-    """Check that Terraform's plan only adds existing resources of nodes to the state.
-
-    :raises RefusedError: if it deletes anything, or creates a resource of a node.
-    """
+def require_import_only(changes: Iterable[RecordedChange], parts: Sequence[str]) -> None:
+    """Raise RefusedError if an import plan deletes anything or creates a node resource."""
     wrong = [
         f"{change.address}: {' and '.join(change.actions)}"
         for change in changes
@@ -305,27 +284,19 @@ def require_taken_over_only(changes: Iterable[RecordedChange], parts: Sequence[s
     ]
     if wrong:
         raise RefusedError(
-            "Terraform would change nodes that it should only take over",
+            "Terraform would change nodes that it should only import",
             details=wrong,
-            resolution="Nothing was changed. Restore Terraform's state from a copy; if it stays "
-            "so, this is a bug.",
+            resolution="Nothing was changed. Restore Terraform's state from a backup; if this "
+            "persists, report a bug.",
         )
 
 
 class TerraformPlatform(ABC):
     """Implements :class:`~onebaton.ports.Platform` with a Terraform module.
 
-    The port describes the methods that have no docstring here.
-
-    :cvar kind: name of the platform in the configuration.
-    :cvar shown_s: how long the platform may take to show a new machine.
-    :param cluster: the zone's name; all resources are labelled with it.
-    :param authorized_key: public key that may log in to new nodes.
-    :param module: folder of the Terraform module.
-    :param state: folder of this cluster's files on this machine.
-    :param backend: where Terraform keeps its state; ``None`` for that folder.
-    :param apply_s: how long Terraform may take to make and destroy machines.
-    :param program: Terraform, or another program that speaks its language.
+    :cvar shown_s: how long the platform may take to list a new machine.
+    :param state: the cluster's local directory. It holds Terraform's state unless ``backend`` is
+        set.
     """
 
     kind: ClassVar[str]
@@ -347,7 +318,7 @@ class TerraformPlatform(ABC):
         self._cluster = cluster
         self._authorized_key = authorized_key.strip()
         self._module = module
-        self._folder = state / "terraform" / self.kind
+        self._directory = state / "terraform" / self.kind
         self._backend = backend
         self._reporter = reporter
         self._clock = clock
@@ -358,7 +329,7 @@ class TerraformPlatform(ABC):
     def _terraform(self) -> Terraform:
         return Terraform(
             module=self._module,
-            folder=self._folder,
+            folder=self._directory,
             reporter=self._reporter,
             program=self._program,
             env=self._environment(),
@@ -366,7 +337,6 @@ class TerraformPlatform(ABC):
         )
 
     def _environment(self) -> dict[str, str]:
-        """Return environment variables for the module's own programs."""
         return {}
 
     @abstractmethod
@@ -375,41 +345,38 @@ class TerraformPlatform(ABC):
 
     @abstractmethod
     def _inventory(self) -> Inventory:
-        """Ask the platform for the existing nodes, and Terraform for its state."""
+        """Query the platform for existing nodes, and Terraform for its state."""
 
     @abstractmethod
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
-        """Find the subnets of the wanted nodes, by their addresses.
-
-        :raises ConfigError: naming every address that cannot be used.
-        """
+        """Map the desired addresses to subnets; raises ConfigError for unusable addresses."""
 
     @abstractmethod
-    def _require_room(
+    def _require_no_conflicts(
         self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
-        """Check for obstacles, such as an address in use; raises RefusedError if there are any."""
+        """Raise RefusedError for conflicts, such as an address in use."""
 
     @abstractmethod
     def _variables(self) -> dict[str, object]:
         """Return the variables that only this platform's module has."""
 
     def _remove_leftover(self, identity: str) -> None:  # noqa: B027 - Terraform mostly does
-        """Remove something that a lost node left behind; no error if it is gone."""
+        """Remove a lost node's leftover, if it exists."""
 
     @abstractmethod
     def _image_problem(self, name: str, digest: str) -> str | None:
-        """Say why an image cannot be used, in words that follow "the image NAME"."""
+        """Why an image is unusable, as a phrase that follows "the image NAME"."""
 
     def _shared(self) -> dict[str, str]:
-        """Return ids of the resources that all nodes share, by Terraform's address."""
+        """Ids of shared resources, by Terraform address."""
         return {}
 
     def _remove_shared(self) -> None:  # noqa: B027 - Terraform mostly does
         """Remove shared resources that are missing in Terraform's state."""
 
-    def _wait_for_terminations(self) -> None:  # noqa: B027 - most go at once
-        """Wait until machines that are being terminated have released their addresses."""
+    def _wait_for_terminations(self) -> None:  # noqa: B027 - mostly immediate
+        """Wait until terminating machines have released their addresses."""
 
     def nodes(self) -> tuple[Node, ...]:
         return self._inventory().nodes()
@@ -420,8 +387,7 @@ class TerraformPlatform(ABC):
     def preview(self, desired: Sequence[NodeSpec]) -> Preview:
         inventory, todo = self._difference(desired)
         if not todo.lines() or todo.adopt:
-            # Machines to take over must be in Terraform's state before it can plan, and a preview
-            # must not change that state.
+            # Terraform can plan only after an import, and a preview must not change its state.
             return Preview(todo.lines())
         with self._planned(inventory, desired, todo) as plan:
             return Preview(todo.lines(), plan.changes)
@@ -430,15 +396,14 @@ class TerraformPlatform(ABC):
         return self._terraform.recorded()
 
     def apply(self, desired: Sequence[NodeSpec]) -> None:
-        """Make the cluster's nodes exactly ``desired``.
+        """Converge on exactly ``desired``. Stopped nodes stay stopped.
 
-        A wanted node that is stopped stays stopped. If ``desired`` is empty, shared resources such
-        as the network are removed too.
+        If ``desired`` is empty, shared resources such as the network are removed too.
 
-        :raises ConfigError: if an address cannot be used.
-        :raises RefusedError: if an address is in use, an image is missing, or Terraform would do
-            something else than announced; nothing was changed.
-        :raises StepFailedError: if a node could not be made; a second run repairs it.
+        :raises ConfigError: if an address is unusable.
+        :raises RefusedError: for a conflict, a missing image or an unexpected plan; nothing
+            changed.
+        :raises StepFailedError: if a node could not be created; a second run repairs it.
         """
         self.check()
         self._wait_for_terminations()
@@ -447,7 +412,7 @@ class TerraformPlatform(ABC):
         if not lines:
             return
         if todo.adopt:
-            self._take_over(inventory, todo)
+            self._adopt(inventory, todo)
             inventory, todo = self._difference(desired)
         if todo.lines():
             with self._planned(inventory, desired, todo) as plan:
@@ -467,11 +432,11 @@ class TerraformPlatform(ABC):
         """See ``Platform.label_image``."""
 
     def _difference(self, desired: Sequence[NodeSpec]) -> tuple[Inventory, Difference]:
-        """Find out what must be done, and check that it is possible."""
+        """Compute the changes, and check that they are possible."""
         subnets = self._subnets(desired)
         inventory = self._inventory()
         todo = difference(inventory, desired, subnets)
-        self._require_room(inventory, desired, todo)
+        self._require_no_conflicts(inventory, desired, todo)
         new = [spec for spec in desired if spec.name in todo.made]
         for name, digest in sorted({(spec.image, spec.image_digest) for spec in new}):
             self._require_image(name, digest)
@@ -482,35 +447,34 @@ class TerraformPlatform(ABC):
         if problem is not None:
             raise RefusedError(
                 f"the image {name} {problem}",
-                details=[f"wanted: {digest}"],
-                resolution="Bake it again, then make a new plan.",
+                details=[f"expected: {digest}"],
+                resolution="Bake the image again, then create a new plan.",
             )
 
     def _require_as_announced(
         self, plan: SavedPlan, inventory: Inventory, todo: Difference
     ) -> None:
-        """Raise RefusedError if Terraform's plan does something else to the nodes."""
         require_as_announced(plan.changes, todo, inventory.parts)
 
     def _replaced(self, inventory: Inventory, todo: Difference) -> Sequence[str]:
-        """List what Terraform is told to replace, by its addresses."""
+        """List the addresses to pass as ``-replace``."""
         return [inventory.machine_address(n) for n in todo.replace if n not in todo.gone]
 
-    def _take_over(self, inventory: Inventory, todo: Difference) -> None:
+    def _adopt(self, inventory: Inventory, todo: Difference) -> None:
         """Add existing machines to Terraform's state without changing them."""
         imports = {at: id_ for n in todo.adopt for at, id_ in inventory.unrecorded(n).items()}
         self._terraform.prepare()
         if not inventory.sees_losses:
-            # Only Terraform's state tells that the creation of a machine failed. It is removed
-            # before Terraform forgets it, or it would later be taken for a good one.
+            # Only the state records that a machine's creation failed. Remove the machine before its
+            # record, or it would later pass for a good one.
             self._remove_leftovers(inventory)
-        for address in (*imports, *inventory.useless_records()):
+        for address in (*imports, *inventory.stale_records()):
             if address in inventory.recorded:
                 self._terraform.forget(address)
         shared = {at: id_ for at, id_ in self._shared().items() if at not in inventory.recorded}
-        there = {machine.node.spec: machine.subnet for machine in inventory.machines.values()}
-        with self._plan(there, imports={**imports, **shared}) as plan:
-            require_taken_over_only(plan.changes, inventory.parts)
+        adopted = {machine.node.spec: machine.subnet for machine in inventory.machines.values()}
+        with self._plan(adopted, imports={**imports, **shared}) as plan:
+            require_import_only(plan.changes, inventory.parts)
             self._terraform.apply(plan, timeout_s=self._apply_s)
 
     def _planned(
@@ -530,32 +494,28 @@ class TerraformPlatform(ABC):
         *,
         replace: Sequence[str] = (),
         imports: Mapping[str, str] | None = None,
-        look_only: bool = False,
+        read_only: bool = False,
     ) -> AbstractContextManager[SavedPlan]:
-        """Have Terraform plan exactly these nodes; ``nodes`` maps each to its subnet."""
+        """Plan exactly these nodes; ``nodes`` maps each to its subnet."""
         variables = {
             "cluster": self._cluster,
             "nodes": {spec.name: self._describe(spec, nodes[spec]) for spec in nodes},
             **self._variables(),
         }
         return self._terraform.plan(
-            variables, replace=replace, imports=imports, look_only=look_only
+            variables, replace=replace, imports=imports, read_only=read_only
         )
 
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:
-        """Describe a node as the module's variable ``nodes`` has it."""
         return asdict(spec) | {"subnet_id": subnet}
 
     def _remove_leftovers(self, inventory: Inventory) -> None:
         for name, identity in inventory.leftovers.items():
-            self._reporter.progress(f"removing {identity}, which the node {name} left")
+            self._reporter.progress(f"removing {identity}, a leftover of node {name}")
             self._remove_leftover(identity)
 
     def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
-        """Check that exactly the wanted nodes exist, and that new machines run.
-
-        :raises StepFailedError: naming every node that is missing, left over or stopped.
-        """
+        """Wait until exactly the desired nodes exist and new ones run, or raise StepFailedError."""
 
         def settled() -> Pending | None:
             inventory = self._inventory()
@@ -564,9 +524,9 @@ class TerraformPlatform(ABC):
             wrong = [
                 *(f"{name} still exists" for name in inventory.unknown if name not in names),
                 *(f"{spec.name} is missing" for spec in desired if spec not in found),
-                *(f"{spec.name} is still there" for spec in found if spec not in set(desired)),
+                *(f"{spec.name} still exists" for spec in found if spec not in set(desired)),
                 *(
-                    f"{spec.name} ended right after its start"
+                    f"{spec.name} stopped right after it started"
                     for spec, state in found.items()
                     if spec.name in todo.made and state is not NodeState.RUNNING
                 ),
@@ -589,24 +549,19 @@ class TerraformPlatform(ABC):
         trial: TrialNode,
         image: str,
         *,
-        question: str = "systemctl is-system-running",
+        query: str = "systemctl is-system-running",
         timeout_s: float,
-        pause_s: float = 3.0,
-        way_out: str,
+        interval_s: float = 3.0,
+        resolution: str,
     ) -> None:
-        """Wait until systemd on a trial's machine has started all units, even if some failed.
-
-        :param question: a script that prints systemd's state.
-        :param way_out: what to do if the machine does not boot in time.
-        :raises DeadlineError: if it does not boot in time.
-        """
+        """Wait until systemd has started all units, even if some failed."""
 
         def poll() -> Pending | None:
             try:
-                state = trial.run(question, timeout_s=QUESTION_TIMEOUT_S)[1].strip()
+                state = trial.run(query, timeout_s=QUERY_TIMEOUT_S)[1].strip()
             except (UnavailableError, DeadlineError) as error:
                 return Pending(error.message)
-            return None if state in ("running", "degraded") else Pending(f"systemd says: {state}")
+            return None if state in ("running", "degraded") else Pending(f"systemd state: {state}")
 
         wait_for(
             f"the image {image} to boot",
@@ -614,6 +569,6 @@ class TerraformPlatform(ABC):
             self._clock,
             self._reporter,
             timeout_s=timeout_s,
-            interval_s=pause_s,
-            resolution=way_out,
+            interval_s=interval_s,
+            resolution=resolution,
         )

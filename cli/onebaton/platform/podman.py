@@ -1,4 +1,4 @@
-"""The platform ``podman``: each node is a container with systemd on this machine."""
+"""The ``podman`` platform: each node is a container with systemd on this machine."""
 
 import contextlib
 import json
@@ -29,7 +29,7 @@ from onebaton.templates import part
 
 APPLY_TIMEOUT_S = 900.0
 BOOT_TIMEOUT_S = 120.0
-#: podman itself stops and removes a trial's container after this time, in case we were killed.
+#: podman itself stops and removes a trial's container after this time, in case onebaton was killed.
 LIFETIME_S = 1800
 
 ROUTES = Path("/proc/net/route")
@@ -43,8 +43,6 @@ NEVER_STARTED = frozenset({"created", "configured", "initialized"})
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """A container on this machine."""
-
     id: str
     name: str
     state: str
@@ -53,14 +51,13 @@ class Container:
 
     @property
     def node(self) -> Node:
-        """The node that the container's labels describe."""
         state = NodeState.RUNNING if self.state == "running" else NodeState.STOPPED
         return Node(spec_from(self.labels, LABEL), state, self.labels.get(f"{LABEL}instance", ""))
 
 
 @dataclass(frozen=True, slots=True)
 class PodmanNetwork:
-    """A podman network; an ``internal`` one does not lead out of this machine."""
+    """A podman network; an ``internal`` one has no egress."""
 
     name: str
     interface: str
@@ -76,10 +73,9 @@ def take_inventory(
     *,
     cluster: str,
 ) -> Inventory:
-    """Combine Terraform's state with what podman shows.
+    """Combine Terraform's state with podman's containers and networks.
 
-    Both hold an id that Terraform gives to each new container. Names are not compared, because any
-    other container may have the name of a node.
+    They are matched by the id that Terraform gives each container: a foreign one may have any name.
     """
     recorded: dict[str, Resource] = {}
     lost: dict[str, Node] = {}
@@ -93,7 +89,7 @@ def take_inventory(
                 spec = NodeSpec(node_of(resource.address), *(given[key] for key in keys))
                 lost[spec.name] = Node(spec, NodeState.VANISHED, resource.values["id"])
             else:
-                # An import was interrupted before it was complete: import the container again.
+                # An import was interrupted: repeat it.
                 recorded[resource.address] = replace(resource, values={}, tainted=False)
     machines: dict[str, Machine] = {}
     leftovers: dict[str, str] = {}
@@ -103,16 +99,16 @@ def take_inventory(
         node, name = container.node, container.node.spec.name
         address = address_of(PARTS[0], name)
         known = recorded.get(address)
-        begun = bool(node.instance) and container.state not in NEVER_STARTED
+        has_started = bool(node.instance) and container.state not in NEVER_STARTED
         is_recorded = known is not None and known.holds(node.instance)
-        if is_recorded or (begun and (known is None or not known.tainted)):
+        if is_recorded or (has_started and (known is None or not known.tainted)):
             lost.pop(name, None)
             machines[name] = Machine(node, {address: node.instance})
         else:
             lost.setdefault(name, node)
             leftovers[name] = container.id
     network = recorded.get(NETWORK)
-    ours = [one.name for one in networks if is_ours(one.labels, cluster)]
+    ours = [item.name for item in networks if is_ours(item.labels, cluster)]
     return Inventory(
         parts=PARTS,
         sees_losses=False,
@@ -126,7 +122,6 @@ def take_inventory(
 
 
 def is_ours(labels: Mapping[str, str], cluster: str) -> bool:
-    """Whether a container or network with these labels belongs to this cluster."""
     return labels.get(f"{LABEL}cluster") == cluster
 
 
@@ -177,7 +172,7 @@ def parse_routes(text: str) -> tuple[tuple[str, IPv4Network], ...]:
 
 
 def check_addresses(desired: Sequence[NodeSpec], subnet: IPv4Network) -> None:
-    """Check that the nodes' addresses can be used; raises ConfigError naming those that cannot."""
+    """Raise ConfigError for unusable node addresses."""
     reserved = {
         subnet.network_address: "is the subnet's own address",
         subnet.network_address + 1: "is the gateway, which this machine holds",
@@ -194,8 +189,8 @@ def check_addresses(desired: Sequence[NodeSpec], subnet: IPv4Network) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class WantedNetwork:
-    """The podman network that a cluster needs. If ``fenced``, it must not lead off this machine."""
+class DesiredNetwork:
+    """The podman network that a cluster needs. If ``fenced``, it must have no egress."""
 
     cluster: str
     subnet: IPv4Network
@@ -212,11 +207,9 @@ class WantedNetwork:
         *,
         has_nodes: bool,
     ) -> None:
-        """Check that the network exists as it should, or can be made.
+        """Raise RefusedError if the name or subnet is in use, or a required fence is missing.
 
-        :param networks: all podman networks of this machine.
-        :param routes: this machine's interfaces and the networks that they lead to.
-        :raises RefusedError: if its name or subnet is in use, or it is not fenced but must be.
+        :param routes: this machine's interfaces and their destinations.
         """
         name, subnet = self.name, self.subnet
         exists = False
@@ -226,19 +219,19 @@ class WantedNetwork:
                 exists = True
                 if self.fenced and not network.internal:
                     raise RefusedError(
-                        f"this cluster's network {name} has a way out, and must not have one",
-                        resolution="Something else made it: remove it (podman network rm --force "
-                        f"{name}), then run the same command again.",
+                        f"this cluster's network {name} allows egress, but must be isolated",
+                        resolution="Another tool created the network. Remove it (podman network "
+                        f"rm --force {name}), then run the same command again.",
                     )
                 if network.subnets != (subnet,) and has_nodes:
                     raise RefusedError(
-                        f"this cluster's network {name} has another subnet than configured",
+                        f"this cluster's network {name} has a different subnet than configured",
                         details=[f"it has {subnets}", f"network.subnet is {subnet}"],
                         resolution="Change network.subnet back: a zone cannot change its subnet.",
                     )
             elif network.name == name:
                 raise RefusedError(
-                    f"a podman network named {name} exists and is not of this cluster",
+                    f"a podman network named {name} exists and does not belong to this cluster",
                     resolution=f"Remove it (podman network rm {name}) or rename the zone.",
                 )
             elif any(other.overlaps(subnet) for other in network.subnets):
@@ -279,10 +272,7 @@ class PodmanTrial:
 def boot_container(
     podman: Podman, image: str, *, cluster: str, memory_mib: int = 0
 ) -> Iterator[PodmanTrial]:
-    """Start a container of an image for a trial, without a network; it is removed afterwards.
-
-    :param memory_mib: its limit; 0 for none.
-    """
+    """Run a temporary trial container without a network; ``memory_mib`` 0 means unlimited."""
     name = f"onebaton-trial-{secrets.token_hex(4)}"
     try:
         podman.run(
@@ -302,11 +292,7 @@ def boot_container(
 
 
 class PodmanPlatform(TerraformPlatform):
-    """Nodes of one cluster in podman.
-
-    :param fenced: the cluster's network must not lead out of this machine.
-    :param module: the Terraform module to use in place of our own.
-    """
+    """Nodes of one cluster in podman. If ``fenced``, their network has no egress."""
 
     kind = "podman"
 
@@ -335,7 +321,7 @@ class PodmanPlatform(TerraformPlatform):
             reporter=reporter,
             clock=clock,
         )
-        self._network = WantedNetwork(cluster, network.subnet, fenced)
+        self._network = DesiredNetwork(cluster, network.subnet, fenced)
         self._settings = settings
         self._podman = podman
 
@@ -352,8 +338,8 @@ class PodmanPlatform(TerraformPlatform):
         self._terraform.check()
 
     def host_key(self, machine: str) -> str:
-        of_it = f"label={LABEL}instance={machine}"
-        listed = ["ps", "--all", "--format={{.Names}}", "--filter", of_it]
+        by_instance = f"label={LABEL}instance={machine}"
+        listed = ["ps", "--all", "--format={{.Names}}", "--filter", by_instance]
         name = self._podman.run(listed, timeout_s=QUERY_TIMEOUT_S).stdout.strip()
         shown = self._podman.run(
             ["exec", name, "cat", "/etc/ssh/ssh_host_ed25519_key.pub"],
@@ -379,7 +365,7 @@ class PodmanPlatform(TerraformPlatform):
             raise RefusedError(
                 f"the image {image.name} is still in use on this machine",
                 details=done.stderr.strip().splitlines()[-1:],
-                resolution=f"See what uses it: podman ps --all --filter ancestor={image.name}",
+                resolution=f"List its containers: podman ps --all --filter ancestor={image.name}",
             )
         if done.status != 0:
             raise UnavailableError(
@@ -398,8 +384,8 @@ class PodmanPlatform(TerraformPlatform):
                 trial,
                 image.name,
                 timeout_s=BOOT_TIMEOUT_S,
-                pause_s=0.3,
-                way_out="Bake it again, or look into it with `podman run --systemd=always`.",
+                interval_s=0.3,
+                resolution="Bake again, or inspect the image with `podman run --systemd=always`.",
             )
             yield trial
 
@@ -426,7 +412,7 @@ class PodmanPlatform(TerraformPlatform):
         return parse_networks(shown.stdout)
 
     def nodes(self) -> tuple[Node, ...]:
-        # Every observation asks this, and needs no networks.
+        # Every observation calls this, and needs no networks.
         resources, containers = self._terraform.resources(), self._containers()
         return take_inventory(resources, containers, (), cluster=self._cluster).nodes()
 
@@ -447,13 +433,13 @@ class PodmanPlatform(TerraformPlatform):
         present = (found.get("Digest", ""), f"sha256:{found['Id']}")
         if digest in present:
             return None
-        return f"is not the one that was chosen; it has the digest {' or '.join(present)}"
+        return f"is not the selected image; its digest is {' or '.join(present)}"
 
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         check_addresses(desired, self._network.subnet)
         return {}
 
-    def _require_room(
+    def _require_no_conflicts(
         self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
     ) -> None:
         containers = self._containers()
@@ -467,7 +453,8 @@ class PodmanPlatform(TerraformPlatform):
         for container in foreign:
             if container.name in todo.made:
                 raise RefusedError(
-                    f"a container named {container.name} exists and is not of this cluster",
+                    f"a container named {container.name} exists and does not belong to this "
+                    "cluster",
                     details=[f"container {container.id[:12]} is {container.state}"],
                     resolution="Rename or remove it, then run the same command again.",
                 )
@@ -476,7 +463,7 @@ class PodmanPlatform(TerraformPlatform):
             raise RefusedError(
                 f"other containers use the network {self._network.name}",
                 details=[f"{guest.name} is {guest.state}" for guest in guests],
-                resolution="Take them off that network, then run the same command again.",
+                resolution="Disconnect them from that network, then run the same command again.",
             )
         taken = self._addresses_on_network(guests)
         for spec in desired:
@@ -488,7 +475,7 @@ class PodmanPlatform(TerraformPlatform):
                 )
 
     def _addresses_on_network(self, guests: Sequence[Container]) -> dict[str, str]:
-        """Map addresses on the cluster's network to the names of the containers that have them."""
+        """Container names by their address on the cluster's network."""
         found = {}
         for guest in guests:
             shown = self._podman.run(

@@ -1,9 +1,8 @@
-"""Runs podman with settings that work on this machine, and bakes container images.
+"""Runs podman with settings that work on this host, and bakes container images.
 
-On some hosts containers with systemd do not start, for one of two reasons. crun refuses hybrid
-cgroups (runc accepts them). And podman as root asks for limits of 1048576 open files and processes,
-which fails without CAP_SYS_RESOURCE if our own limits are lower. Only on such hosts does podman get
-a containers.conf written by us.
+systemd containers fail to start on some hosts: crun refuses hybrid cgroups (runc accepts them), and
+rootful podman requests limits of 1048576 open files and processes, which fails under lower limits
+without CAP_SYS_RESOURCE. Only such hosts get a generated containers.conf.
 """
 
 from __future__ import annotations
@@ -33,14 +32,14 @@ if TYPE_CHECKING:
 MINIMUM_VERSION = 4
 QUERY_TIMEOUT_S = 30.0
 CHANGE_TIMEOUT_S = 60.0
-#: It takes 24 s with a near mirror and two cores.
+#: Takes 24 s with a nearby mirror and two cores.
 BOOTSTRAP_TIMEOUT_S = 1200.0
 IMPORT_TIMEOUT_S = 300.0
 PULL_TIMEOUT_S = 900.0
 
 #: The limit that podman asks for as root (``RLimitDefaultValue`` in its source).
 PODMAN_DEFAULT_LIMIT = 1048576
-#: The number of this capability, which allows to raise hard limits (linux/capability.h).
+#: The capability to raise hard limits (linux/capability.h).
 CAP_SYS_RESOURCE = 24
 CGROUPS = Path("/sys/fs/cgroup")
 SYSTEM_FILES = (Path("/usr/share/containers/containers.conf"), Path("/etc/containers"))
@@ -58,10 +57,10 @@ _HOOKS = (
 
 
 class Podman:
-    """Starts podman with the settings that this host needs, written to ``folder``."""
+    """Starts podman with the settings that this host needs, written to ``directory``."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
 
     def remove(self, container: str, *, check: bool = True) -> None:
         """Remove a container with its volumes; no error if it does not exist."""
@@ -74,15 +73,11 @@ class Podman:
 
     @cached_property
     def program(self) -> str:
-        """Path of the program; raises UnavailableError if podman is not installed."""
         return process.require_program("podman", package="the Debian package podman")
 
     @cached_property
     def version(self) -> str:
-        """podman's version, e.g. ``4.3.1``.
-
-        :raises UnavailableError: if podman does not work on this host, or is too old.
-        """
+        """podman's version, e.g. ``4.3.1``; raises UnavailableError if it is broken or too old."""
         shown = self.run(
             ["info", "--format", "{{.Version.Version}}"], timeout_s=QUERY_TIMEOUT_S, check=False
         )
@@ -90,7 +85,7 @@ class Podman:
             raise UnavailableError(
                 "podman does not work on this host",
                 details=shown.stderr.strip().splitlines()[-process.SHOWN_LINES :],
-                resolution="Make `podman info` work (it needs the Debian package crun or runc), "
+                resolution="Fix `podman info` (it needs the Debian package crun or runc), "
                 "then run the same command again.",
             )
         version = shown.stdout.strip()
@@ -111,7 +106,7 @@ class Podman:
 
     @cached_property
     def env(self) -> dict[str, str]:
-        """Environment variables with which other programs start podman as we do."""
+        """The environment that makes other tools run podman with the same settings."""
         hybrid = (CGROUPS / "unified" / "cgroup.controllers").exists()
         settings = needed_settings(capped=read_capped_limits(), hybrid=hybrid)
         if os.environ.get("CONTAINERS_CONF") or not settings:
@@ -126,11 +121,11 @@ class Podman:
         for path in _system_files():
             merge(merged, _toml(path))
         merge(merged, settings)
-        kept, name = DirectoryStore(self._folder), "containers.conf"
+        store, name = DirectoryStore(self._directory), "containers.conf"
         text = tomli_w.dumps(merged).encode()
-        if kept.read(name) != text:
-            kept.write(name, text)
-        return {"CONTAINERS_CONF": str((self._folder / name).absolute())}
+        if store.read(name) != text:
+            store.write(name, text)
+        return {"CONTAINERS_CONF": str((self._directory / name).absolute())}
 
     def run(
         self,
@@ -141,10 +136,7 @@ class Podman:
         check: bool = True,
         what: str | None = None,
     ) -> process.Completed:
-        """Run podman to its end, as :func:`onebaton.process.run` does.
-
-        :param args: without the program, e.g. ``["ps", "--all"]``.
-        """
+        """Run ``podman ARGS`` with :func:`onebaton.process.run`."""
         return process.run(
             [self.program, *args],
             timeout_s=timeout_s,
@@ -156,10 +148,10 @@ class Podman:
 
 
 def needed_settings(*, capped: Mapping[str, int], hybrid: bool) -> dict[str, Any]:
-    """Choose the settings of containers.conf without which containers would not start.
+    """Choose the containers.conf settings that containers need to start.
 
-    :param capped: resource limits that podman would exceed, with the highest value allowed.
-    :param hybrid: the host uses cgroup v1 with a v2 hierarchy beside it.
+    :param capped: the result of :func:`capped_limits`.
+    :param hybrid: the host uses cgroup v1 alongside a v2 hierarchy.
     """
     settings: dict[str, Any] = {}
     if capped:
@@ -172,7 +164,6 @@ def needed_settings(*, capped: Mapping[str, int], hybrid: bool) -> dict[str, Any
 
 
 def read_capped_limits() -> dict[str, int]:
-    """Find the resource limits of this process that podman's defaults exceed."""
     if os.geteuid() != 0:
         return {}  # without root, podman stays within its limits by itself
 
@@ -194,13 +185,11 @@ def read_capped_limits() -> dict[str, int]:
 def capped_limits(
     *, nofile: int, nproc: int, may_raise: bool, nr_open: int, pid_max: int
 ) -> dict[str, int]:
-    """Choose the limits that podman's defaults exceed, with the highest value allowed.
+    """Return the limits that podman's defaults exceed, with the highest allowed values.
 
-    :param nofile: this process's hard limit of open files; ``nproc`` that of processes.
-    :param may_raise: this process may raise its hard limits.
-    :param nr_open: the kernel's upper bound for open files, which holds for root too.
-    :param pid_max: the kernel's upper bound for processes. podman lowers its own hard limit to
-        it, so that a container cannot get more (seen with podman 4.3.1).
+    ``nofile`` and ``nproc`` are this process's hard limits. The kernel's ``nr_open`` binds root
+    too. podman lowers its own hard limit to ``pid_max``, so a container cannot get more (podman
+    4.3.1).
     """
     allowed = {"nofile": nofile, "nproc": min(nproc, pid_max)}
     if may_raise:
@@ -209,7 +198,7 @@ def capped_limits(
 
 
 def merge(into: dict[str, Any], other: Mapping[str, Any]) -> None:
-    """Merge settings into others, which they override, as podman does with its files."""
+    """Merge ``other`` over ``into``, as podman merges its files."""
     for key, value in other.items():
         if isinstance(value, Mapping) and isinstance(into.get(key), dict):
             merge(into[key], value)
@@ -218,7 +207,7 @@ def merge(into: dict[str, Any], other: Mapping[str, Any]) -> None:
 
 
 def _system_files() -> list[Path]:
-    """List the system's settings files in the order in which podman reads them."""
+    """The system's settings files, in podman's reading order."""
     vendor, etc = SYSTEM_FILES
     found = [vendor, etc / "containers.conf", *sorted((etc / "containers.conf.d").glob("*.conf"))]
     return [path for path in found if path.is_file()]
@@ -238,24 +227,24 @@ def _toml(path: Path) -> dict[str, Any]:
 class PodmanBuild:
     """Implements :class:`~onebaton.image.packer.PlatformBuild` with Packer's docker builder.
 
-    :param base: ``image.base``: ``mmdebstrap:SUITE``, or the name of a container image.
-    :param folder: e.g. ``STATE/bake``; making a base there needs about 1 GB for a moment.
+    :param base: ``mmdebstrap:SUITE``, or the name of a container image.
+    :param directory: e.g. ``STATE/bake``; building a base there briefly needs about 1 GB.
     """
 
     kind = "podman"
     plugin = ("docker", ">= 1.0.8")
 
-    def __init__(self, base: str, podman: Podman, folder: Path, reporter: Reporter) -> None:
+    def __init__(self, base: str, podman: Podman, directory: Path, reporter: Reporter) -> None:
         self._base = base
         self._podman = podman
-        self._folder = folder.absolute()
+        self._directory = directory.absolute()
         self._reporter = reporter
 
     def packer(self) -> Packer:
         """Return Packer with a PATH where ``docker``, which its builder runs, is podman."""
         from onebaton.image.packer import Packer
 
-        links = self._folder / "bin"
+        links = self._directory / "bin"
         links.mkdir(parents=True, exist_ok=True)
         link = links / "docker"
         target = Path(self._podman.program).absolute()
@@ -282,7 +271,7 @@ class PodmanBuild:
         }
 
     def prepare(self) -> None:
-        """Make or pull the base image if it is missing; raises StepFailedError if that fails."""
+        """Build or pull the base image if it is missing; raises StepFailedError if that fails."""
         if self._has_base():
             return
         if self._suite is not None:
@@ -318,21 +307,20 @@ class PodmanBuild:
         """Name of the base image in podman's storage."""
         if self._suite is None:
             return self._base
-        # The name changes with the packages and hooks, so that a new base is made then.
+        # A change of packages or hooks changes the name, which triggers a new base.
         content = "\n".join([*self._packages, *_HOOKS])
         digest = hashlib.sha256(content.encode()).hexdigest()
         return f"{REPOSITORY}:{self._suite}-{digest[:12]}"
 
     @property
     def _packages(self) -> list[str]:
-        """Debian's packages in the base."""
         from onebaton.image.recipe import debian_packages
 
         return sorted(debian_packages(PodmanBuild.kind))
 
     @property
     def _suite(self) -> str | None:
-        """The Debian suite to make the base from; ``None`` if the base is a container image."""
+        """The base's Debian suite; ``None`` if the base is a container image."""
         if not self._base.startswith(SCHEME):
             return None
         suite = self._base.removeprefix(SCHEME)
@@ -344,16 +332,16 @@ class PodmanBuild:
         return suite
 
     def _has_base(self) -> bool:
-        asked = ["image", "exists", self.reference]
-        return self._podman.run(asked, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
+        args = ["image", "exists", self.reference]
+        return self._podman.run(args, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
 
     def _bootstrap(self, suite: str) -> None:
         program = _require_mmdebstrap()
-        self._reporter.note(f"base image: Debian {suite}, made once")
+        self._reporter.note(f"base image: Debian {suite}, built once")
         self._reporter.progress("mmdebstrap fetches and unpacks Debian (half a minute or more)")
-        self._folder.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix="base-", dir=self._folder) as folder:
-            archive = Path(folder) / "base.tar"
+        self._directory.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix="base-", dir=self._directory) as directory:
+            archive = Path(directory) / "base.tar"
             process.run(
                 [
                     program,

@@ -1,7 +1,7 @@
-"""Runs Terraform: copies a module to a working folder, saves a plan, and applies that plan.
+"""Runs Terraform: copies a module to a working directory, saves a plan, and applies it.
 
-python-terraform only builds the command lines. Its own way of running them has no deadline, logs
-all output, and adds options that Terraform no longer takes (version 0.10.1).
+python-terraform only builds the command lines. Its runner has no timeout, logs all output, and adds
+options that Terraform rejects (version 0.10.1).
 """
 
 import contextlib
@@ -29,7 +29,7 @@ from onebaton.ports import Reporter
 
 #: ``terraform_data`` came with 1.4, ``import`` blocks with 1.5 (its upgrade guides).
 MINIMUM_VERSION = (1, 5)
-#: ``use_lockfile`` came with 1.10, as an experiment, and stays as it is from 1.11 on.
+#: ``use_lockfile`` is experimental in 1.10 and stable from 1.11.
 LOCKING_VERSION = (1, 10)
 QUERY_TIMEOUT_S = 60.0
 PLAN_TIMEOUT_S = 300.0
@@ -45,23 +45,21 @@ HOW_TO_INSTALL = (
     "Debian itself does not carry it) and put it on PATH"
 )
 
-#: The file in which the working folder names the backend.
+#: Configures the backend in the working directory.
 BACKEND = "backend.tf.json"
-#: The versions of providers, which a module may bring.
+#: Provider versions, which a module may pin.
 LOCK_FILE = ".terraform.lock.hcl"
 
 _FLAG = python_terraform.IsFlagged
-# Its log has the output of programs, which may hold secrets.
+# Its log has command output, which may hold secrets.
 logging.getLogger("python_terraform").setLevel(logging.CRITICAL + 1)
 
 
 @dataclass(frozen=True, slots=True)
 class S3Backend:
-    """Keeps Terraform's state as an object in a bucket, with a second object as its lock.
+    """Keeps Terraform's state in the object ``place/name``, with a second object as its lock.
 
-    :param place: ``s3://bucket/prefix`` of the cluster's state.
-    :param name: of the object under that prefix.
-    :param region: used if the settings of the store name none.
+    :param region: used if ``store`` names none.
     """
 
     place: str
@@ -70,7 +68,7 @@ class S3Backend:
     region: str | None = None
 
     def settings(self) -> Mapping[str, object]:
-        """Write the block ``terraform`` in its JSON syntax. Terraform finds AWS keys by itself."""
+        """The ``terraform`` block in JSON syntax. Terraform finds AWS credentials by itself."""
         bucket, prefix = bucket_and_prefix(self.place)
         settings: dict[str, object] = {
             "bucket": bucket,
@@ -82,7 +80,7 @@ class S3Backend:
         if self.store.kms_key_id is not None:
             settings["kms_key_id"] = self.store.kms_key_id
         if self.store.endpoint_url is not None:
-            # Such a store offers S3 only, so Terraform must not ask other services of AWS.
+            # Such a store offers S3 only, so Terraform must not call other AWS services.
             settings |= {
                 "endpoints": {"s3": self.store.endpoint_url},
                 "use_path_style": True,
@@ -99,10 +97,7 @@ class S3Backend:
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """A resource in Terraform's state.
-
-    :param tainted: its creation failed, so Terraform will replace it.
-    """
+    """A resource in Terraform's state; ``tainted`` if its creation failed."""
 
     address: str
     values: Mapping[str, Any]
@@ -115,10 +110,7 @@ class Resource:
 
 @dataclass(frozen=True, slots=True)
 class SavedPlan:
-    """A plan in a file, and the changes that it makes, ordered by address.
-
-    :param shown: the whole plan, as ``terraform show -json`` prints it.
-    """
+    """A plan file, its changes by address, and its ``terraform show -json`` output (``shown``)."""
 
     file: Path
     changes: tuple[RecordedChange, ...]
@@ -136,8 +128,8 @@ class SavedPlan:
 class Terraform:
     """Runs Terraform with one module.
 
-    :param module: folder of the module, which is copied and never written to.
-    :param folder: the working folder: the copy, and Terraform's state if there is no backend.
+    :param module: the module's directory, which is copied and never written to.
+    :param folder: the working directory: the copy, and Terraform's state if there is no backend.
     :param program: Terraform itself, or another program with its command line, such as OpenTofu.
     :param env: added to this process's environment for Terraform and its provisioners.
     """
@@ -187,10 +179,7 @@ class Terraform:
         self._is_checked = True
 
     def prepare(self) -> None:
-        """Copy the module to the working folder, and run ``terraform init`` there once.
-
-        :raises UnavailableError: if a provider or the state cannot be reached.
-        """
+        """Copy the module to the working directory, and run ``terraform init`` there once."""
         is_initialised = self._prepared and self._folder.is_dir()
         self._copy_module()
         if is_initialised:
@@ -206,14 +195,14 @@ class Terraform:
                 details=error.details,
                 resolution="If a provider is missing, give Terraform access to its registry or "
                 "to a mirror of it (TF_CLI_CONFIG_FILE). If its state cannot be reached, correct "
-                "`state` and `s3` in cluster.yaml, or renew the keys.",
+                "`state` and `s3` in cluster.yaml, or renew the credentials.",
             ) from error
         self._prepared = True
 
     def _copy_module(self) -> None:
         self._folder.mkdir(parents=True, exist_ok=True)
         delivered = _files_below(self._module)
-        # Another run may be using the copy: files that have not changed are left alone.
+        # Another run may be using the copy, so unchanged files are left alone.
         kept = {Path(BACKEND)} if self._backend is not None else set()
         for name in _files_below(self._folder) - delivered - kept:
             (self._folder / name).unlink(missing_ok=True)
@@ -227,18 +216,11 @@ class Terraform:
             (self._folder / BACKEND).write_text(settings, "utf-8")
 
     def resources(self) -> tuple[Resource, ...]:
-        """List the resources in Terraform's state, ordered by address.
-
-        The stored file is parsed, because ``terraform show`` starts the provider first, which takes
-        seconds with AWS's.
-        """
+        """Parse the stored state: ``terraform show`` would start the provider (seconds on AWS)."""
         return parse_state(self._stored())
 
     def outputs(self) -> Mapping[str, Any]:
-        """Return the module's outputs as they are in Terraform's state.
-
-        If an apply failed, they are those of the one before.
-        """
+        """The outputs in Terraform's state; after a failed apply, those of the previous one."""
         stored = json.loads(self._stored() or "{}").get("outputs") or {}
         return {name: output["value"] for name, output in stored.items()}
 
@@ -247,10 +229,10 @@ class Terraform:
         return state_identity(self._stored())
 
     def _stored(self) -> str:
-        # In this file Terraform remembers its backend. It would still read the old one after a
-        # change in cluster.yaml, so it is initialised again.
-        noted = self._folder / ".terraform" / "terraform.tfstate"
-        if self._backend is not None or noted.exists():
+        # Terraform caches its backend here, and would keep reading the old one after a change in
+        # cluster.yaml, so it is initialised again.
+        backend_file = self._folder / ".terraform" / "terraform.tfstate"
+        if self._backend is not None or backend_file.exists():
             self.prepare()
             return self._pull()
         try:
@@ -266,10 +248,7 @@ class Terraform:
         return self._run("state pull", timeout_s=QUERY_TIMEOUT_S).stdout
 
     def forget(self, address: str) -> None:
-        """Remove a resource from Terraform's state only; the real one stays as it is.
-
-        :raises LockedError: if another run holds the state's lock.
-        """
+        """Remove a resource from Terraform's state only."""
         self._run("state rm", address, timeout_s=QUERY_TIMEOUT_S)
 
     @contextlib.contextmanager
@@ -279,19 +258,17 @@ class Terraform:
         *,
         replace: Sequence[str] = (),
         imports: Mapping[str, str] | None = None,
-        look_only: bool = False,
+        read_only: bool = False,
     ) -> Iterator[SavedPlan]:
-        """Make a plan, in a file that is deleted at the end of the ``with`` block.
+        """Save a plan to a file that is deleted when the ``with`` block ends.
 
-        :param replace: addresses of resources to replace even if nothing changed.
-        :param imports: ids, by address, of existing resources to add to the state.
-        :param look_only: the plan only tells what exists, and is not applied: it needs no lock.
+        :param imports: ids of existing resources to import, by address.
+        :param read_only: the plan is never applied, so it takes no lock.
         :raises LockedError: if another run holds the state's lock.
-        :raises StepFailedError: if Terraform cannot plan.
         """
         blocks = self._folder / "imports.tf.json"
         with tempfile.TemporaryDirectory(prefix="onebaton-plan-") as temporary:
-            # Both files hold the variables; only we can read the temporary folder.
+            # Both files hold the variables; the temporary directory is private.
             file = Path(temporary) / "plan"
             values = Path(temporary) / "variables.tfvars.json"
             values.write_text(json.dumps(variables), "utf-8")
@@ -301,14 +278,14 @@ class Terraform:
                     blocks.write_text(json.dumps({"import": listed}), "utf-8")
                 self._reporter.progress("terraform: planning")
                 # Not with -refresh-only: outputs could not name a machine that is gone.
-                looking = {"lock": False} if look_only else {}
+                lock_option = {"lock": False} if read_only else {}
                 self._follow(
                     "plan",
                     timeout_s=PLAN_TIMEOUT_S,
                     out=str(file),
                     var_file=str(values),
                     replace=list(replace),
-                    **looking,
+                    **lock_option,
                 )
                 shown = self._run("show", str(file), timeout_s=QUERY_TIMEOUT_S, json=_FLAG).stdout
                 yield SavedPlan(file, recorded_changes(shown), json.loads(shown))
@@ -316,19 +293,15 @@ class Terraform:
                 blocks.unlink(missing_ok=True)
 
     def apply(self, plan: SavedPlan, *, timeout_s: float) -> None:
-        """Apply a saved plan.
-
-        :raises LockedError: if another run holds the state's lock.
-        :raises StepFailedError: if a part of it failed; what was done is in Terraform's state.
-        :raises DeadlineError: if it takes too long.
-        """
+        """Apply a saved plan. After a StepFailedError, the state records what was done."""
         if plan.changes:
             self._follow("apply", str(plan.file), timeout_s=timeout_s)
 
     def _argv(self, command: str, *args: str, **options: object) -> list[str]:
         builder = python_terraform.Terraform(
             terraform_bin_path=self._program,
-            # Without a path the library reads a state in the current folder; this one cannot exist.
+            # Without a path the library reads a state in the current directory; this one cannot
+            # exist.
             state=os.path.join(os.devnull, "none"),  # noqa: PTH118 - the library wants text
         )
         return [str(word) for word in builder.generate_cmd_string(command, *args, **options)]
@@ -360,7 +333,7 @@ class Terraform:
         """Run a command that locks the state, and report its progress from its JSON lines."""
         errors: list[tuple[str, str]] = []
 
-        def take(line: str) -> None:
+        def on_event(line: str) -> None:
             event = parse_event(line)
             if (error := reported_error(event)) is not None:
                 errors.append(error)
@@ -369,7 +342,7 @@ class Terraform:
 
         more = {"json": _FLAG, "input": False, "lock_timeout": LOCK_TIMEOUT, **options}
         try:
-            self._run(command, *args, timeout_s=timeout_s, on_line=take, **more)
+            self._run(command, *args, timeout_s=timeout_s, on_line=on_event, **more)
         except process.ProgramError as error:
             for summary, detail in errors:
                 if LOCK_SUMMARY in summary:
@@ -379,20 +352,20 @@ class Terraform:
             raise failure(command, errors) from error
 
     def _locked(self, text: str) -> LockedError:
-        # A local state's lock ends with the process that holds it, and never has to be removed.
+        # A local state's lock ends with its process, and never needs removal.
         return locked(text, None if self._backend is None else self._folder)
 
 
-def _files_below(folder: Path) -> set[Path]:
+def _files_below(directory: Path) -> set[Path]:
     """List a module's files, without hidden ones and Terraform's state."""
-    paths = (path.relative_to(folder) for path in folder.rglob("*") if path.is_file())
+    paths = (path.relative_to(directory) for path in directory.rglob("*") if path.is_file())
     return {path for path in paths if not path.parts[0].startswith((".", "terraform.tfstate"))}
 
 
 def recorded_changes(text: str) -> tuple[RecordedChange, ...]:
     """Read the changes from ``terraform show -json PLAN``, ordered by address, without ``no-op``.
 
-    Two plans are compared by these changes, because the plan files themselves hold time stamps.
+    Plans are compared by these changes, because plan files hold timestamps.
     """
     found = []
     for item in json.loads(text).get("resource_changes") or []:
@@ -403,7 +376,7 @@ def recorded_changes(text: str) -> tuple[RecordedChange, ...]:
             continue
         words = (*(["import"] if importing else []), *(a for a in actions if a != "no-op"))
         found.append(RecordedChange(item["address"], words, _content(change)))
-    return tuple(sorted(found, key=lambda one: one.address))
+    return tuple(sorted(found, key=lambda change: change.address))
 
 
 def state_identity(text: str) -> StateIdentity | None:
@@ -448,11 +421,7 @@ def find_executable(configured: str = "terraform") -> str:
 
 
 def require_version(text: str, *, locks: bool = False) -> None:
-    """Check the version in the output of ``terraform version -json``.
-
-    :param locks: Terraform must be able to lock a state in S3.
-    :raises UnavailableError: if the version is too old or cannot be read.
-    """
+    """Check the output of ``terraform version -json``; ``locks`` requires S3 state locking."""
     try:
         version = str(json.loads(text)["terraform_version"])
     except (ValueError, KeyError, TypeError) as error:
@@ -467,7 +436,7 @@ def require_version(text: str, *, locks: bool = False) -> None:
     if locks and numbers < LOCKING_VERSION:
         raise UnavailableError(
             f"Terraform {version} is too old to lock a state in S3",
-            resolution="Install Terraform 1.10 or later, or take a folder as `state`.",
+            resolution="Install Terraform 1.10 or later, or use a directory as `state`.",
         )
 
 
@@ -481,7 +450,6 @@ def parse_event(line: str) -> Mapping[str, Any]:
 
 
 def reported_error(event: Mapping[str, Any]) -> tuple[str, str] | None:
-    """Return summary and detail of the error that an event reports, if it reports one."""
     found = event.get("diagnostic")
     if not isinstance(found, dict) or found.get("severity") != "error":
         return None
@@ -490,7 +458,7 @@ def reported_error(event: Mapping[str, Any]) -> tuple[str, str] | None:
 
 
 def describe(event: Mapping[str, Any]) -> str | None:
-    """Describe an event for people; ``None`` if it tells nothing of use."""
+    """Describe an event for progress output; ``None`` if it is irrelevant."""
     hook = event.get("hook")
     if not isinstance(hook, Mapping):
         return None
@@ -512,15 +480,12 @@ def describe(event: Mapping[str, Any]) -> str | None:
 
 
 def parse_state(text: str) -> tuple[Resource, ...]:
-    """Parse the resources from Terraform's stored state.
-
-    :raises UnavailableError: if the state has an unknown format.
-    """
+    """Parse the resources of a stored state; raises UnavailableError for an unknown format."""
     stored = json.loads(text or "{}")
     if stored and stored.get("version") != STORED_VERSION:
         raise UnavailableError(
             f"Terraform's state has the unknown format {stored.get('version')}",
-            resolution="Install Terraform 1.x, as the one that wrote it before.",
+            resolution="Install the Terraform 1.x version that wrote the state.",
         )
     found = []
     for item in stored.get("resources") or []:
@@ -551,25 +516,22 @@ def failure(command: str, errors: Sequence[tuple[str, str]]) -> StepFailedError:
     return StepFailedError(
         f"terraform {command} failed",
         details=details,
-        resolution="Remove the cause, then run the same command again: it goes on from there.",
+        resolution="Fix the cause, then run the same command again to resume.",
     )
 
 
-def locked(text: str, folder: Path | None) -> LockedError:
-    """Make the error for a state that another run has locked.
-
-    :param folder: the working folder, if the lock remains when that run dies; else ``None``.
-    """
-    desired = ("ID:", "Operation:", "Who:", "Created:")
+def locked(text: str, directory: Path | None) -> LockedError:
+    """The error for a locked state. Pass ``directory`` if the lock can outlive its run."""
+    fields = ("ID:", "Operation:", "Who:", "Created:")
     lines = [line.strip(" \t│") for line in text.splitlines()]
-    way_out = "Wait until that run has ended, then run the same command again."
-    if folder is not None:
-        way_out += (
+    resolution = "Wait until that run has ended, then run the same command again."
+    if directory is not None:
+        resolution += (
             " If it has died and no other run works on this cluster, remove its lock with "
-            f"terraform -chdir={folder} force-unlock and the lock's ID."
+            f"terraform -chdir={directory} force-unlock and the lock's ID."
         )
     return LockedError(
         "Terraform's state is locked by another run",
-        details=[line for line in lines if line.startswith(desired)],
-        resolution=way_out,
+        details=[line for line in lines if line.startswith(fields)],
+        resolution=resolution,
     )

@@ -1,7 +1,7 @@
-"""Calls to AWS's services, with a deadline for each call and errors that say what to do.
+"""Calls to AWS services, with a deadline per call and actionable errors.
 
-boto3 finds the access keys by itself: in the environment, a profile or the machine's role. Messages
-show an error's code and never its text, because a service may repeat there what it was sent.
+boto3 finds credentials in the environment, a profile or the instance role. Messages show an error's
+code but never its text, in which a service may echo the request.
 """
 
 import re
@@ -31,10 +31,9 @@ C = TypeVar("C")
 T = TypeVar("T")
 
 _CODE = re.compile(r"[A-Za-z0-9_.:-]{1,80}")
-#: Codes such as ``InvalidAMIID.NotFound`` end with these if something does not exist.
+#: Suffixes of the codes for missing resources, e.g. ``InvalidAMIID.NotFound``.
 _MISSING = ("NotFound", "NoSuchEntity", "Malformed", ".Unavailable")
-#: Errors of boto3 if it finds no keys.
-_NO_KEYS: tuple[type[Exception], ...] = (
+_NO_CREDENTIALS: tuple[type[Exception], ...] = (
     boto.NoCredentialsError,
     boto.PartialCredentialsError,
     boto.CredentialRetrievalError,
@@ -46,15 +45,15 @@ _NO_KEYS: tuple[type[Exception], ...] = (
     boto.SSOError,
     boto.MetadataRetrievalError,
 )
-#: Names of faults by boto3's own errors; the first that matches counts.
+#: Fault names by boto3's exceptions; the first match counts.
 _BY_LIBRARY: tuple[tuple[tuple[type[Exception], ...], str], ...] = (
-    (_NO_KEYS, "no keys"),
+    (_NO_CREDENTIALS, "no keys"),
     ((boto.NoRegionError, boto.InvalidRegionError, boto.UnknownRegionError), "no region"),
     ((boto.SSLError,), "certificate"),
-    # If the address is that of some web server, its answer is a page without the expected fields.
+    # An ordinary web server returns a page without the expected fields.
     ((ResponseParserError, KeyError), "foreign"),
 )
-#: Names of faults by the error codes of services.
+#: Fault names by service error code.
 _BY_CODE = {
     "AccessDenied": "denied",
     "AccessDeniedException": "denied",
@@ -97,10 +96,10 @@ _BY_CODE = {
     "InvalidRequestException": "unusable",
     "ValidationException": "unusable",
 }
-#: Names of faults by HTTP status, for unknown error codes.
+#: Fault names by HTTP status, for unknown error codes.
 _BY_STATUS = {
     301: "elsewhere",
-    # MinIO without conditional writes answers this if the condition of a write is not met.
+    # From MinIO without conditional writes, if a write's condition fails.
     304: "lacking",
     401: "denied",
     403: "denied",
@@ -112,127 +111,124 @@ _BY_STATUS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Words:
-    """What is wrong, in words that follow "cannot …: ", what to do, and the error to raise."""
+class FaultMessage:
+    """A fault's phrase after "cannot …: ", its remedy, and the error to raise."""
 
     what: str
-    way_out: str
+    resolution: str
     error: type[OnebatonError] = UnavailableError
 
 
-_AGAIN = "then run the same command again: it goes on with what is left."
+_AGAIN = "then run the same command again to resume."
 
 
-def _words(section: str, *, denied: str) -> dict[str, Words]:
-    """Write the messages for faults that all services have, by the faults' names.
+def _common_messages(section: str, *, denied: str) -> dict[str, FaultMessage]:
+    """Messages for faults that all services share.
 
-    :param section: the section of cluster.yaml with the settings of the service.
-    :param denied: what to do if rights are missing.
+    :param section: the service's section of cluster.yaml.
+    :param denied: the remedy for missing permissions.
     """
     return {
-        "denied": Words("access is denied", denied),
-        "keys": Words(
-            "the service does not know the keys, or no longer",
-            "Renew the keys in the environment or the profile that AWS_PROFILE names.",
+        "denied": FaultMessage("access is denied", denied),
+        "keys": FaultMessage(
+            "the credentials are invalid or expired",
+            "Renew the credentials in the environment or the profile that AWS_PROFILE names.",
         ),
-        "no keys": Words(
-            "there are no keys for it, or they cannot be loaded",
-            "Give keys the way AWS programs take them: AWS_ACCESS_KEY_ID and "
-            "AWS_SECRET_ACCESS_KEY, a profile (AWS_PROFILE), or the machine's role.",
+        "no keys": FaultMessage(
+            "the credentials are missing or cannot be loaded",
+            "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE, or use an instance "
+            "role.",
         ),
-        "certificate": Words(
+        "certificate": FaultMessage(
             "the service's certificate is not trusted",
-            "Name the file of its authority in the environment variable AWS_CA_BUNDLE.",
+            "Set AWS_CA_BUNDLE to the file of its certificate authority.",
         ),
-        "clock": Words(
+        "clock": FaultMessage(
             "this machine's clock is wrong", "Set the clock, then run the same command again."
         ),
-        "busy": Words("the service is overloaded", f"Wait a while, {_AGAIN}"),
-        "broken": Words("the service failed", f"Wait a while, or see how it is doing, {_AGAIN}"),
-        "unreached": Words(
+        "busy": FaultMessage("the service is overloaded", f"Wait a while, {_AGAIN}"),
+        "broken": FaultMessage("the service failed", f"Wait or check its status, {_AGAIN}"),
+        "unreached": FaultMessage(
             "the service cannot be reached",
-            f"See that it is up, that the network lets you there, and that {section}.endpoint_url "
-            f"and {section}.region in cluster.yaml are right; {_AGAIN}",
+            f"Check the service, the network, and {section}.endpoint_url and {section}.region in "
+            f"cluster.yaml, {_AGAIN}",
         ),
-        "no region": Words(
-            "the region is not known", f"Name the region: {section}.region in cluster.yaml."
+        "no region": FaultMessage(
+            "the region is not known", f"Set {section}.region in cluster.yaml."
         ),
-        "foreign": Words(
-            "the answer is none that AWS gives",
-            f"See that {section}.endpoint_url in cluster.yaml names a service with AWS's API.",
+        "foreign": FaultMessage(
+            "the response is not from an AWS API",
+            f"Check {section}.endpoint_url in cluster.yaml.",
         ),
-        "wrong": Words(
-            "the service does not take the request",
-            f"See that `{section}` in cluster.yaml is right; if it is, this is a bug.",
+        "wrong": FaultMessage(
+            "the service rejected the request",
+            f"Check `{section}` in cluster.yaml; if it is correct, report a bug.",
         ),
     }
 
 
 #: Messages for EC2 and IAM.
-_PLATFORM_WORDS = {
-    **_words(
-        "platform",
-        denied="Give the user or role of these keys the rights that docs/aws.md lists.",
+_PLATFORM_MESSAGES = {
+    **_common_messages(
+        "platform", denied="Grant the user or role the permissions listed in docs/aws.md."
     ),
-    "missing": Words(
+    "missing": FaultMessage(
         "something that cluster.yaml names does not exist",
         "Correct the ids under `platform` in cluster.yaml, and its region.",
     ),
-    "used": Words("something still uses it", f"See what does, and take it away, {_AGAIN}"),
-    "capacity": Words(
-        "there is no machine of this type left",
-        f"Take another platform.instance_type or other subnets, or wait a while, {_AGAIN}",
+    "used": FaultMessage("it is still in use", f"Remove the dependent resources, {_AGAIN}"),
+    "capacity": FaultMessage(
+        "there is no capacity for this instance type",
+        f"Choose another platform.instance_type or other subnets, or wait a while, {_AGAIN}",
     ),
-    "limit": Words("the account's limit is reached", f"Have the account's limit raised, {_AGAIN}"),
+    "limit": FaultMessage("the account's limit is reached", f"Request a quota increase, {_AGAIN}"),
 }
-_S3_WORDS = {
-    **_words(
+_S3_MESSAGES = {
+    **_common_messages(
         "s3",
-        denied="Allow the user or role of these keys s3:ListBucket on the bucket, and "
-        "s3:GetObject, s3:PutObject and s3:DeleteObject on what is under the prefix (and the use "
-        "of the key, with s3.encryption aws:kms). Seeds take s3:ListBucketVersions and "
-        "s3:DeleteObjectVersion too.",
+        denied="Grant the user or role s3:ListBucket on the bucket, and s3:GetObject, "
+        "s3:PutObject and s3:DeleteObject under the prefix (and use of the key, with "
+        "s3.encryption aws:kms). Seeds also need s3:ListBucketVersions and s3:DeleteObjectVersion.",
     ),
-    "elsewhere": Words(
-        "the bucket is in another region", "Name the bucket's region: s3.region in cluster.yaml."
+    "elsewhere": FaultMessage(
+        "the bucket is in another region", "Correct s3.region in cluster.yaml."
     ),
-    "no bucket": Words(
+    "no bucket": FaultMessage(
         "there is no such bucket",
-        "Create the bucket, best with versions, or correct `state` (and s3.endpoint_url) in "
+        "Create the bucket, ideally versioned, or correct `state` (and s3.endpoint_url) in "
         "cluster.yaml.",
     ),
-    "contested": Words(
-        "others write the same object all the time",
-        "See who else works on this cluster, then run the same command again.",
+    "contested": FaultMessage(
+        "concurrent writes to the object keep conflicting",
+        "Check for other runs on this cluster, then run the same command again.",
     ),
-    "lacking": Words(
-        "the store lacks something that was asked for",
-        "It needs conditional writes (AWS, current MinIO and Ceph have them). If it has no "
-        "server-side encryption: s3.encryption: bucket in cluster.yaml.",
+    "lacking": FaultMessage(
+        "the store lacks a required feature",
+        "Use a store with conditional writes (AWS, current MinIO, Ceph). If it lacks server-side "
+        "encryption, set s3.encryption: bucket in cluster.yaml.",
     ),
-    "encryption": Words(
+    "encryption": FaultMessage(
         "the encryption key cannot be used",
         "Correct s3.kms_key_id in cluster.yaml, or enable the key.",
     ),
 }
 #: Messages for SSM's Parameter Store and Secrets Manager.
-_SECRET_WORDS = {
-    **_words(
+_SECRET_MESSAGES = {
+    **_common_messages(
         "secrets",
-        denied="Allow the user or role of these keys ssm:GetParameter or "
-        "secretsmanager:GetSecretValue on it, and kms:Decrypt on a key of your own that it is "
-        "encrypted with.",
+        denied="Grant the user or role ssm:GetParameter or secretsmanager:GetSecretValue on the "
+        "secret, and kms:Decrypt if it uses a customer managed key.",
     ),
-    "encryption": Words(
+    "encryption": FaultMessage(
         "it cannot be decrypted",
         "Enable the key that it was encrypted with, or allow kms:Decrypt.",
     ),
-    "missing": Words(
-        "it is not there",
+    "missing": FaultMessage(
+        "it does not exist",
         "Correct the name, or the region: secrets.region in cluster.yaml.",
         ConfigError,
     ),
-    "unusable": Words(
+    "unusable": FaultMessage(
         "it cannot be read in its present form",
         "Correct the name; a secret that is marked for deletion can be restored.",
         ConfigError,
@@ -241,7 +237,6 @@ _SECRET_WORDS = {
 
 
 def code_of(error: ClientError) -> str:
-    """Return the service's error code."""
     code = error.response.get("Error", {}).get("Code", "")
     return code if _CODE.fullmatch(code) else "an unknown code"
 
@@ -251,7 +246,7 @@ def status_of(error: ClientError) -> int:
 
 
 def retries_of(error: ClientError) -> int:
-    """Return how often boto3 had repeated the request before this answer."""
+    """How often boto3 had retried the request before this response."""
     return error.response.get("ResponseMetadata", {}).get("RetryAttempts", 0)
 
 
@@ -271,14 +266,13 @@ def _fault(error: Exception) -> str:
 
 
 class Service(Generic[C]):
-    """One service of AWS.
+    """One AWS service.
 
-    :param name: the service and its place, for messages.
-    :param make: makes the client. It is called within the first call's deadline, because boto3 may
-        look for keys over the network.
+    :param make: creates the client, within the first call's deadline: boto3 may fetch credentials
+        over the network.
     :param timeout_s: for one call with all its retries.
-    :param words: messages by the names of faults; for other faults that of "wrong" is used.
-    :param late: the error to raise if a call does not end in time.
+    :param words: messages by fault name; "wrong" is the fallback.
+    :param late: the error to raise on a timeout.
     """
 
     def __init__(
@@ -287,24 +281,20 @@ class Service(Generic[C]):
         make: Callable[[], C],
         *,
         timeout_s: float,
-        words: Mapping[str, Words] = _PLATFORM_WORDS,
+        words: Mapping[str, FaultMessage] = _PLATFORM_MESSAGES,
         late: type[OnebatonError] = UnavailableError,
     ) -> None:
         self.name = name
         self._make = make
         self._timeout_s = timeout_s
-        self._words = words
+        self._common_messages = words
         self._late = late
-        self._making = threading.Lock()
-        self._made: C | None = None
+        self._client_lock = threading.Lock()
+        self._cached_client: C | None = None
         self._deadline = threading.local()
 
     def call(self, verb: str, work: Callable[[C], T]) -> T:
-        """Call ``work`` with the client, and return its result within the deadline.
-
-        :param verb: what is tried, in words that follow "cannot".
-        :raises OnebatonError: if it fails: an UnavailableError, unless the words name another.
-        """
+        """Call ``work`` with the client, within the deadline; errors read "cannot ``verb``: …"."""
         at = time.monotonic() + self._timeout_s
 
         def bounded() -> T:
@@ -315,15 +305,15 @@ class Service(Generic[C]):
             return within(self._timeout_s, bounded, name=self.name)
         except TimeoutError:
             raise self._late(
-                f"cannot {verb}: no whole answer within {self._timeout_s:g} s",
+                f"cannot {verb}: timed out after {self._timeout_s:g} s",
                 details=[self.name],
-                resolution=self._words["unreached"].way_out,
+                resolution=self._common_messages["unreached"].resolution,
             ) from None
         except (ClientError, BotoCoreError, ResponseParserError, KeyError) as error:
             raise self._explain(error, verb) from None
 
     def unless_missing(self, verb: str, work: Callable[[C], T]) -> T | None:
-        """Do the same, but return ``None`` if the service says that something does not exist."""
+        """Like :meth:`call`, but return ``None`` if the resource does not exist."""
 
         def answer(client: C) -> T | None:
             try:
@@ -336,38 +326,33 @@ class Service(Generic[C]):
         return self.call(verb, answer)
 
     def _explain(self, error: Exception, verb: str) -> OnebatonError:
-        words = self._words.get(_fault(error), self._words["wrong"])
-        said = type(error).__name__
+        words = self._common_messages.get(_fault(error), self._common_messages["wrong"])
+        detail = type(error).__name__
         if isinstance(error, ClientError):
             tries = retries_of(error) + 1
-            times = f", after {tries} tries" if tries > 1 else ""
-            said = f"it answered {code_of(error)} (HTTP status {status_of(error)}){times}"
+            times = f", after {tries} attempts" if tries > 1 else ""
+            detail = f"it answered {code_of(error)} (HTTP status {status_of(error)}){times}"
         return words.error(
-            f"cannot {verb}: {words.what}", details=[self.name, said], resolution=words.way_out
+            f"cannot {verb}: {words.what}", details=[self.name, detail], resolution=words.resolution
         )
 
     def _client(self) -> C:
-        with self._making:
-            if self._made is None:
-                self._made = self._make()
+        with self._client_lock:
+            if self._cached_client is None:
+                self._cached_client = self._make()
                 # Each client of boto3 has its own hooks, which its types do not declare.
-                self._made.meta.events.register("before-send", self._in_time)  # type: ignore[attr-defined] # see above
-            return self._made
+                self._cached_client.meta.events.register("before-send", self._require_time_left)  # type: ignore[attr-defined] # see above
+            return self._cached_client
 
-    def _in_time(self, **_: object) -> None:
-        """Stop boto3 from sending a request again when the call's deadline is over."""
+    def _require_time_left(self, **_: object) -> None:
+        """Stop boto3 from retrying after the call's deadline."""
         if time.monotonic() >= self._deadline.at:
             raise TimeoutError
 
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """How long boto3 waits for a service, and how often it tries.
-
-    :param connect_s: for a connection.
-    :param read_s: for the next bytes of an answer.
-    :param attempts: tries in all, if the service is busy, fails (5xx) or does not answer.
-    """
+    """boto3's timeouts, and its total attempts if a service is busy, fails (5xx) or is silent."""
 
     connect_s: float = 3.0
     read_s: float = 5.0
@@ -378,11 +363,11 @@ USUAL = RetryPolicy()
 SLOW = RetryPolicy(read_s=15.0)
 
 
-def _config(timeout_s: float, patience: RetryPolicy) -> Config:
+def _config(timeout_s: float, policy: RetryPolicy) -> Config:
     return Config(
-        connect_timeout=min(patience.connect_s, timeout_s),
-        read_timeout=min(patience.read_s, timeout_s),
-        retries={"mode": "standard", "total_max_attempts": patience.attempts},
+        connect_timeout=min(policy.connect_s, timeout_s),
+        read_timeout=min(policy.read_s, timeout_s),
+        retries={"mode": "standard", "total_max_attempts": policy.attempts},
     )
 
 
@@ -396,7 +381,7 @@ def iam(settings: AwsConfig) -> Service["IAMClient"]:
 
 def secret_service(kind: Literal["ssm", "secretsmanager"], settings: SecretsConfig) -> Service[Any]:
     return _service(
-        kind, settings, settings.timeout_s, USUAL, words=_SECRET_WORDS, late=DeadlineError
+        kind, settings, settings.timeout_s, USUAL, words=_SECRET_MESSAGES, late=DeadlineError
     )
 
 
@@ -404,11 +389,11 @@ def _service(
     kind: str,
     settings: AwsConfig | SecretsConfig,
     timeout_s: float,
-    patience: RetryPolicy,
+    policy: RetryPolicy,
     **more: Any,  # noqa: ANN401 - of Service
 ) -> Service[Any]:
     region, endpoint_url = settings.region, settings.endpoint_url
-    config = _config(timeout_s, patience)
+    config = _config(timeout_s, policy)
     return Service(
         f"{kind} at {endpoint_url or 'AWS'}, region {region or 'of the AWS settings'}",
         lambda: boto3.session.Session().client(  # type: ignore[call-overload] # the overloads want a literal name of a service
@@ -420,11 +405,7 @@ def _service(
 
 
 class S3Service:
-    """S3, or a compatible store, for the objects under one prefix.
-
-    :param place: ``s3://bucket/prefix``.
-    :ivar prefix: with a slash at its end; empty if there is none.
-    """
+    """S3 or a compatible store, for the objects under ``s3://bucket/prefix``."""
 
     def __init__(self, place: str, config: S3Config, *, patience: RetryPolicy = USUAL) -> None:
         self.place = place
@@ -436,11 +417,11 @@ class S3Service:
             f"bucket {self.bucket} at {config.endpoint_url or 'AWS'}",
             self._make,
             timeout_s=config.timeout_s,
-            words=_S3_WORDS,
+            words=_S3_MESSAGES,
         )
 
     def call(self, verb: str, key: str, work: "Callable[[S3Client], T]") -> T:
-        """Do the same as :meth:`Service.call`; ``key`` names the object in messages."""
+        """Like :meth:`Service.call`; ``key`` names the object in messages."""
         return self._service.call(f"{verb} {self.place}/{key}", work)
 
     def _make(self) -> "S3Client":
@@ -455,7 +436,7 @@ class S3Service:
             # covers the content.
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
-            # By default boto3 signs links with the older version of signatures.
+            # boto3 signs links with an older version by default.
             signature_version="s3v4",
         )
         return boto3.session.Session().client(

@@ -1,6 +1,6 @@
-"""The journal of each run: what was under way when it ended.
+"""The journal of each run: what was in progress when it ended.
 
-No decision depends on it: every run observes the cluster first. It never holds a secret.
+No decision depends on it, because every run observes the cluster first. It holds no secrets.
 """
 
 import json
@@ -16,12 +16,7 @@ Event = Literal["begun", "started", "done", "failed", "interrupted", "stopped", 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Something that a run did, or was about to do.
-
-    :param number: counts from 1 within a run.
-    :param at: in seconds since the epoch.
-    :param step: id of the step; empty for events of the whole run.
-    """
+    """An event of a run. ``number`` counts from 1; ``step`` is empty for the run as a whole."""
 
     run: str
     number: int
@@ -32,9 +27,9 @@ class Entry:
 
 
 class Journal:
-    """Writes the entries of one run, each to its own object, because stores cannot append.
+    """Writes one object per entry, because stores cannot append.
 
-    :param run: its id, which sorts by time, e.g. ``20261122T141500-rollout``.
+    :param run: an id that sorts by time, e.g. ``20261122T141500-rollout``.
     """
 
     def __init__(self, store: Store, clock: Clock, run: str) -> None:
@@ -52,7 +47,6 @@ class Journal:
 
 
 def read(store: Store, run: str) -> Iterator[Entry]:
-    """Read the entries of a run, in order."""
     for key in store.keys(f"journal/{run}/"):
         content = store.read(key)
         if content is not None:
@@ -60,10 +54,7 @@ def read(store: Store, run: str) -> Iterator[Entry]:
 
 
 def current_step(store: Store, *, since: float) -> str:
-    """Describe the step that is being done now; empty if there is none.
-
-    :param since: when the current run began, to ignore entries of earlier runs.
-    """
+    """Describe the step in progress, if any; entries before ``since`` belong to earlier runs."""
     key = max(store.keys("journal/"), default="")
     content = store.read(key) if key else None
     entry = _entry(key, content) if content is not None else None
@@ -73,7 +64,6 @@ def current_step(store: Store, *, since: float) -> str:
 
 
 def runs(store: Store) -> tuple[str, ...]:
-    """List the ids of all runs, in order."""
     return tuple(dict.fromkeys(key.split("/")[1] for key in store.keys("journal/")))
 
 
@@ -82,5 +72,5 @@ def _entry(key: str, content: bytes) -> Entry:
         content,
         Entry,
         what=f"the journal entry {key}",
-        resolution="Move it away; the next run starts from what the zone shows.",
+        resolution="Move the entry away; the next run starts from the zone's observed state.",
     )

@@ -1,10 +1,9 @@
-"""The lock, which lets only one run at a time change a cluster.
+"""The lock that lets only one run at a time change a cluster.
 
-The lock is an object that can be created only if it does not exist. It is taken over, with a
-warning, if its owner was a process of this machine that certainly ended: the process does not
-exist, its id belongs to a later one, or the machine was rebooted. Any other lock is broken only on
-request. A host name does not prove that the machine is the same: containers of a pipeline often
-share one.
+The lock is an object created only if absent. It is taken over, with a warning, if its owner was a
+local process that provably ended: the pid is unused or reused, or the machine rebooted. Any other
+lock is broken only on request. A host name does not identify a machine: CI containers often share
+one.
 """
 
 import contextlib
@@ -25,8 +24,8 @@ from onebaton.ports import Clock, Reporter, Store
 from onebaton.state.store import read_json
 
 KEY = "lock.json"
-#: A younger lock is not broken, in seconds. Two people may find the lock of a dead run, and both
-#: break it: the second would end the run of the first in the middle of a step.
+#: A younger lock is never broken. If two people both broke a dead run's lock, the second would end
+#: the first one's run in the middle of a step.
 YOUNG_S = 60.0
 
 
@@ -34,9 +33,8 @@ YOUNG_S = 60.0
 class Owner:
     """Who holds the lock.
 
-    :param born: ``BOOT:TICKS``: the id of the boot, and the start of the process in clock ticks
-        since then. It tells the process from a later one with the same id.
-    :param at: when the lock was taken, in seconds since the epoch.
+    :param born: ``BOOT_ID:START_TICKS``, which distinguishes processes with the same pid.
+    :param at: when the lock was taken, as Unix time.
     :param token: random, so that no two locks are equal.
     :param machine: a digest of the machine's id; empty if it has none.
     :param namespace: the namespace of the process id (``pid_namespaces(7)``).
@@ -66,8 +64,6 @@ class Owner:
 
 @dataclass(frozen=True, slots=True)
 class Lock:
-    """A lock that this process holds, and its content in the store."""
-
     store: Store
     content: bytes
 
@@ -75,8 +71,8 @@ class Lock:
         """Raise :class:`LockedError` if another run has broken the lock."""
         if self.store.read(KEY) != self.content:
             raise LockedError(
-                "another run broke the lock of this one; nothing more was done",
-                resolution="Let the other run end; `onebaton status` shows the zone.",
+                "another run broke this run's lock; nothing more was done",
+                resolution="Wait for the other run to finish; `onebaton status` shows the zone.",
             )
 
 
@@ -84,10 +80,9 @@ class Lock:
 def held(
     store: Store, clock: Clock, reporter: Reporter, command: str, *, break_lock: bool = False
 ) -> Iterator[Lock]:
-    """Hold the lock during the ``with`` block.
+    """Hold the lock during the ``with`` block; raises LockedError if another run holds it.
 
-    :param break_lock: take the lock even if another run holds it, unless that has just begun.
-    :raises LockedError: if another run holds it.
+    :param break_lock: take it from that run, unless the run has just started.
     """
     me = _this_process(command, clock.now())
     content = json.dumps(asdict(me)).encode()
@@ -97,7 +92,7 @@ def held(
             continue  # released between the two calls
         other = _owner(found)
         is_young = abs(clock.now() - other.at) < YOUNG_S
-        if not _provably_gone(other, me) and (is_young or not break_lock):
+        if not _is_provably_dead(other, me) and (is_young or not break_lock):
             raise _locked(other, command, break_lock=break_lock)
         # This replaces only the lock that was read: if two runs take it over, one succeeds.
         if store.replace(KEY, found, content):
@@ -106,8 +101,8 @@ def held(
     try:
         yield Lock(store, content)
     except BaseException:
-        # Report the first error, not that of the release. A lock that remains can be taken over as
-        # soon as this process has ended.
+        # Report the first error, not the release's. A stale lock is taken over after this process
+        # ends.
         with contextlib.suppress(UnavailableError):
             _release(store, content)
         raise
@@ -123,10 +118,10 @@ def _locked(other: Owner, command: str, *, break_lock: bool) -> LockedError:
         )
     if " clone " in other.command and not {"clone", "--clone"} & {*command.split()}:
         return LockedError(
-            "a clone is being made, which holds the lock of this cluster",
+            "a clone is being created, which holds the lock of this cluster",
             details=[str(other)],
-            resolution="It only reads this zone. Wait for it to end, or run the same command with "
-            "--break-lock: then both go on.",
+            resolution="The clone only reads this zone. Wait for it to end, or run the same "
+            "command with --break-lock: both runs continue.",
         )
     return LockedError(
         "another run holds the lock of this cluster",
@@ -140,7 +135,7 @@ def holder(store: Store) -> Owner | None:
     """Return the lock's owner; ``None`` if it is free, or its owner has certainly ended."""
     found = store.read(KEY)
     owner = _owner(found) if found is not None else None
-    return None if owner is None or _provably_gone(owner, _this_process()) else owner
+    return None if owner is None or _is_provably_dead(owner, _this_process()) else owner
 
 
 def _this_process(command: str = "", at: float = 0.0) -> Owner:
@@ -148,7 +143,7 @@ def _this_process(command: str = "", at: float = 0.0) -> Owner:
         user=getpass.getuser(),
         host=socket.gethostname(),
         pid=os.getpid(),
-        born=_born(os.getpid()),
+        born=_start_time(os.getpid()),
         command=command,
         at=at,
         token=secrets.token_hex(8),
@@ -167,17 +162,17 @@ def _owner(content: bytes) -> Owner:
         content,
         Owner,
         what=f"the lock {KEY} under `state`",
-        resolution="Make sure that no other run is under way, then remove it.",
+        resolution="Make sure that no other run is in progress, then remove the lock.",
     )
 
 
-def _provably_gone(owner: Owner, me: Owner) -> bool:
+def _is_provably_dead(owner: Owner, me: Owner) -> bool:
     if owner.host != me.host:
         return False
     if _boot(owner) != _boot(me):
         # Either this machine was rebooted, or the owner is on another one with the same name.
         return bool(me.machine) and owner.machine == me.machine
-    return owner.namespace == me.namespace and _born(owner.pid) != owner.born
+    return owner.namespace == me.namespace and _start_time(owner.pid) != owner.born
 
 
 def _boot(owner: Owner) -> str:
@@ -190,7 +185,7 @@ def machine_digest() -> str:
         known = Path("/etc/machine-id").read_text().strip()
     except OSError:
         return ""
-    # Before an image's first boot the file is empty, or says "uninitialized".
+    # Before an image's first boot the file is empty, or contains "uninitialized".
     if len(known) != 32:
         return ""
     return hmac.new(known.encode(), b"onebaton lock", hashlib.sha256).hexdigest()
@@ -203,7 +198,7 @@ def _namespace() -> str:
         return ""
 
 
-def _born(pid: int) -> str:
+def _start_time(pid: int) -> str:
     """Return a process's :attr:`Owner.born`; empty if it has ended.
 
     Zombies count as ended, because process 1 of a pipeline's container may never reap them.

@@ -1,8 +1,7 @@
-"""Keeps the state in a bucket of an S3-compatible object store, and downloads single objects.
+"""Keeps the state in an S3-compatible bucket, and downloads single objects.
 
-``create`` and ``replace`` are conditional writes (``If-None-Match: *``, ``If-Match``). If a store
-ignored these headers, two runs could hold the lock, so the store is tested before the first such
-write.
+``create`` and ``replace`` are conditional writes (``If-None-Match: *``, ``If-Match``). A store that
+ignored them would let two runs hold the lock, so it is tested before the first such write.
 """
 
 import os
@@ -30,15 +29,16 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
     from mypy_boto3_s3.type_defs import ListObjectsV2RequestTypeDef, PutObjectRequestTypeDef
 
-#: The object that conditional writes are tested with; no key starts with a dot.
+#: The test object for conditional writes; no key starts with a dot.
 PROOF = ".conditional-writes"
-PROOF_TEXT = b"Whether this store heeds conditional writes is tried here; it may be removed.\n"
+TEST_OBJECT_TEXT = (
+    b"Whether this store heeds conditional writes is tried here; it may be removed.\n"
+)
 #: An entity tag that no object has.
 NO_TAG = '"no such object"'
 #: Name of the metadata that holds a random value for each write.
 WRITER = "onebaton-write"
-#: Pauses in seconds before a write is repeated. The service answers 409 if two writes of a key
-#: happen at the same time (AWS documentation of PutObject).
+#: Pauses before retries: concurrent writes of a key get 409 (AWS documentation of PutObject).
 CONFLICT_PAUSES_S = (0.05, 0.2, 0.5, 1.0, 2.0)
 
 
@@ -53,8 +53,8 @@ class S3Store:
         self._service = S3Service(place, config, patience=patience)
         self._bucket = self._service.bucket
         self._prefix = self._service.prefix
-        self._proving = threading.Lock()
-        self._proven = False
+        self._test_lock = threading.Lock()
+        self._is_tested = False
 
     def read(self, key: str) -> bytes | None:
         found = self._service.call("read", key, partial(self._get, self._name(key)))
@@ -67,12 +67,12 @@ class S3Store:
     def create(self, key: str, content: bytes) -> bool:
         request = self._request(self._name(key), content)
         request["IfNoneMatch"] = "*"
-        self._prove()
+        self._require_conditional_writes()
         return self._service.call("write", key, partial(_put, request))
 
     def replace(self, key: str, expected: bytes, content: bytes) -> bool:
         request = self._request(self._name(key), content)
-        self._prove()
+        self._require_conditional_writes()
         found = self._service.call("read", key, partial(self._get, request["Key"]))
         if found is None or found[0] != expected:
             return False
@@ -124,7 +124,7 @@ class S3Store:
                     return None
                 raise
             except (ResponseStreamingError, IncompleteReadError, ReadTimeoutError):
-                # boto3 does not try again if the connection breaks while the content is read.
+                # boto3 does not retry if the connection breaks during the body.
                 if not tries:
                     raise
 
@@ -142,48 +142,46 @@ class S3Store:
         names = [entry["Key"] for entry in answer.get("Contents", [])]
         return names, answer["NextContinuationToken"] if answer["IsTruncated"] else None
 
-    def _prove(self) -> None:
-        """Test once that the store heeds the conditions of writes.
+    def _require_conditional_writes(self) -> None:
+        """Test once that the store honours conditional writes.
 
-        The test's object is not removed. So later tests write nothing, which matters in a versioned
-        bucket, where every write is kept.
+        The test object stays, so later tests write nothing: a versioned bucket keeps every write.
         """
-        with self._proving:
-            if self._proven:
+        with self._test_lock:
+            if self._is_tested:
                 return
             ignored = self._service.call("write", PROOF, self._ignored)
             if ignored:
                 raise RefusedError(
-                    f"the store of {self._service.place} does not heed conditional writes",
-                    details=[f"it wrote over an object in spite of {' and '.join(ignored)}"],
-                    resolution="Two runs could hold the lock at the same time. Take a store that "
-                    "has conditional writes (AWS, current MinIO and Ceph do), or a folder as "
-                    "`state`.",
+                    f"the store of {self._service.place} ignores conditional writes",
+                    details=[f"it overwrote an object despite {' and '.join(ignored)}"],
+                    resolution="Two runs could hold the lock at the same time. Use a store with "
+                    "conditional writes (AWS, current MinIO, Ceph), or a directory as `state`.",
                 )
-            self._proven = True
+            self._is_tested = True
 
     def _ignored(self, client: "S3Client") -> tuple[str, ...]:
-        """Return the headers that the store ignored: it wrote although a condition was not met."""
+        """The conditional headers that the store ignored."""
 
         def written(header: Literal["IfNoneMatch", "IfMatch"], tag: str) -> bool:
-            request = self._request(self._prefix + PROOF, PROOF_TEXT)
+            request = self._request(self._prefix + PROOF, TEST_OBJECT_TEXT)
             request[header] = tag
             return _put(request, client)
 
-        # If the object does not exist yet, the first write is right to succeed.
+        # If the object does not exist yet, the first write succeeds legitimately.
         wrote_over = written("IfNoneMatch", "*") and written("IfNoneMatch", "*")
         found = {"If-None-Match": wrote_over, "If-Match": written("IfMatch", NO_TAG)}
         return tuple(header for header, ignored in found.items() if ignored)
 
 
 def _put(request: "PutObjectRequestTypeDef", client: "S3Client") -> bool:
-    """Write an object; returns ``False`` if the request has a condition that is not met."""
+    """Write an object; ``False`` if the request's condition fails."""
     for pause_s in (*CONFLICT_PAUSES_S, None):
         try:
             return bool(client.put_object(**request)["ETag"])
         except ClientError as error:
             if status_of(error) == 412:
-                # An earlier try may have written the object, but its answer was lost.
+                # An earlier attempt may have succeeded and lost its response.
                 return bool(retries_of(error)) and _is_ours(request, client)
             if code_of(error) == "NoSuchKey":
                 return False
@@ -194,13 +192,12 @@ def _put(request: "PutObjectRequestTypeDef", client: "S3Client") -> bool:
 
 
 def _is_ours(request: "PutObjectRequestTypeDef", client: "S3Client") -> bool:
-    """Whether the object was written by this request."""
-    there = client.head_object(Bucket=request["Bucket"], Key=request["Key"])
-    return there["Metadata"].get(WRITER) == request["Metadata"][WRITER]
+    head = client.head_object(Bucket=request["Bucket"], Key=request["Key"])
+    return head["Metadata"].get(WRITER) == request["Metadata"][WRITER]
 
 
 def _is_key(name: str) -> bool:
-    """Whether a name is a key, and not a folder made in a console or the test's object."""
+    """Whether a name is a key, and not a console's directory marker or the test object."""
     try:
         split_key(name)
     except ValueError:
@@ -212,26 +209,21 @@ CHUNK_BYTES = 1 << 20
 
 
 def fetch(place: str, config: S3Config, into: Path, *, timeout_s: float) -> None:
-    """Download an object to a file that only this user can read.
-
-    :param place: ``s3://BUCKET/KEY``.
-    :raises UsageError: if ``place`` is malformed, or there is no such object.
-    :raises UnavailableError: if the store fails or does not answer in time.
-    """
-    folder, _, key = place.rpartition("/")
+    """Download ``s3://BUCKET/KEY`` to a private file; UsageError if it is malformed or missing."""
+    parent, _, key = place.rpartition("/")
     try:
         # The usual deadline is meant for the small objects of the state.
-        patient = config.model_copy(update={"timeout_s": timeout_s})
-        service = S3Service(folder, patient)
+        slow_config = config.model_copy(update={"timeout_s": timeout_s})
+        service = S3Service(parent, slow_config)
     except ValueError as error:
         raise UsageError(f"{place}: {error}", resolution="Name s3://BUCKET/KEY.") from None
     name = f"{service.prefix}{key}"
-    found = service.call("fetch", key, partial(_bring, service.bucket, name, into))
+    found = service.call("fetch", key, partial(_download, service.bucket, name, into))
     if not found:
         raise UsageError(f"there is no {place}", resolution="Name another object.")
 
 
-def _bring(bucket: str, name: str, into: Path, client: "S3Client") -> bool:
+def _download(bucket: str, name: str, into: Path, client: "S3Client") -> bool:
     """Download an object to a file; returns ``False`` if there is no such object."""
     try:
         body = client.get_object(Bucket=bucket, Key=name)["Body"]

@@ -1,7 +1,6 @@
-"""Reads secrets from the places that the configuration names.
+"""Reads secrets from their configured sources.
 
-Messages name the setting and the place, but never what was found there: no content of a file, no
-output of a command, no keys of a JSON object.
+Messages name the setting and the source, never its content, output or JSON keys.
 """
 
 import base64
@@ -25,9 +24,8 @@ from onebaton.ports import Reporter
 HIDDEN = "***"
 _NAMED = r"(?:passw(?:or)?d|passphrase|secret|token|signature|credential|api[_-]?key|authorization)"
 _PLAIN = r"""(?:'[^'\n]*'|(?:(?:basic|bearer)[ ]+)?[^\s,&"'\]]+)"""
-#: Patterns of texts that look like secrets; their first group is not hidden. They find logins in
-#: URLs, keys, options of programs, and values of settings, but not settings that only say where a
-#: secret is.
+#: Secret-like text: logins in URLs, keys, command options and setting values, but not settings that
+#: only locate a secret. The first group stays visible.
 _LOOKS_SECRET = tuple(
     re.compile(pattern, re.IGNORECASE | re.DOTALL)
     for pattern in (
@@ -38,7 +36,7 @@ _LOOKS_SECRET = tuple(
         rf"({_NAMED}\w*[\"']?[ \t]*[=:][ \t]*)(?![\s{{\[]|null|true|false){_PLAIN}",
     )
 )
-#: Enough for a command that asks a vault over the network.
+#: Enough for a command that queries a vault over the network.
 COMMAND_TIMEOUT_S = 60.0
 
 
@@ -50,18 +48,16 @@ def resolve(
     aws: SecretsConfig | None = None,
     whole: bool = False,
 ) -> Secret:
-    """Read a secret: the first line that its source holds, or all lines if ``whole``.
+    """Read the first line of a secret's source, or all lines if ``whole``.
 
-    :param key: the setting that needs it, for messages, e.g. ``zone.credentials.password``.
-    :param aws: settings for secrets that are kept in AWS.
-    :raises OnebatonError: if there is none, or its source cannot be read in time.
+    :param key: the setting's name for messages, e.g. ``zone.credentials.password``.
     """
     place, text = _read(source, key, reporter, aws)
     secret = text if whole else text.partition("\n")[0].strip()
     if not secret.strip():
         where = "there" if whole else "on its first line"
         raise ConfigError(
-            f"{key}: {place} is empty or not there",
+            f"{key}: {place} is empty or missing",
             resolution=f"Put the secret {where}, then run the same command again.",
         )
     return Secret(secret)
@@ -85,10 +81,7 @@ def _read(
 
 
 def keep_from_programs(*sources: SecretSource | None) -> None:
-    """Hide environment variables that hold secrets from the programs that we start.
-
-    Packer, Terraform and the programs that they start need none of them.
-    """
+    """Hide secret environment variables from child processes, none of which needs them."""
     for source in sources:
         if source is not None and source.env is not None:
             process.withhold(source.env)
@@ -105,7 +98,7 @@ def _read_file(path: Path, key: str, reporter: Reporter) -> str:
             resolution="Put the secret on its first line, then run the same command again.",
         ) from None
     if mode & stat.S_IROTH:
-        reporter.warn(f"{key}: everybody may read {path}; run: chmod 600 {path}")
+        reporter.warn(f"{key}: {path} is world-readable; run: chmod 600 {path}")
     return text
 
 
@@ -114,17 +107,17 @@ def _run_command(words: Sequence[str], key: str) -> str:
     try:
         completed = process.run(words, timeout_s=COMMAND_TIMEOUT_S, check=False)
     except DeadlineError:
-        # Not raised again as it is: its details hold the output of the command.
+        # Not re-raised: its details hold the command's output.
         raise DeadlineError(
-            f"{what} did not end within {COMMAND_TIMEOUT_S:g} s",
-            resolution="Run it by hand to see what it waits for; it must not ask questions.",
+            f"{what} timed out after {COMMAND_TIMEOUT_S:g} s",
+            resolution="Run the command manually to see what blocks it; it must not prompt.",
         ) from None
     except UnavailableError as error:
         raise UnavailableError(f"{key}: {error.message}", resolution=error.resolution) from None
     if completed.status != 0:
         raise ConfigError(
             f"{what} failed with status {completed.status}",
-            resolution="Run it by hand to see why; its output is not shown here.",
+            resolution="Run the command manually to see why; its output is not shown here.",
         )
     return completed.stdout
 
@@ -142,7 +135,7 @@ def _read_parameter(name: str, key: str, config: SecretsConfig) -> str:
     kind, value = service.call(f"read {key} from the parameter {name}", ask)
     if kind == "StringList":
         raise ConfigError(
-            f"{key}: the parameter {name} is a list, and a secret is one text",
+            f"{key}: the parameter {name} is a list, not a single string",
             details=[service.name],
             resolution="Store it as SecureString, or name another one.",
         )
@@ -150,53 +143,45 @@ def _read_parameter(name: str, key: str, config: SecretsConfig) -> str:
 
 
 def _read_secret(name: str, key: str, config: SecretsConfig) -> str:
-    """Read a secret of Secrets Manager.
-
-    :param name: its name or ARN. If the secret is a JSON object, ``#KEY`` follows for one value.
-    """
+    """Read a Secrets Manager secret by name or ARN; ``#KEY`` selects a value of a JSON object."""
     from onebaton.state.aws_session import secret_service  # boto3 is large
 
     service = secret_service("secretsmanager", config)
     identity, _, field = name.partition("#")
 
-    def ask(client: Any) -> str | None:  # noqa: ANN401 - a client of boto3's
+    def fetch(client: Any) -> str | None:  # noqa: ANN401 - a client of boto3's
         answer = client.get_secret_value(SecretId=identity)
         return None if "SecretBinary" in answer else answer["SecretString"]
 
-    def mistake(problem: str, way_out: str) -> ConfigError:
+    def invalid(problem: str, resolution: str) -> ConfigError:
         return ConfigError(
-            f"{key}: the secret {name} {problem}", details=[service.name], resolution=way_out
+            f"{key}: the secret {name} {problem}", details=[service.name], resolution=resolution
         )
 
-    text = service.call(f"read {key} from the secret {name}", ask)
+    text = service.call(f"read {key} from the secret {name}", fetch)
     if text is None:
-        raise mistake("holds bytes and no text", "Store it as text, or name another one.")
+        raise invalid("is binary, not text", "Store it as text, or name another one.")
     fields = None
     with contextlib.suppress(ValueError):
         fields = json.loads(text)
     if not isinstance(fields, dict):
         if not field:
             return text
-        raise mistake(
-            "is no JSON object, so that it has no keys", f"Say: secretsmanager: {identity}"
-        )
+        raise invalid("is not a JSON object", f"Remove the key: secretsmanager: {identity}")
     if not field:
-        raise mistake(
-            "is a JSON object, and a secret is one text",
+        raise invalid(
+            "is a JSON object, not a single string",
             f"Name one of its keys: secretsmanager: {identity}#KEY",
         )
     if field not in fields:
-        raise mistake(f"has no key {field!r}", "Correct the name after the # sign.")
+        raise invalid(f"has no key {field!r}", "Correct the name after the # sign.")
     if not isinstance(fields[field], str):
-        raise mistake("is no text", "Put the value in quotes there, or name another key.")
+        raise invalid("is not a string", "Put the value in quotes there, or name another key.")
     return str(fields[field])
 
 
 def hide(text: str, secrets: Iterable[Secret]) -> str:
-    """Remove these secrets from a text, in whatever way they are written there.
-
-    What only looks like a secret is hidden too.
-    """
+    """Redact these secrets in their common encodings, and anything that looks like a secret."""
     forms = set()
     for secret in secrets:
         value = secret.reveal()

@@ -1,7 +1,4 @@
-"""Keeps the state in a folder, and reads and writes its notes in JSON.
-
-Files are never half written. :mod:`onebaton.state.s3` keeps the state in an object store instead.
-"""
+"""Keeps the state in a directory with atomic writes, and reads and writes its JSON records."""
 
 import contextlib
 import fcntl
@@ -37,10 +34,7 @@ def split_key(key: str) -> list[str]:
 
 
 class DirectoryStore:
-    """Implements :class:`~onebaton.ports.Store` on a local folder, with one file per key.
-
-    The folder is made at the first write. Every method raises UnavailableError if it fails.
-    """
+    """Implements :class:`~onebaton.ports.Store` with one file per key; raises UnavailableError."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
@@ -55,7 +49,7 @@ class DirectoryStore:
         path = self._path(key)
         with _explained("write", path), self._temporary(path, content) as temporary:
             temporary.replace(path)
-            _sync_folder(path.parent)
+            _sync_directory(path.parent)
 
     def create(self, key: str, content: bytes) -> bool:
         path = self._path(key)
@@ -65,14 +59,13 @@ class DirectoryStore:
                 os.link(temporary, path)
             except FileExistsError:
                 return False
-            _sync_folder(path.parent)
+            _sync_directory(path.parent)
         return True
 
     def replace(self, key: str, expected: bytes, content: bytes) -> bool:
-        """Write only if the content is ``expected``: of several writers one succeeds.
+        """Compare and swap: of several writers, one succeeds.
 
-        Only this method takes the folder's lock, so a key that is replaced must not be changed by
-        ``write`` as well.
+        Only this method takes the directory's lock, so never ``write`` a key that is replaced.
         """
         path = self._path(key)
         with _explained("write", path):
@@ -88,12 +81,12 @@ class DirectoryStore:
         path = self._path(key)
         with _explained("remove", path), contextlib.suppress(FileNotFoundError):
             path.unlink()
-            _sync_folder(path.parent)
+            _sync_directory(path.parent)
 
     def keys(self, prefix: str) -> Iterator[str]:
         found = []
-        for folder, _, names in os.walk(self._root):
-            relative = Path(folder).relative_to(self._root)
+        for directory, _, names in os.walk(self._root):
+            relative = Path(directory).relative_to(self._root)
             found += [(relative / name).as_posix() for name in names if not name.startswith(".")]
         yield from sorted(key for key in found if key.startswith(prefix))
 
@@ -112,14 +105,14 @@ class DirectoryStore:
                 os.fsync(file.fileno())
             yield temporary
         finally:
-            # After a rename it is gone. If it cannot be removed, that says nothing about the write.
+            # A rename has removed it already. A failure here does not mean that the write failed.
             with contextlib.suppress(OSError):
                 temporary.unlink()
 
 
-def _sync_folder(folder: Path) -> None:
-    """Sync a folder: without this, a rename in it may be lost if the machine crashes."""
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+def _sync_directory(directory: Path) -> None:
+    """Without this, a crash may lose a rename in the directory."""
+    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)
     finally:
@@ -128,13 +121,13 @@ def _sync_folder(folder: Path) -> None:
 
 @contextlib.contextmanager
 def _explained(verb: str, path: Path) -> Iterator[None]:
-    """Turn an OSError into an UnavailableError that says "cannot ``verb`` ``path``"."""
+    """Turn an OSError into an UnavailableError that reads "cannot ``verb`` ``path``"."""
     try:
         yield
     except OSError as error:
         raise UnavailableError(
             f"cannot {verb} {path}: {error.strerror}",
-            resolution="Make the state folder readable and writable (`state` in cluster.yaml).",
+            resolution="Make the state directory readable and writable (`state` in cluster.yaml).",
         ) from error
 
 
@@ -144,13 +137,10 @@ FORMAT = 1
 
 
 class Note(Generic[T]):
-    """A value that is kept in its own file, as ``{"format": 1, "note": ...}``.
+    """A dataclass value in its own file, as ``{"format": 1, "note": ...}``.
 
-    :param kind: the value's type, a dataclass of plain values.
-    :param about: describes the note in messages.
-    :param resolution: what to do if it cannot be read.
-    :param field: the name used in place of ``note``; if ``None``, the value's own fields are
-        written beside ``format``.
+    :param about: describes the file in messages.
+    :param field: replaces the name ``note``; ``None`` puts the value's fields beside ``format``.
     """
 
     def __init__(
@@ -201,18 +191,16 @@ class Note(Generic[T]):
         self._store.write(self._key, json.dumps(file, indent=1).encode() + b"\n")
 
     def forget(self) -> None:
-        """Remove the note; no error if there is none."""
+        """Remove the file, if it exists."""
         self._store.delete(self._key)
 
 
 def read_json(
     content: bytes, kind: type[T], *, what: str, resolution: str, known_keys: bool = False
 ) -> T:
-    """Parse JSON that onebaton wrote from a value of type ``kind``.
+    """Parse JSON of type ``kind``; UnreadableError lists all problems of the file ``what``.
 
-    :param what: describes the file in messages.
-    :param known_keys: refuse unknown keys, which a later version of onebaton may have written.
-    :raises UnreadableError: if it is damaged or of another version; all problems are listed.
+    :param known_keys: refuse unknown keys, which a later version may have written.
     """
     adapter: TypeAdapter[T] = _adapter(kind, known_keys=known_keys)  # type: ignore[arg-type] # types can be hashed
     try:
@@ -230,17 +218,16 @@ def read_json(
 
 @functools.cache
 def _adapter(kind: Any, *, known_keys: bool = False) -> TypeAdapter[Any]:  # noqa: ANN401 - any type
-    # Cached, because making an adapter takes longer than reading a file with it.
+    # Cached, because building an adapter takes longer than reading a file with it.
     return TypeAdapter(kind, config=ConfigDict(extra="forbid") if known_keys else None)
 
 
 def canonical(data: object) -> bytes:
-    """Write plain data as JSON in a fixed form, so that equal data has equal digests."""
+    """Serialise to canonical JSON, so that equal data has equal digests."""
     return json.dumps(
         data, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False
     ).encode()
 
 
 def digest_of(data: object) -> str:
-    """Return ``sha256:…`` over the canonical form of plain data."""
     return f"sha256:{hashlib.sha256(canonical(data)).hexdigest()}"

@@ -34,7 +34,7 @@ def test_a_machine_that_runs_forbids_a_restore_whatever_the_operator_says():
     require_gone("lab", [], [], is_sure=False)
 
 
-def test_a_note_of_an_earlier_restore_counts_only_for_the_machines_that_it_made():
+def test_a_record_of_an_earlier_restore_counts_only_for_the_machines_that_it_made():
     note = RestoreRecord("b", ("i-1",), "sha256:1")
     assert note.owns([node(NodeState.RUNNING)])
     assert not note.owns([node(NodeState.STOPPED)])
@@ -42,14 +42,14 @@ def test_a_note_of_an_earlier_restore_counts_only_for_the_machines_that_it_made(
     assert not RestoreRecord("b", ("i-0",), "sha256:1").owns([node(NodeState.RUNNING)])
 
 
-def test_a_machine_that_the_platform_does_not_know_is_the_operators_word():
+def test_a_machine_that_the_platform_does_not_know_needs_confirmation():
     with pytest.raises(RefusedError, match=r"one3 \(10.0.0.3\)") as caught:
         require_gone("lab", [], [FOREIGN], is_sure=False)
     assert "--gone lab" in str(caught.value.resolution)
     require_gone("lab", [], [FOREIGN], is_sure=True)
 
 
-def test_a_backup_that_broke_off_goes_and_one_that_may_be_under_way_stays():
+def test_a_backup_that_was_interrupted_is_pruned_and_one_in_progress_stays():
     def file(name: str, path: str) -> Snapshot:
         return Snapshot(f"{name}{path}", 0.0, path, {NAME: name, "term": "1"})
 
@@ -88,14 +88,14 @@ def test_a_restore_elsewhere_does_not_see_the_old_machines():
     assert place_of(near) != "qemu:///system"  # that is another machine elsewhere
 
 
-def test_the_status_says_whether_the_last_backup_was_tried():
+def test_the_status_says_whether_the_last_backup_was_drilled():
     told = restorable(LatestBackup("b", 0.0))
     assert told.startswith("restorable as of 1970-01-01 00:00")
     assert "never tried" in told
     assert restorable(LatestBackup("b", 0.0, 60.0, "failed")).endswith("UTC failed")
 
 
-def test_packages_that_changed_came_or_went():
+def test_changed_added_and_removed_packages():
     assert changed_packages({"a": "1", "b": "1", "c": "1"}, {"a": "1", "b": "2", "d": "1"}) == (
         PackageRow("b", "1", "2"),
         PackageRow("c", "1", ""),
@@ -120,4 +120,4 @@ def test_backups_that_an_earlier_release_put_in_the_working_directory_are_found(
     (tmp_path / "backups" / "snapshots").mkdir(parents=True)
     reporter = ListReporter()
     assert locate("backups", tmp_path / "zone", reporter) == f"{tmp_path}/backups"
-    assert "write this path as backup.repository" in reporter.warnings[0]
+    assert "backup.repository" in reporter.warnings[0]

@@ -18,7 +18,7 @@ from onebaton.clone.clone import (
     remembered,
     zone_name,
 )
-from onebaton.clone.isolation import Place, list_places
+from onebaton.clone.isolation import Place, list_endpoints
 from onebaton.clone.scrub import Production, ScrubRule, read
 from onebaton.config.load import load
 from onebaton.config.schema import AwsConfig, ClusterConfig, StagesConfig
@@ -176,9 +176,9 @@ def test_on_aws_a_clone_has_the_profile_that_is_meant_for_clones(tmp_path):
     assert platform.instance_profile == "of-clones"
 
 
-def test_a_clone_whose_place_is_no_more_configured_is_refused(tmp_path):
+def test_a_clone_whose_place_is_no_longer_configured_is_refused(tmp_path):
     production = load(file(tmp_path, ON_AWS))
-    with pytest.raises(RefusedError, match="where the clone try is on AWS is not configured"):
+    with pytest.raises(RefusedError, match="AWS subnet of the clone try"):
         derive_config(production, replace(CLONE, subnet="10.0.1.64/28"), tmp_path)
 
 
@@ -201,7 +201,7 @@ def test_a_clone_whose_place_is_no_more_configured_is_refused(tmp_path):
         (AWS[AWS.index("  clones:") :], "", "platform.clones: is missing: clones are in a VPC of"),
     ],
 )
-def test_a_place_of_clones_on_aws_that_is_not_apart_is_told_of(tmp_path, old, new, message):
+def test_a_place_of_clones_on_aws_that_is_not_isolated_is_reported(tmp_path, old, new, message):
     assert old in ON_AWS
     with pytest.raises(ConfigError) as caught:
         load(file(tmp_path, ON_AWS.replace(old, new)))
@@ -209,7 +209,7 @@ def test_a_place_of_clones_on_aws_that_is_not_apart_is_told_of(tmp_path, old, ne
     assert message in caught.value.details[0]
 
 
-def test_a_vpc_that_somebody_else_keeps_apart_may_be_the_zones_own(tmp_path):
+def test_a_vpc_that_is_isolated_externally_may_be_the_zones_own(tmp_path):
     text = ON_AWS.replace("    vpc_id: vpc-00000002", "    vpc_id: vpc-00000001").replace(
         "ttl: 12h}", "ttl: 12h, fence: own}"
     )
@@ -227,7 +227,7 @@ def test_a_vpc_that_somebody_else_keeps_apart_may_be_the_zones_own(tmp_path):
         ("ttl: 12h", "fence: none", "clones.fence: must be 'platform' or 'own'"),
     ],
 )
-def test_what_cannot_be_of_clones_is_told_with_its_line(tmp_path, old, new, message):
+def test_an_invalid_clone_setting_is_reported_with_its_line(tmp_path, old, new, message):
     assert old in CLUSTER
     with pytest.raises(ConfigError) as caught:
         load(file(tmp_path, CLUSTER.replace(old, new)))
@@ -240,7 +240,10 @@ def test_each_clone_has_a_subnet_of_its_own():
     assert free_subnet(subnets, {"10.0.1.0/28": "a"}) == subnets[1]
     with pytest.raises(RefusedError) as caught:
         free_subnet(subnets, {"10.0.1.0/28": "a", "10.0.1.16/28": "b"})
-    assert caught.value.details == ("10.0.1.0/28 is the clone a's", "10.0.1.16/28 is the clone b's")
+    assert caught.value.details == (
+        "10.0.1.0/28 is used by the clone a",
+        "10.0.1.16/28 is used by the clone b",
+    )
 
 
 def test_addresses_follow_the_gateways():
@@ -256,18 +259,18 @@ def test_addresses_follow_the_gateways():
 
 @pytest.mark.parametrize("name", ["Try", "t_y", "x" * 40])
 def test_a_clone_has_a_name_that_its_machines_can_carry(name):
-    with pytest.raises(RefusedError, match="no clone can be called"):
+    with pytest.raises(RefusedError, match="invalid clone name"):
         zone_name("cloud", name)
 
 
 def test_every_machine_of_production_is_tried_where_it_would_answer():
-    tried = list_places(["10.0.0.11"], ["host-1"], port=2633, ssh_port=2222)
+    tried = list_endpoints(["10.0.0.11"], ["host-1"], port=2633, ssh_port=2222)
     assert {Place("10.0.0.11", 2633), Place("10.0.0.11", 2634)} <= set(tried)
     assert {place.port for place in tried if place.address == "host-1"} == {22, 2222}
     assert {place.port for place in tried if place.address == "10.0.0.11"} > {22, 2222, 9869}
 
 
-def test_clones_are_noted_with_their_zones_state():
+def test_clones_are_recorded_with_their_zones_state():
     store = MemoryStore()
     assert clones_in(store) == ()
     noted(store, "try").save(CLONE)
@@ -345,7 +348,7 @@ def test_rules_are_read_in_their_order(tmp_path):
         ("{table: user_pool, type: 7, action: keep}", "only documents are kept"),
         ("{table: document_pool, element: //A, action: keep}", "only documents are kept"),
         ("{table: document_pool, type: 7, element: //A, action: hash}", "is only for action: keep"),
-        ("{table: logdb, element: //A, action: blank}", "no table with objects"),
+        ("{table: logdb, element: //A, action: blank}", "not a table of objects"),
         ("{table: user_pool, element: //A, action: replace}", "is for action: replace"),
         ("{table: user_pool, element: //A, action: hash, with: x}", "is for action: replace"),
         ("{table: user_pool, element: /USER/NAME, action: blank}", "names must differ"),
@@ -355,7 +358,7 @@ def test_rules_are_read_in_their_order(tmp_path):
         ),
     ],
 )
-def test_all_mistakes_of_rules_are_told(tmp_path, rule, message):
+def test_all_errors_of_rules_are_reported(tmp_path, rule, message):
     with pytest.raises(ConfigError) as caught:
         rules(tmp_path, f"rules:\n- {rule}\n- {{table: x_pool, element: Y, action: blank}}\n")
     assert len(caught.value.details) == 2

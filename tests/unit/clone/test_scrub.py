@@ -13,10 +13,10 @@ from onebaton.clone.scrub import (
     Identity,
     ScrubRule,
     changes,
+    compile_rules,
     digest,
     find_secrets,
-    opens_something,
-    scrubbing,
+    is_credential,
     stored,
     zone_body,
 )
@@ -70,7 +70,7 @@ def user(driver: str = "core", more: str = "", name: str = "alice") -> bytes:
 
 
 @pytest.mark.parametrize("driver", ["core", "ldap", "x509", "ssh", "saml"])
-def test_nobody_of_production_gets_in(driver):
+def test_no_production_user_can_log_in(driver):
     after = TABLES["user_pool"].body(7, user(driver))
     assert values(after, "/USER/AUTH_DRIVER") == ["core"]
     assert values(after, "/USER/PASSWORD") != [stored("hers")]
@@ -92,7 +92,7 @@ def test_who_talks_to_oned_has_the_clones_password_whatever_their_id():
     assert values(after, "/USER/PASSWORD") == [stored("p")]
 
 
-def test_keys_in_templates_are_taken_out_and_names_alike_elsewhere_stay():
+def test_credentials_in_templates_are_blanked_and_names_alike_elsewhere_stay():
     more = (
         "<TWO_FACTOR_AUTH_SECRET>x</TWO_FACTOR_AUTH_SECRET><SSH_PUBLIC_KEY>pub</SSH_PUBLIC_KEY>"
         "<EC2><SECRET_ACCESS_KEY>y</SECRET_ACCESS_KEY></EC2><EMAIL>a@b</EMAIL>"
@@ -102,7 +102,7 @@ def test_keys_in_templates_are_taken_out_and_names_alike_elsewhere_stay():
     assert values(after, "/USER/TEMPLATE/EC2/SECRET_ACCESS_KEY") == [""]
     assert values(after, "/USER/TEMPLATE/SSH_PUBLIC_KEY") == ["pub"]
     assert values(after, "/USER/TEMPLATE/EMAIL") == ["a@b"]
-    assert not opens_something("/USER/PASSWORD")
+    assert not is_credential("/USER/PASSWORD")
 
 
 @pytest.mark.parametrize("version", ["6.10.0", "7.0.2"])
@@ -182,7 +182,7 @@ def test_what_acts_outside_is_off_and_stays_off(table, body, path, value):
     assert change.body(3, after) == after
 
 
-def test_rules_take_user_data_out_and_equal_texts_stay_equal():
+def test_rules_scrub_user_data_and_equal_texts_stay_equal():
     rules = [
         ScrubRule(table="user_pool", element="/USER/NAME", action="hash"),
         ScrubRule(
@@ -191,7 +191,7 @@ def test_rules_take_user_data_out_and_equal_texts_stay_equal():
         ScrubRule(table="vm_pool", element="//UNAME", action="hash"),
         ScrubRule(table="vm_pool", element="/VM/TEMPLATE/CONTEXT", action="blank"),
     ]
-    scrub = scrubbing(rules, "key", "baton")
+    scrub = compile_rules(rules, "key", "baton")
     after = scrub["user_pool"](7, user(more="<EMAIL>a@b</EMAIL>"))
     (name,) = values(after, "/USER/NAME")
     assert name == digest("key", b"alice")[:16]

@@ -1,7 +1,7 @@
 """Which results of the checks are failures, and what is checked at all."""
 
 from onebaton.cloud.checks import Failure, Result, confirmed, find_failures, list_failures, passed
-from onebaton.cloud.probe import BACK_IN_ALL, choose_way_back, parse_targets
+from onebaton.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
 
 OK, DOWN = Result("ok"), Result("fail", "No route to host")
 TARGETS = """\
@@ -64,9 +64,9 @@ def test_the_database_says_what_is_checked():
     assert found.images == {"1": {"ab12"}}
 
 
-def test_every_cluster_has_its_turn_to_log_in_back():
+def test_every_cluster_has_its_turn_in_reverse_logins():
     rows = "".join(f"host\th{n}\t{n // 40}\t2\n" for n in range(500))
     targets = parse_targets(rows)
-    chosen = choose_way_back(targets, targets.hypervisors)
-    assert len(chosen) == BACK_IN_ALL
+    chosen = choose_reverse_logins(targets, targets.hypervisors)
+    assert len(chosen) == REVERSE_TOTAL
     assert len({targets.hypervisors[name] for name in chosen}) == 13

@@ -155,13 +155,13 @@ def test_an_image_that_fails_is_discarded_with_all_reasons(kitchen: Kitchen):
 @pytest.mark.parametrize(
     ("look", "start", "reason"),
     [
-        ("sh: systemctl: not found\n", ONEDB, "broke off"),
-        (GOOD.replace("onebaton-fact looked yes\n", ""), ONEDB, "broke off"),
+        ("sh: systemctl: not found\n", ONEDB, "aborted"),
+        (GOOD.replace("onebaton-fact looked yes\n", ""), ONEDB, "aborted"),
         (GOOD, "Required shared version: 7.0.0\n", "required schema"),
         (GOOD, "", "required schema"),
     ],
 )
-def test_an_image_that_does_not_tell_is_not_trusted(
+def test_an_image_that_reports_nothing_is_not_trusted(
     kitchen: Kitchen, look: str, start: str, reason: str
 ):
     kitchen.show(look, start)

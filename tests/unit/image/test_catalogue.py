@@ -95,7 +95,7 @@ def test_a_removed_image_is_forgotten(catalogue: Catalogue):
     assert catalogue.list() == (IMAGE, OTHER)
 
 
-def test_an_image_that_nobody_asked_for_its_schema_does_not_enter(catalogue: Catalogue):
+def test_an_image_that_has_no_schema_is_refused(catalogue: Catalogue):
     with pytest.raises(ValueError, match="schema"):
         catalogue.add(replace(IMAGE, schema=UNKNOWN_SCHEMA))
 
@@ -128,7 +128,7 @@ def _damaged(**changes: object) -> bytes:
         (_damaged(name="another:1"), "another:1"),
     ],
 )
-def test_an_entry_that_cannot_be_read_is_never_passed_over(
+def test_an_entry_that_cannot_be_read_is_never_skipped(
     store: MemoryStore, catalogue: Catalogue, content: bytes, detail: str
 ):
     key = next(key for key in store.content if "6.10.0-2026" in key)

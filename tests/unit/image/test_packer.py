@@ -31,7 +31,7 @@ def _fed(lines: list[str]) -> tuple[BuildLog, ListReporter]:
     return log, reporter
 
 
-def test_a_line_is_taken_apart_and_unescaped():
+def test_a_line_is_split_and_unescaped():
     line = r"1795358921,docker.node,ui,message,a%!(PACKER_COMMA) b\nc"
     assert text_of(line) == "a, b\nc"
     assert text_of("1795358921,,error-count,1") == ""
@@ -50,7 +50,7 @@ def test_milestones_stay_and_the_rest_is_progress():
     assert "sh: three" in reporter.waits
 
 
-def test_a_failure_shows_the_script_that_failed_and_not_the_clearing_up():
+def test_a_failure_shows_the_script_that_failed_and_not_the_cleanup():
     log, _ = _fed(FAILED)
     assert log.last_meaningful == (
         "Provisioning with shell script: ./scripts/00-mine.sh",
@@ -60,7 +60,7 @@ def test_a_failure_shows_the_script_that_failed_and_not_the_clearing_up():
     )
 
 
-def test_of_a_long_script_its_name_and_its_last_words_are_shown():
+def test_of_a_long_script_its_name_and_its_last_lines_are_shown():
     lines = ["1,,ui,say,==> docker.node: Provisioning with shell script: ./scripts/00-long.sh"]
     lines += [f"1,,ui,message,    docker.node: line {number}" for number in range(100)]
     log, _ = _fed(lines)
@@ -69,12 +69,12 @@ def test_of_a_long_script_its_name_and_its_last_words_are_shown():
     assert len(log.last_meaningful) == 15
 
 
-def test_what_the_last_look_found_is_kept_apart():
+def test_findings_of_the_final_check_are_listed_separately():
     log, _ = _fed(["1,,ui,message,    docker.node: ## found: /etc/one/x_auth looks like\\n"])
     assert log.findings == ("/etc/one/x_auth looks like",)
 
 
-def test_words_of_somebody_else_are_not_lost():
+def test_foreign_output_lines_are_not_lost():
     log, _ = _fed(["panic: out of memory"])
     assert log.last_meaningful == ("panic: out of memory",)
 

@@ -64,7 +64,7 @@ def test_the_login_of_a_repository_reaches_apt_and_no_message():
     plain = RepositoryConfig(url="https://enterprise.example.org/repo/6.10/Debian/12")
     repository = recipe.with_login(plain, Secret("customer:made/up@x:y"))
     assert recipe.public_url(repository) == plain.url
-    assert recipe.login_of(repository).endswith("login customer\npassword made/up@x:y\n")
+    assert recipe.render_auth_conf(repository).endswith("login customer\npassword made/up@x:y\n")
     with pytest.raises(ConfigError, match="USER:PASSWORD") as caught:
         recipe.with_login(plain, Secret("made-up"))
     assert "made-up" not in caught.value.message

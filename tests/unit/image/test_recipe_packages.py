@@ -64,13 +64,13 @@ def test_the_newest_revision_of_exactly_this_version_is_chosen(tmp_path: Path):
     ]
 
 
-def test_a_revision_that_lacks_a_wanted_package_is_passed_over(tmp_path: Path):
+def test_a_revision_that_lacks_a_desired_package_is_skipped(tmp_path: Path):
     entries = [*_entries("opennebula"), ("opennebula-flow", "6.10.0-2")]
     repository = _flat(tmp_path / "repo", _index(*entries))
     assert select(repository, ["opennebula", "opennebula-flow"], "6.10.0").version == "6.10.0-2"
 
 
-def test_migrators_in_a_package_of_their_own_are_taken_unasked(tmp_path: Path):
+def test_migrators_in_a_package_of_their_own_are_added_automatically(tmp_path: Path):
     migrators = ("opennebula-migration", "6.10.5-1")
     repository = _flat(tmp_path / "repo", _index(*_entries("opennebula"), migrators))
     assert [p.name for p in select(repository, ["opennebula"], "6.10.5").desired] == [
@@ -95,20 +95,20 @@ def test_a_version_that_is_not_there_is_refused_with_those_that_are(tmp_path: Pa
     )
 
 
-def test_every_wanted_package_is_checked(tmp_path: Path):
+def test_every_desired_package_is_checked(tmp_path: Path):
     repository = _flat(tmp_path / "repo", _index(*_entries("opennebula")))
-    with pytest.raises(ConfigError, match="does not hold opennebula-flow, opennebula-gate"):
+    with pytest.raises(ConfigError, match="does not contain opennebula-flow, opennebula-gate"):
         select(repository, ["opennebula", "opennebula-flow", "opennebula-gate"], "6.10.0")
 
 
-def test_a_folder_that_is_not_there_is_told_with_its_place(tmp_path: Path):
+def test_a_directory_that_is_not_there_is_reported_with_its_place(tmp_path: Path):
     with pytest.raises(ConfigError, match=f"no package repository at {tmp_path}/none") as raised:
         read_index(RepositoryConfig(url=str(tmp_path / "none")))
     assert "image.repository.url" in (raised.value.resolution or "")
 
 
-def test_a_folder_without_an_index_is_told_how_to_make_one(tmp_path: Path):
-    with pytest.raises(ConfigError, match="holds no index") as raised:
+def test_a_directory_without_an_index_is_reported_how_to_make_one(tmp_path: Path):
+    with pytest.raises(ConfigError, match="has no index") as raised:
         read_index(RepositoryConfig(url=str(tmp_path)))
     assert "dpkg-scanpackages" in (raised.value.resolution or "")
 
@@ -124,7 +124,7 @@ def test_a_folder_without_an_index_is_told_how_to_make_one(tmp_path: Path):
         ("Packages.xz", lzma.compress(b"Package: x" * 100)[:-9]),
     ],
 )
-def test_a_damaged_index_is_told(tmp_path: Path, name: str, content: bytes):
+def test_a_damaged_index_is_reported(tmp_path: Path, name: str, content: bytes):
     with pytest.raises(ConfigError, match=f"index {name} .*is damaged"):
         read_index(_flat(tmp_path / "repo", content, name))
 
@@ -161,7 +161,7 @@ def test_a_suite_without_components_is_refused(tmp_path: Path):
 
 
 @pytest.mark.parametrize("prefix", ["", "file:", "file://"])
-def test_a_folder_may_be_written_as_an_address(tmp_path: Path, prefix: str):
+def test_a_directory_may_be_written_as_an_address(tmp_path: Path, prefix: str):
     assert recipe.local_directory(RepositoryConfig(url=f"{prefix}{tmp_path}")) == tmp_path
 
 

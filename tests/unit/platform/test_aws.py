@@ -12,7 +12,7 @@ from onebaton.platform.nodes import (
     address_of,
     difference,
     require_as_announced,
-    require_taken_over_only,
+    require_import_only,
 )
 from onebaton.platform.terraform import Resource
 
@@ -113,11 +113,11 @@ def test_a_machine_is_seen_as_it_is(state, seen):
     assert [(node.state, node.instance) for node in found.nodes()] == [(seen, "i-11")]
 
 
-def test_a_node_that_is_gone_whole_is_none():
+def test_a_fully_removed_node_is_not_listed():
     assert take_inventory([instance(1, state="terminated")], []).nodes() == ()
 
 
-def test_the_living_machine_counts_and_not_an_earlier_one():
+def test_the_running_machine_counts_and_not_an_earlier_one():
     found = take_inventory(
         [instance(1, serial=2), instance(1, state="terminated")], [interface(1, machine="i-12")]
     )
@@ -160,14 +160,14 @@ def test_another_subnet_replaces_a_node():
     assert todo.replace == {"n1": "its subnet changed"}
 
 
-def test_a_node_that_vanished_and_is_not_wanted_has_nothing_to_delete():
+def test_a_node_that_vanished_and_is_not_desired_has_nothing_to_delete():
     found = take_inventory([], [interface(1)], records(1))
     todo = difference(found, [], SUBNETS)
     assert todo.destroy == ("n1",)
     assert todo.expected() == {}
 
 
-def test_a_lost_record_costs_no_living_node():
+def test_a_lost_record_costs_no_running_node():
     found = take_inventory([instance(1)], [interface(1, machine="i-11")])
     todo = difference(found, [spec(1)], SUBNETS)
     assert todo.adopt == ("n1",)
@@ -179,7 +179,7 @@ def test_a_lost_record_costs_no_living_node():
     }
 
 
-def test_an_old_record_is_dropped_before_the_living_machine_is_taken_over():
+def test_an_old_record_is_dropped_before_the_running_machine_is_imported():
     found = take_inventory([instance(1, serial=2)], [interface(1, machine="i-12")], records(1))
     todo = difference(found, [spec(1)], SUBNETS)
     assert todo.adopt == ("n1",)
@@ -187,7 +187,7 @@ def test_an_old_record_is_dropped_before_the_living_machine_is_taken_over():
     assert found.unrecorded("n1") == {machine_address("n1"): "i-12"}
 
 
-def test_a_machine_whose_creation_was_not_seen_to_its_end_is_taken_over():
+def test_a_machine_whose_creation_was_not_seen_to_its_end_is_imported():
     found = take_inventory(
         [instance(1)],
         [interface(1, machine="i-11")],
@@ -201,7 +201,7 @@ def test_a_machine_whose_creation_was_not_seen_to_its_end_is_taken_over():
     assert found.unrecorded("n1") == {machine_address("n1"): "i-11"}
 
 
-def test_records_of_machines_that_are_gone_are_dropped_before_others_are_taken_over():
+def test_records_of_machines_that_are_gone_are_dropped_before_others_are_imported():
     found = take_inventory(
         [instance(1)],
         [interface(1, machine="i-11"), interface(2)],
@@ -211,7 +211,7 @@ def test_records_of_machines_that_are_gone_are_dropped_before_others_are_taken_o
             recorded("aws_iam_role.node[0]", "r"),
         ],
     )
-    assert found.useless_records() == (
+    assert found.stale_records() == (
         machine_address("n2"),
         interface_address("n2"),
         'terraform_data.place["n2"]',
@@ -253,9 +253,9 @@ def test_a_plan_that_does_something_else_is_refused():
         (change("aws_security_group.nodes[0]", "delete"), True),
     ],
 )
-def test_taking_over_changes_no_node(planned, refused):
+def test_importing_changes_no_node(planned, refused):
     if refused:
         with pytest.raises(RefusedError):
-            require_taken_over_only([planned], PARTS)
+            require_import_only([planned], PARTS)
     else:
-        require_taken_over_only([planned], PARTS)
+        require_import_only([planned], PARTS)

@@ -10,7 +10,7 @@ from onebaton.errors import ConfigError, RefusedError
 from onebaton.model import NodeSpec, NodeState
 from onebaton.platform import podman
 from onebaton.platform.nodes import Difference, Inventory, difference
-from onebaton.platform.podman import Container, PodmanNetwork, WantedNetwork
+from onebaton.platform.podman import Container, DesiredNetwork, PodmanNetwork
 from onebaton.platform.terraform import Resource
 
 SUBNET = IPv4Network("10.0.0.0/24")
@@ -68,7 +68,7 @@ def to_do(world: Inventory, *desired: NodeSpec) -> Difference:
 N1, N2 = spec("n1"), spec("n2", 12)
 
 
-def test_nothing_to_do_where_everything_is_as_wanted():
+def test_nothing_to_do_where_everything_is_as_desired():
     world = holding([record(N1, "i1")], [container(N1, "i1")])
     todo = to_do(world, N1)
     assert todo.lines() == ()
@@ -76,7 +76,7 @@ def test_nothing_to_do_where_everything_is_as_wanted():
     assert [node.state for node in world.nodes()] == [NodeState.RUNNING]
 
 
-def test_creates_what_is_not_there_and_destroys_what_is_not_wanted():
+def test_creates_what_is_not_there_and_destroys_what_is_not_desired():
     world = holding([record(N1, "i1")], [container(N1, "i1")])
     todo = to_do(world, N2)
     assert todo.expected() == {"n1": frozenset({"delete"}), "n2": frozenset({"create"})}
@@ -98,7 +98,7 @@ def test_a_node_whose_creation_failed_is_not_there_whatever_podman_shows():
     assert world.leftovers == {"n1": "id-n1"}
 
 
-def test_a_living_container_without_a_record_is_taken_over_and_kept():
+def test_a_running_container_without_a_record_is_imported_and_kept():
     world = holding([], [container(N1, "i1")])
     todo = to_do(world, N1)
     assert todo.adopt == ("n1",)
@@ -106,7 +106,7 @@ def test_a_living_container_without_a_record_is_taken_over_and_kept():
     assert world.unrecorded("n1") == {address("n1"): "i1"}
 
 
-def test_a_living_container_wins_over_a_record_of_an_earlier_one():
+def test_a_running_container_wins_over_a_record_of_an_earlier_one():
     world = holding([record(N1, "i0")], [container(N1, "i1")])
     assert world.nodes()[0].instance == "i1"
     assert to_do(world, N1).adopt == ("n1",)
@@ -124,14 +124,14 @@ def test_a_container_that_never_started_is_not_kept():
     assert world.leftovers == {"n1": "id-n1"}
 
 
-def test_an_unrecorded_container_of_another_kind_is_taken_over_and_replaced():
+def test_an_unrecorded_container_of_another_kind_is_imported_and_replaced():
     other = replace(N1, image_digest="sha256:2")
     todo = to_do(holding([], [container(other, "i1")]), N1)
     assert todo.adopt == ("n1",)
     assert todo.replace == {"n1": "its specification changed"}
 
 
-def test_an_unrecorded_container_that_is_not_wanted_is_taken_over_and_goes():
+def test_an_unrecorded_container_that_is_not_desired_is_imported_and_goes():
     world = holding([], [container(N1, "i1", "exited")])
     assert [node.state for node in world.nodes()] == [NodeState.STOPPED]
     todo = to_do(world)
@@ -152,7 +152,7 @@ def test_the_network_goes_with_the_last_node():
     assert to_do(world, N1).remove == ()
 
 
-def test_a_recorded_network_that_is_gone_is_made_anew():
+def test_a_recorded_network_that_is_gone_is_re_created():
     recorded = Resource("terraform_data.network[0]", {"id": "i0"})
     assert holding([recorded]).missing == (recorded.address,)
     assert holding([replace(recorded, tainted=True)]).missing == ()
@@ -204,7 +204,7 @@ def test_reserved_addresses_are_refused(host: int):
         podman.check_addresses([spec("n1", host)], SUBNET)
 
 
-def test_all_wrong_addresses_are_told_at_once():
+def test_all_wrong_addresses_are_reported_at_once():
     outside = replace(spec("n3"), address="10.0.1.5")
     with pytest.raises(ConfigError) as caught:
         podman.check_addresses([N1, replace(N2, address=N1.address), outside], SUBNET)
@@ -215,7 +215,7 @@ def test_all_wrong_addresses_are_told_at_once():
 def network_check(
     networks: list[PodmanNetwork], *routes: tuple[str, str], has_nodes: bool = False
 ) -> None:
-    WantedNetwork("lab", SUBNET).check(
+    DesiredNetwork("lab", SUBNET).check(
         networks,
         [(interface, IPv4Network(route)) for interface, route in routes],
         has_nodes=has_nodes,
@@ -235,7 +235,7 @@ def test_a_free_subnet_is_taken():
     ],
     ids=["overlap", "name"],
 )
-def test_networks_of_somebody_else_are_refused(other: PodmanNetwork):
+def test_foreign_networks_are_refused(other: PodmanNetwork):
     with pytest.raises(RefusedError, match=other.name):
         network_check([other])
 
@@ -245,21 +245,21 @@ def test_a_route_of_this_machine_is_refused():
         network_check([], ("eth0", "10.0.0.0/16"))
 
 
-def test_our_own_network_stands_in_nobodys_way():
+def test_our_own_network_is_no_conflict():
     network = PodmanNetwork("onebaton-lab", "br0", (SUBNET,), OURS)
     network_check([network], ("br0", "10.0.0.0/24"), has_nodes=True)
 
 
 def test_our_network_with_another_subnet_is_refused_while_it_has_nodes():
     network = PodmanNetwork("onebaton-lab", "br0", (IPv4Network("10.9.0.0/24"),), OURS)
-    with pytest.raises(RefusedError, match="another subnet"):
+    with pytest.raises(RefusedError, match="different subnet"):
         network_check([network], has_nodes=True)
     network_check([network])
 
 
-def test_a_clones_network_has_no_way_out():
+def test_a_clones_network_has_no_egress():
     network = PodmanNetwork("onebaton-lab", "br0", (SUBNET,), OURS)
-    fenced = WantedNetwork("lab", SUBNET, fenced=True)
-    with pytest.raises(RefusedError, match="a way out"):
+    fenced = DesiredNetwork("lab", SUBNET, fenced=True)
+    with pytest.raises(RefusedError, match="egress"):
         fenced.check([network], [], has_nodes=True)
     fenced.check([replace(network, internal=True)], [], has_nodes=True)

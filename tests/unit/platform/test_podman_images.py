@@ -73,7 +73,7 @@ def test_memory_is_limited_where_a_controller_is(
     assert Podman(tmp_path).can_limit_memory is can
 
 
-def test_settings_are_laid_over_the_systems_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+def test_settings_are_merged_over_the_systems_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     (tmp_path / "containers.conf").write_text(
         '[containers]\ndns_servers = ["10.0.0.1"]\ndefault_ulimits = ["nofile=1:1"]\n'
         '[network]\ndefault_subnet_pools = [{base = "10.89.0.0/16", size = 24}]\n'
@@ -106,7 +106,7 @@ def test_missing_podman_names_its_package(tmp_path: Path, monkeypatch: pytest.Mo
         ("echo 10.0.0-dev", None),
     ],
 )
-def test_a_podman_that_will_not_do_is_told_before_anything_is_asked_of_it(
+def test_a_podman_that_is_unusable_is_reported_before_anything_is_asked_of_it(
     script: str, problem: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     program = tmp_path / "podman"

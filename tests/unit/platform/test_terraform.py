@@ -73,7 +73,7 @@ def test_the_module_is_brought_up_to_date_and_initialised_once(
     assert asked.read_text() == "init\ninit\n"
 
 
-def test_a_state_that_moved_from_a_store_to_the_folder_is_read_there(
+def test_a_state_that_moved_from_a_store_to_the_directory_is_read_there(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     program, folder = tmp_path / "terraform", tmp_path / "f"
@@ -124,7 +124,7 @@ def test_reads_errors_and_not_warnings():
     assert found == [None, ('x["a"]: bad', "why")]
 
 
-def test_tells_what_scripts_say_and_not_their_command_lines():
+def test_reports_script_output_and_not_their_command_lines():
     def event(kind: str, **hook: object) -> dict[str, object]:
         resource = {"resource_name": "node", "resource_key": "n1"}
         return {"type": kind, "hook": {"resource": resource, **hook}}
@@ -138,7 +138,7 @@ def test_tells_what_scripts_say_and_not_their_command_lines():
     assert terraform.describe({"type": "version"}) is None
 
 
-def test_a_failure_carries_every_line_and_a_way_out():
+def test_a_failure_carries_every_line_and_a_remedy():
     error = terraform.failure("apply", [("a: broken", "line one\n\nline two"), ("b: too", "")])
     assert error.details == ("a: broken: line one", "line two", "b: too")
     assert error.resolution

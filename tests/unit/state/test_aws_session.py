@@ -46,24 +46,24 @@ def failing(error: Exception):
     ("code", "status", "words"),
     [
         ("UnauthorizedOperation", 403, "access is denied"),
-        ("AuthFailure", 401, "does not know the keys"),
+        ("AuthFailure", 401, "invalid or expired"),
         ("RequestLimitExceeded", 503, "overloaded"),
-        ("InsufficientInstanceCapacity", 500, "no machine of this type"),
+        ("InsufficientInstanceCapacity", 500, "no capacity"),
         ("VcpuLimitExceeded", 400, "limit is reached"),
         ("InvalidSubnetID.NotFound", 400, "does not exist"),
         ("InternalError", 500, "the service failed"),
         ("Unheard", 403, "access is denied"),
-        ("Unheard", 400, "does not take the request"),
-        ("NotImplemented", 501, "does not take the request"),
+        ("Unheard", 400, "rejected the request"),
+        ("NotImplemented", 501, "rejected the request"),
     ],
 )
-def test_an_answer_is_told_by_its_code_and_never_by_its_text(code, status, words):
+def test_an_answer_is_reported_by_its_code_and_never_by_its_text(code, status, words):
     with pytest.raises(UnavailableError) as caught:
-        service().call("look for the nodes", failing(answer(code, status, tries=3)))
+        service().call("list the nodes", failing(answer(code, status, tries=3)))
     error = caught.value
-    assert error.message.startswith("cannot look for the nodes: ")
+    assert error.message.startswith("cannot list the nodes: ")
     assert words in error.message
-    assert f"it answered {code} (HTTP status {status}), after 3 tries" in error.details
+    assert f"it answered {code} (HTTP status {status}), after 3 attempts" in error.details
     assert error.resolution
     assert SAID not in f"{error.message}{error.details}{error.resolution}"
 
@@ -71,20 +71,20 @@ def test_an_answer_is_told_by_its_code_and_never_by_its_text(code, status, words
 @pytest.mark.parametrize(
     ("error", "words"),
     [
-        (NoCredentialsError(), "there are no keys"),
+        (NoCredentialsError(), "credentials are missing"),
         (EndpointConnectionError(endpoint_url="https://x"), "cannot be reached"),
     ],
 )
-def test_what_the_library_finds_is_told_without_a_word_of_s3(error, words):
+def test_what_the_library_finds_is_reported_without_a_word_of_s3(error, words):
     with pytest.raises(UnavailableError, match=words) as caught:
-        service().call("look for the nodes", failing(error))
+        service().call("list the nodes", failing(error))
     assert "s3" not in f"{caught.value.details}{caught.value.resolution}".lower()
 
 
 def test_a_call_ends_at_its_deadline():
     over = threading.Event()
-    with pytest.raises(UnavailableError, match=r"within 0\.2 s"):
-        service(0.2).call("look for the nodes", lambda _client: over.wait())
+    with pytest.raises(UnavailableError, match=r"timed out after 0\.2 s"):
+        service(0.2).call("list the nodes", lambda _client: over.wait())
     over.set()
 
 

@@ -45,7 +45,7 @@ def test_the_lock_is_free_again_after_an_error(tmp_path):
     assert store.read(lock.KEY) is None
 
 
-def test_what_went_wrong_is_told_where_the_lock_cannot_be_removed(tmp_path):
+def test_the_first_error_is_reported_where_the_lock_cannot_be_removed(tmp_path):
     class ReadOnly(DirectoryStore):
         def delete(self, key):
             raise UnavailableError(f"cannot remove {key}")
@@ -56,7 +56,7 @@ def test_what_went_wrong_is_told_where_the_lock_cannot_be_removed(tmp_path):
         pass
 
 
-def test_a_living_owner_is_respected_and_named(tmp_path):
+def test_a_running_owner_is_respected_and_named(tmp_path):
     store = DirectoryStore(tmp_path)
     with hold(store), pytest.raises(LockedError) as refused, hold(store):
         pass
@@ -109,7 +109,7 @@ def test_a_later_process_with_the_same_id_is_not_the_owner(tmp_path):
         pass
 
 
-def test_a_machine_that_was_started_anew_has_none_of_its_processes(tmp_path, monkeypatch):
+def test_a_machine_that_was_rebooted_has_none_of_its_processes(tmp_path, monkeypatch):
     monkeypatch.setattr(lock, "machine_digest", lambda: "this one")
     store = DirectoryStore(tmp_path)
     leave_behind(store, born="another-boot:1")
@@ -128,7 +128,7 @@ def test_a_machine_that_was_started_anew_has_none_of_its_processes(tmp_path, mon
         {"namespace": "pid:[1]", "pid": 2**22 + 1},
     ],
 )
-def test_another_machine_of_the_same_name_may_have_a_living_owner(
+def test_another_machine_of_the_same_name_may_have_a_running_owner(
     tmp_path, monkeypatch, machine, other
 ):
     monkeypatch.setattr(lock, "machine_digest", lambda: machine)
@@ -140,7 +140,7 @@ def test_another_machine_of_the_same_name_may_have_a_living_owner(
         pass
 
 
-def test_another_hosts_lock_is_broken_only_knowingly(tmp_path):
+def test_another_hosts_lock_is_broken_only_on_request(tmp_path):
     store = DirectoryStore(tmp_path)
     leave_behind(store, host=f"not-{socket.gethostname()}")
     with pytest.raises(LockedError), hold(store):
@@ -150,7 +150,7 @@ def test_another_hosts_lock_is_broken_only_knowingly(tmp_path):
     assert store.read(lock.KEY) is None
 
 
-def test_who_holds_it_is_told_and_whether_that_can_be_seen_from_here(tmp_path):
+def test_who_holds_it_is_reported_and_whether_that_can_be_seen_from_here(tmp_path):
     store = DirectoryStore(tmp_path)
     assert lock.holder(store) is None
     with hold(store):
@@ -162,7 +162,7 @@ def test_who_holds_it_is_told_and_whether_that_can_be_seen_from_here(tmp_path):
     assert "on runner-7" in str(lock.holder(store))
 
 
-def test_an_unreadable_lock_is_not_passed_over(tmp_path):
+def test_an_unreadable_lock_is_not_skipped(tmp_path):
     store = DirectoryStore(tmp_path)
     store.write(lock.KEY, b"{")
     with pytest.raises(UnreadableError), hold(store):
@@ -173,7 +173,7 @@ def test_a_run_whose_lock_was_broken_learns_of_it(tmp_path):
     store = DirectoryStore(tmp_path)
     with hold(store) as mine:
         mine.require()
-        with hold(store, break_lock=True), pytest.raises(LockedError, match="broke the lock"):
+        with hold(store, break_lock=True), pytest.raises(LockedError, match="another run broke"):
             mine.require()
         with pytest.raises(LockedError):
             mine.require()
@@ -190,7 +190,7 @@ def test_of_two_who_break_the_lock_of_a_dead_run_the_second_is_refused(tmp_path)
         first.require()
 
 
-def test_the_lock_of_a_clone_being_made_may_be_broken_while_it_lives(tmp_path):
+def test_the_lock_of_a_clone_being_created_may_be_broken_while_it_lives(tmp_path):
     store = DirectoryStore(tmp_path)
     leave_behind(store, host="runner-7", command="onebaton clone create drill --config c.yaml")
     with pytest.raises(LockedError) as refused, hold(store):

@@ -33,7 +33,7 @@ def test_the_first_line_of_a_file(file, content):
     assert reporter.warnings == []
 
 
-def test_a_file_that_everybody_reads_is_warned_of(file):
+def test_a_file_that_is_world_readable_is_warned_of(file):
     file.write_text("hunter2")
     file.chmod(0o644)
     reporter = ListReporter()
@@ -50,7 +50,7 @@ def test_a_variable_of_the_environment(monkeypatch):
 
 
 @pytest.mark.parametrize("environ", [{}, {"PW": ""}, {"PW": "  \nhunter2"}])
-def test_an_empty_variable_is_a_mistake_with_its_key(environ, monkeypatch):
+def test_an_empty_variable_is_an_error_with_its_key(environ, monkeypatch):
     for name, value in environ.items():
         monkeypatch.setenv(name, value)
     with pytest.raises(ConfigError, match=f"{KEY}: the environment variable PW") as caught:
@@ -59,7 +59,7 @@ def test_an_empty_variable_is_a_mistake_with_its_key(environ, monkeypatch):
 
 
 @pytest.mark.parametrize("content", [b"", b"\n", b"\nhunter2", b"\xffhunter2"])
-def test_a_file_without_a_secret_is_a_mistake_with_its_key(file, content):
+def test_a_file_without_a_secret_is_an_error_with_its_key(file, content):
     file.write_bytes(content)
     with pytest.raises(ConfigError, match=f"{KEY}: the file {file}") as caught:
         fetch(SecretSource(file=file))
@@ -90,7 +90,7 @@ def test_a_secret_shows_itself_nowhere(file):
         pickle.dumps(secret)
 
 
-def test_who_gives_an_empty_key_is_not_told_to_put_it_on_one_line(file):
+def test_the_remedy_for_an_empty_key_does_not_ask_for_one_line(file):
     with pytest.raises(ConfigError) as caught:
         resolve(SecretSource(file=file), key="--sign-key", reporter=ListReporter(), whole=True)
     assert "first line" not in caught.value.resolution

@@ -8,7 +8,7 @@ from onebaton.errors import UnavailableError
 from onebaton.state.store import DirectoryStore, os
 
 
-def test_a_write_that_breaks_off_leaves_the_old_content_and_no_rest(
+def test_a_write_that_is_interrupted_leaves_the_old_content_and_no_leftover(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     store = DirectoryStore(tmp_path)
@@ -26,7 +26,7 @@ def test_a_write_that_breaks_off_leaves_the_old_content_and_no_rest(
     assert [path.name for path in (tmp_path / "images").iterdir()] == ["a.json"]
 
 
-def test_a_write_that_is_complete_when_the_folder_becomes_read_only_has_not_failed(
+def test_a_write_that_is_complete_when_the_directory_becomes_read_only_has_not_failed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     def read_only(*_: object, **__: object) -> None:
@@ -46,7 +46,7 @@ def test_files_being_written_are_no_keys(tmp_path: Path):
     assert list(store.keys("images/")) == ["images/a.json"]
 
 
-def test_a_folder_in_the_place_of_a_file_is_told(tmp_path: Path):
+def test_a_directory_in_the_place_of_a_file_is_reported(tmp_path: Path):
     (tmp_path / "a").mkdir()
     with pytest.raises(UnavailableError, match="cannot read"):
         DirectoryStore(tmp_path).read("a")
