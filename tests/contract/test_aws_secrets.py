@@ -110,16 +110,16 @@ def test_region_and_address_come_from_the_aws_settings_too(kept, monkeypatch):
 @pytest.mark.parametrize(
     ("source", "words", "way_out"),
     [
-        ({"ssm": "/cloud/none"}, "parameter /cloud/none: it is not there", "secrets.region"),
-        ({"ssm": "plain:9"}, "is not there", "secrets.region"),
+        ({"ssm": "/cloud/none"}, "parameter /cloud/none: it does not exist", "secrets.region"),
+        ({"ssm": "plain:9"}, "does not exist", "secrets.region"),
         ({"ssm": "/cloud/list"}, "is a list", "SecureString"),
-        ({"secretsmanager": "cloud/none"}, "secret cloud/none: it is not there", "secrets.region"),
+        ({"secretsmanager": "cloud/none"}, "cloud/none: it does not exist", "secrets.region"),
         ({"secretsmanager": "cloud/gone"}, "in its present form", "marked for deletion"),
-        ({"secretsmanager": "cloud/bytes"}, "holds bytes", "as text"),
+        ({"secretsmanager": "cloud/bytes"}, "is binary", "as text"),
         ({"secretsmanager": "cloud/fields"}, "is a JSON object", "cloud/fields#KEY"),
         ({"secretsmanager": "cloud/fields#pass"}, "has no key 'pass'", "#"),
-        ({"secretsmanager": "cloud/fields#port"}, "is no text", "quotes"),
-        ({"secretsmanager": "cloud/oneadmin#a"}, "is no JSON object", "cloud/oneadmin"),
+        ({"secretsmanager": "cloud/fields#port"}, "is not a string", "quotes"),
+        ({"secretsmanager": "cloud/oneadmin#a"}, "is not a JSON object", "cloud/oneadmin"),
     ],
     ids=str,
 )
@@ -137,8 +137,8 @@ def test_a_mistake_is_told_with_its_place_in_the_file(kept, source, words, way_o
     "refusal",
     [
         ("400 Bad Request", "AccessDeniedException", "access is denied", "ssm:GetParameter"),
-        ("400 Bad Request", "UnrecognizedClientException", "not know the keys", "AWS_PROFILE"),
-        ("400 Bad Request", "ExpiredTokenException", "not know the keys", "AWS_PROFILE"),
+        ("400 Bad Request", "UnrecognizedClientException", "invalid or expired", "AWS_PROFILE"),
+        ("400 Bad Request", "ExpiredTokenException", "invalid or expired", "AWS_PROFILE"),
         ("400 Bad Request", "ThrottlingException", "overloaded", "Wait"),
         ("400 Bad Request", "InvalidKeyId", "cannot be decrypted", "kms:Decrypt"),
         ("500 Internal Server Error", "InternalServerError", "failed", "Wait"),
@@ -176,10 +176,10 @@ def test_a_closed_port_and_missing_settings_are_told(kept, monkeypatch):
         fetch(kept, {"ssm": "plain"}, endpoint_url=None, region=None)
     assert "secrets.region" in (raised.value.resolution or "")
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
-    with pytest.raises(UnavailableError, match="no keys"):
+    with pytest.raises(UnavailableError, match="credentials are missing"):
         fetch(kept, {"ssm": "plain"})
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    with pytest.raises(UnavailableError, match="no keys"):
+    with pytest.raises(UnavailableError, match="credentials are missing"):
         fetch(kept, {"secretsmanager": "cloud/oneadmin"})
 
 
@@ -191,5 +191,5 @@ def test_what_is_no_aws_is_told(kept):
 
     kept.faults = for_ever(a_page)
     for source in ({"ssm": "plain"}, {"secretsmanager": "cloud/oneadmin"}):
-        with pytest.raises(UnavailableError, match="none that AWS gives"):
+        with pytest.raises(UnavailableError, match="not from an AWS API"):
             fetch(kept, source)

@@ -16,7 +16,7 @@ from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import NodeState, Schema
 from onebaton.platform import disks
-from onebaton.platform.module import LOOK_AGAIN_S, RULES, describe_named, parse_machines
+from onebaton.platform.module import CACHE_S, RULES, describe_named, parse_machines
 from onebaton.state.store import DirectoryStore
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
@@ -155,7 +155,7 @@ def test_another_key_or_setting_changes_no_living_node(lab: ModuleLab):
     other = lab.new_platform()
     other._authorized_key = "ssh-ed25519 another"
     other._images = lab.state.rename(lab.state.with_name("moved")) / disks.FOLDER
-    other._folder = other._images.with_name("terraform") / other.kind
+    other._directory = other._images.with_name("terraform") / other.kind
     assert other.pending([spec]) == ()
     other.apply([spec, lab.spec(2)])
     assert begun[0] in other.nodes()
@@ -183,14 +183,14 @@ def test_an_image_can_be_one_that_the_module_knows_by_name(lab: ModuleLab):
 
 def test_an_inventory_that_says_something_else_makes_no_node_vanish():
     for text in ("a1 i-1 running\noops", "a1 i-1 gone", "a1 i-1 running\na1 i-2 running"):
-        with pytest.raises(UnavailableError, match="something else"):
+        with pytest.raises(UnavailableError, match="invalid line"):
             parse_machines(text)
 
 
 def test_the_module_to_begin_with_passes_its_check(lab: ModuleLab, tmp_path):
     write_module(tmp_path / "module")
     started = lab.new_platform(module=tmp_path / "module", inventory=())
-    started._folder = tmp_path / "terraform"
+    started._directory = tmp_path / "terraform"
     started.check_contract()
     with pytest.raises(Exception, match="terraform apply failed") as caught:
         started.apply([lab.spec(1)])
@@ -202,7 +202,7 @@ def test_the_module_to_begin_with_passes_its_check(lab: ModuleLab, tmp_path):
 )
 def test_the_module_of_a_release_passes_its_check(lab: ModuleLab, tmp_path, module):
     released = lab.new_platform(module=module, inventory=())
-    released._folder = tmp_path / "terraform"
+    released._directory = tmp_path / "terraform"
     released.check_contract()
     assert released.nodes() == ()
 
@@ -257,7 +257,7 @@ def test_without_an_inventory_the_provider_says_what_is_gone(lab: ModuleLab, tmp
         assert [node.state for node in begun] == [NodeState.RUNNING] * 2
         account.ec2.delete_volume(VolumeId=begun[0].instance)
         account.ec2.create_tags(Resources=[begun[1].instance], Tags=[{"Key": "x", "Value": "y"}])
-        platform._clock.sleep(LOOK_AGAIN_S + 1)
+        platform._clock.sleep(CACHE_S + 1)
         assert [n.state for n in platform.nodes()] == [NodeState.VANISHED, NodeState.RUNNING]
         # The tag of somebody else would be taken away: a living node is not changed.
         with pytest.raises(ConfigError) as caught:

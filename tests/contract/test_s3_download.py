@@ -30,7 +30,7 @@ def test_what_is_not_there_is_told(objects, tmp_path):
 
 def test_a_fetch_has_a_deadline(objects, tmp_path):
     objects.client.put_object(Bucket=BUCKET, Key="large.sql", Body=b"x" * 5_000_000)
-    with pytest.raises(UnavailableError, match="no whole answer"):
+    with pytest.raises(UnavailableError, match="timed out"):
         fetch(f"s3://{BUCKET}/large.sql", settings(objects), tmp_path / "dump", timeout_s=0.001)
 
 

@@ -123,5 +123,5 @@ def test_missing_keys_are_told_before_any_machine_is_asked(objects, monkeypatch)
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
     there = passage(objects)
     for ask in (lambda: there.sending("r/000001", valid_s=60), there.clear):
-        with pytest.raises(UnavailableError, match="no keys"):
+        with pytest.raises(UnavailableError, match="credentials are missing"):
             ask()

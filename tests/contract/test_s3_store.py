@@ -134,7 +134,7 @@ def test_two_machines_that_create_the_same_get_one_object(objects):
 def test_a_store_that_heeds_no_conditions_is_refused_before_the_first(objects):
     there = store(objects)
     objects.faults = repeat(heeds_nothing("HTTP_IF_NONE_MATCH", "HTTP_IF_MATCH"))
-    with pytest.raises(RefusedError, match="does not heed conditional writes") as refused:
+    with pytest.raises(RefusedError, match="ignores conditional writes") as refused:
         there.create("lock", b"mine")
     assert "If-None-Match and If-Match" in refused.value.details[0]
     assert there.read("lock") is None
@@ -147,14 +147,14 @@ def test_one_condition_unheeded_is_enough(objects, header, named):
     objects.faults = repeat(heeds_nothing(header))
     with pytest.raises(RefusedError) as refused:
         store(objects).replace("lock", b"a", b"b")
-    assert refused.value.details == (f"it wrote over an object in spite of {named}",)
+    assert refused.value.details == (f"it overwrote an object despite {named}",)
 
 
 @pytest.mark.parametrize("status", ["501 Not Implemented", "304 Not Modified"])
 def test_a_store_that_knows_no_conditions_is_told(objects, status):
     objects.faults = repeat(answers(status, "NotImplemented"))
     there = store(objects, patience=RetryPolicy(attempts=1))
-    with pytest.raises(UnavailableError, match="lacks something") as refused:
+    with pytest.raises(UnavailableError, match="lacks a required feature") as refused:
         there.create("lock", b"mine")
     assert "conditional writes" in (refused.value.resolution or "")
 
@@ -200,7 +200,7 @@ def test_a_conflict_is_tried_again(objects):
     objects.faults = iter([CONFLICT, CONFLICT])
     assert there.create("lock", b"mine")
     objects.faults = repeat(CONFLICT)
-    with pytest.raises(UnavailableError, match="others write the same object"):
+    with pytest.raises(UnavailableError, match="concurrent writes"):
         there.create("other", b"mine")
 
 
@@ -292,7 +292,7 @@ def test_a_service_that_does_not_recover_is_told(objects, fault, words, code):
     assert f"{PLACE}/lock.json" in raised.value.message
     assert raised.value.details == (
         f"bucket {BUCKET} at {objects.url}",
-        f"it answered {code}, after 3 tries",
+        f"it answered {code}, after 3 attempts",
     )
     assert len(objects.seen) == 3
 
@@ -328,12 +328,12 @@ def test_a_closed_port_is_told(objects):
     ("status", "code", "words", "way_out"),
     [
         ("403 Forbidden", "AccessDenied", "access is denied", "s3:PutObject"),
-        ("403 Forbidden", "InvalidAccessKeyId", "does not know the keys", "AWS_PROFILE"),
-        ("403 Forbidden", "SignatureDoesNotMatch", "does not know the keys", "AWS_PROFILE"),
+        ("403 Forbidden", "InvalidAccessKeyId", "invalid or expired", "AWS_PROFILE"),
+        ("403 Forbidden", "SignatureDoesNotMatch", "invalid or expired", "AWS_PROFILE"),
         ("403 Forbidden", "RequestTimeTooSkewed", "clock is wrong", "clock"),
         ("403 Forbidden", "KMS.DisabledException", "encryption key", "s3.kms_key_id"),
         ("400 Bad Request", "AuthorizationHeaderMalformed", "another region", "s3.region"),
-        ("418 Teapot", "Tea", "does not take the request", "`s3`"),
+        ("418 Teapot", "Tea", "rejected the request", "`s3`"),
     ],
 )
 def test_a_refusal_is_told_with_the_way_out(objects, status, code, words, way_out):
@@ -353,11 +353,11 @@ def test_a_bucket_that_is_not_there_is_told(objects):
 def test_missing_keys_are_told(objects, monkeypatch):
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    with pytest.raises(UnavailableError, match="no keys") as raised:
+    with pytest.raises(UnavailableError, match="credentials are missing") as raised:
         store(objects).read("a")
     assert "AWS_PROFILE" in (raised.value.resolution or "")
     monkeypatch.setenv("AWS_PROFILE", "not-there")
-    with pytest.raises(UnavailableError, match="no keys"):
+    with pytest.raises(UnavailableError, match="credentials are missing"):
         store(objects).read("a")
 
 
@@ -375,7 +375,7 @@ def test_what_is_no_s3_is_told(objects):
         lambda: there.create("a", b""),
         lambda: list(there.keys("")),
     ):
-        with pytest.raises(UnavailableError, match="none that AWS gives"):
+        with pytest.raises(UnavailableError, match="not from an AWS API"):
             call()
 
 

@@ -89,5 +89,5 @@ def test_a_zone_with_a_fault_is_left_alone(zone: Trial, case: Case):
 def test_a_state_folder_that_cannot_be_written(zone: Trial):
     containers = zone.lab.containers()
     with zone.writes() as writes, read_only(zone.lab.folder / "state"):
-        zone.rollout_fails(UNAVAILABLE, "Read-only file system", "state folder")
+        zone.rollout_fails(UNAVAILABLE, "Read-only file system", "state directory")
     zone.require_unchanged(writes, containers)

@@ -87,7 +87,7 @@ class CloneLab:
         there = {"RouteTableId": table, "DestinationCidrBlock": str(SUBNETS["a"])}
         ec2.create_route(**there, VpcPeeringConnectionId=by)
         try:
-            yield f"{table}: {SUBNETS['a']} by {by}: {NETWORK} is production's"
+            yield f"{table}: {SUBNETS['a']} via {by}: {NETWORK} belongs to production"
         finally:
             ec2.delete_route(**there)
 
@@ -182,7 +182,7 @@ def test_a_way_to_hypervisors_or_everywhere_is_one_too_and_one_to_operators_is_n
         return ()
 
     assert refusal("10.7.3.0/24") == (
-        f"{table}: 10.7.3.0/24 by {gateway}: 10.7.0.0/16 is production's",
+        f"{table}: 10.7.3.0/24 via {gateway}: 10.7.0.0/16 belongs to production",
     )
     assert len(refusal("0.0.0.0/0")) == 2
     assert refusal("10.9.0.0/16") == ()

@@ -257,7 +257,7 @@ def test_two_machines_of_one_node_are_refused(lab: AwsLab):
 
 def test_a_service_that_does_not_answer_is_told_of_in_time(lab: AwsLab):
     settings = lab.settings(endpoint_url="http://127.0.0.1:9", timeouts={"call_s": 2.0})
-    with pytest.raises(UnavailableError, match="cannot look for the nodes"):
+    with pytest.raises(UnavailableError, match="cannot list the nodes"):
         lab.new_platform(settings).nodes()
 
 

@@ -230,7 +230,7 @@ def test_a_planted_secret_is_found_before_the_image_is_closed(
         "echo '-----BEGIN OPENSSH PRIVATE KEY-----' >/etc/one/transfer\n"
     )
     builder = bakery.builder_on(baked, script)
-    with pytest.raises(StepFailedError, match="must not be in an image") as raised:
+    with pytest.raises(StepFailedError, match="forbidden files") as raised:
         bakery.bake(builder)
     assert raised.value.details[:2] == (
         "/etc/one/my_auth looks like credentials",
@@ -337,7 +337,7 @@ def served(repository: Path) -> Iterator[str]:
 def test_an_index_is_read_over_http_as_from_the_folder(served: str, repository: Path):
     local = read_index(schema.RepositoryConfig(url=str(repository)))
     assert read_index(schema.RepositoryConfig(url=served)) == local
-    with pytest.raises(ConfigError, match="holds no index"):
+    with pytest.raises(ConfigError, match="has no index"):
         read_index(schema.RepositoryConfig(url=f"{served}/nowhere"))
 
 

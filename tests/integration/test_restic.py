@@ -113,7 +113,7 @@ def test_another_password_another_zone_and_no_repository(tmp_path: Path, restic:
         repository(tmp_path, "lab", "wrong").snapshots()
     with pytest.raises(UnavailableError, match=r"`backup.password` does not open"):
         repository(tmp_path, "lab", "wrong").prepare()
-    with pytest.raises(UnavailableError, match="there is no repository"):
+    with pytest.raises(UnavailableError, match="there is no backup repository"):
         repository(tmp_path / "elsewhere", "lab").snapshots()
 
 
@@ -204,7 +204,7 @@ def stopped_with_the_lock(restic: Restic) -> subprocess.Popen[bytes]:
         checking.wait(60)
 
 
-WAITING = "waiting for another run to leave the repository"
+WAITING = "waiting for another run to unlock the repository"
 
 
 def test_the_password_is_in_no_argument(restic: Restic, monkeypatch: pytest.MonkeyPatch):

@@ -172,14 +172,14 @@ def test_unchanged_it_is_refused_for_all_there_is(copied):
         "the server list of zone 0",
         "user 0 still has a secret of production (/USER/PASSWORD)",
         "user 7 still has a login token",
-        "user 7 is let in by a driver",
+        "user 7 uses a production auth driver",
         "host_pool: object 3",
         "hook_pool: object 0",
-        f"vm_pool names a driver that is no dummy ({MACHINES} rows)",
-        f"history names a driver that is no dummy ({2 * MACHINES} rows)",
-        "document 3 (type 103) holds what production wrote",
-        "document 6 (type 121) holds what production wrote",
-        "logdb holds what production wrote (2 rows)",
+        f"vm_pool names a real driver ({MACHINES} rows)",
+        f"history names a real driver ({2 * MACHINES} rows)",
+        "document 3 (type 103) holds production data",
+        "document 6 (type 121) holds production data",
+        "logdb holds production data (2 rows)",
         "system_attributes holds production's Raft state (1 row)",
         "the copy has triggers",
     ):
@@ -234,7 +234,7 @@ def test_documents_are_emptied_that_are_neither_oneflows_nor_kept_by_a_rule(copi
         what="tampering",
         timeout_s=10,
     )
-    left = ["document 6 (type 121) holds what production wrote"]
+    left = ["document 6 (type 121) holds production data"]
     assert problems(copied, production, *rules) == left
 
 
@@ -304,7 +304,7 @@ def test_rules_reach_every_row_and_the_columns_beside_the_body(copied):
         ),
         (
             "UPDATE history SET body = REPLACE(body, 'dummy', 'kvm') WHERE vid = 9 AND seq = 1",
-            "history names a driver that is no dummy (1 row)",
+            "history names a real driver (1 row)",
         ),
         (
             "UPDATE host_pool SET state = 2",
@@ -312,7 +312,7 @@ def test_rules_reach_every_row_and_the_columns_beside_the_body(copied):
         ),
         (
             "INSERT INTO logdb VALUES (1, 1, 'abc', 1, 1, 1)",
-            "logdb holds what production wrote (1 row)",
+            "logdb holds production data (1 row)",
         ),
     ],
 )

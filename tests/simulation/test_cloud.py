@@ -152,7 +152,7 @@ def test_a_cut_over_is_not_final_before_its_cloud_has_worked(tmp_path, cloud, ca
     with wired(cluster, store, cloud=cloud):
         cloud.after = NO_PORT
         assert main(words) == 1
-        assert "`onebaton rollback` brings them back" in " ".join(capsys.readouterr().err.split())
+        assert "`onebaton rollback` restores them" in " ".join(capsys.readouterr().err.split())
         assert len(cluster.platform.nodes()) == 6
         cloud.after = WORKS
         assert main(words) == 0
