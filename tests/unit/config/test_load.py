@@ -950,6 +950,6 @@ def test_a_wrong_setting_hides_only_what_it_is_compared_in(folder, old, new, hid
 
 
 def test_a_mistake_in_a_rule_does_not_pass_for_a_wrong_setting(folder, monkeypatch):
-    monkeypatch.setattr(module, "_RULES", (lambda config: iter(config.zone.vip.adress),))
+    monkeypatch.setattr(module, "RULES", (lambda config: iter(config.zone.vip.adress),))
     with pytest.raises(AttributeError, match="adress"):
         load(write(folder, GOOD.replace("size: 3", "size: 4")), environ={})

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from onebaton.config import starter
+from onebaton.config import pipeline
 from onebaton.config.load import load
 from onebaton.config.starter import Choices, write_config
 from onebaton.errors import ConfigError, UsageError
@@ -32,7 +32,7 @@ def change(repository: Path, old: str, new: str) -> None:
 
 
 def needs(repository: Path) -> str:
-    made = starter.write_pipeline("github", repository / "cluster.yaml", force=True)
+    made = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
     return "\n".join(made.needs)
 
 
@@ -67,7 +67,7 @@ def test_what_a_checkout_cannot_keep_is_told(repository):
     ],
 )
 def test_each_cluster_has_workflows_of_its_own(place, slug):
-    files = starter.render_pipeline("github", Path(place), "lab")
+    files = pipeline.render_pipeline("github", Path(place), "lab")
     plan = files[f".github/workflows/onebaton-{slug}-plan.yml"]
     rollout = files[f".github/workflows/onebaton-{slug}-rollout.yml"]
     assert f'ONEBATON_CONFIG: "{place}"' in plan
@@ -79,7 +79,7 @@ def test_each_cluster_has_workflows_of_its_own(place, slug):
 
 @pytest.mark.parametrize("system", ["github", "gitlab"])
 def test_nothing_that_others_write_and_no_secret_is_part_of_them(system):
-    for path, text in starter.render_pipeline(system, Path("cluster.yaml"), "lab").items():
+    for path, text in pipeline.render_pipeline(system, Path("cluster.yaml"), "lab").items():
         assert "{{ " not in text.replace("${{ ", ""), path
         assert "secrets." not in text, path
         assert "cancel-in-progress: true" not in text, path
@@ -89,13 +89,13 @@ def test_nothing_that_others_write_and_no_secret_is_part_of_them(system):
 
 @pytest.mark.parametrize("system", ["github", "gitlab"])
 def test_no_key_is_where_a_pull_requests_code_runs(system):
-    files = starter.render_pipeline(system, Path("cluster.yaml"), "lab")
+    files = pipeline.render_pipeline(system, Path("cluster.yaml"), "lab")
     place = {"github": "workflows/onebaton-cluster-plan.yml", "gitlab": "onebaton/plan.sh"}[system]
     assert "SIGN_KEY" not in files[f".{system}/{place}"] + files[f".{system}/onebaton/plan.sh"]
 
 
 def test_actions_are_pinned_and_few():
-    files = starter.render_pipeline("github", Path("cluster.yaml"), "lab")
+    files = pipeline.render_pipeline("github", Path("cluster.yaml"), "lab")
     lines = [line for text in files.values() for line in text.splitlines() if "uses: " in line]
     actions = {line.partition("uses: ")[2] for line in lines}
     assert {action.partition("@")[0] for action in actions} == {
@@ -143,7 +143,7 @@ COMMAND_LINES = (
     ("text", "words"), COMMAND_LINES, ids=[words for _, words in COMMAND_LINES]
 )
 def test_the_commands_take_what_the_workflows_say(text, words):
-    files = starter.render_pipeline("github", Path("cluster.yaml"), "lab")
+    files = pipeline.render_pipeline("github", Path("cluster.yaml"), "lab")
     assert any(text in content for content in files.values())
     name, *arguments = words.split()
     module, _ = COMMANDS[name]
@@ -158,7 +158,7 @@ def test_the_commands_take_what_the_workflows_say(text, words):
 
 def test_gitlab_takes_the_link_to_the_plan():
     """It refuses names with anything else in them, and its schema does not tell."""
-    files = starter.render_pipeline("gitlab", Path("cluster.yaml"), "lab-2")
+    files = pipeline.render_pipeline("gitlab", Path("cluster.yaml"), "lab-2")
     (name,) = re.findall(r"expose_as: (.*)", files[".gitlab/onebaton-cluster.gitlab-ci.yml"])
     assert re.fullmatch(r"\w[-\w ]*", name)
 
@@ -166,7 +166,7 @@ def test_gitlab_takes_the_link_to_the_plan():
 def test_gitlabs_entry_is_left_as_it_is(repository):
     entry = repository / ".gitlab-ci.yml"
     entry.write_text("mine")
-    made = starter.write_pipeline("gitlab", repository / "cluster.yaml", force=True)
+    made = pipeline.write_pipeline("gitlab", repository / "cluster.yaml", force=True)
     assert entry.read_text() == "mine"
     assert ".gitlab/onebaton-cluster.gitlab-ci.yml" in made.needs[0]
     assert entry not in made.written
@@ -177,15 +177,15 @@ def test_nothing_is_written_where_one_thing_is_in_the_way(repository):
     there.parent.mkdir(parents=True)
     there.write_text("mine")
     with pytest.raises(UsageError) as caught:
-        starter.write_pipeline("github", repository / "cluster.yaml", force=False)
+        pipeline.write_pipeline("github", repository / "cluster.yaml", force=False)
     assert caught.value.details == (".github/onebaton/plan.sh",)
     assert list(repository.rglob("*.yml")) == []
-    made = starter.write_pipeline("github", repository / "cluster.yaml", force=True)
+    made = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
     assert len(made.written) == 13
-    assert starter.write_pipeline("github", repository / "cluster.yaml", force=False).written == ()
+    assert pipeline.write_pipeline("github", repository / "cluster.yaml", force=False).written == ()
 
 
 def test_it_has_to_be_in_a_repository(repository):
     (repository / ".git").rmdir()
     with pytest.raises(UsageError, match="is in no git repository"):
-        starter.write_pipeline("github", repository / "cluster.yaml", force=False)
+        pipeline.write_pipeline("github", repository / "cluster.yaml", force=False)

@@ -1,0 +1,36 @@
+"""The JSON Schema of ``cluster.yaml``, for editors and the documentation."""
+
+from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
+from pydantic_core.core_schema import ModelSchema
+
+from onebaton.config.messages import section_at
+from onebaton.config.schema import (
+    RETIRED_SETTINGS,
+    ClusterConfig,
+)
+from onebaton.config.types import (
+    describe_settings,
+)
+from onebaton.config.yaml_file import split_name
+
+
+def schema() -> dict[str, object]:
+    """The file's JSON Schema, for editors."""
+    whole = ClusterConfig.model_json_schema(schema_generator=_DescribedSchema)
+    for name, reason in RETIRED_SETTINGS.items():
+        section, place = section_at(ClusterConfig, split_name(name))
+        whole["$defs"].get(section.__name__, whole)["properties"][place[-1]] = {
+            "deprecated": True,
+            "description": f"Retired, and ignored with a warning: {reason}.",
+        }
+    return {"$schema": "https://json-schema.org/draft/2020-12/schema", **whole}
+
+
+class _DescribedSchema(GenerateJsonSchema):
+    """The JSON Schema of sections, with the descriptions of their settings."""
+
+    def model_schema(self, schema: ModelSchema) -> JsonSchemaValue:
+        found = super().model_schema(schema)
+        for name, text in describe_settings(schema["cls"]).items():
+            found["properties"][name]["description"] = text
+        return found

@@ -1,0 +1,74 @@
+"""Translates pydantic's errors into locations in the file and messages for operators."""
+
+import difflib
+
+from pydantic_core import ErrorDetails
+
+from onebaton.config.types import (
+    PATTERNS,
+    SecretSource,
+    Section,
+    kind_of,
+    sections_in,
+)
+from onebaton.config.yaml_file import Location
+
+#: Messages by pydantic's name for a mistake. For all others, pydantic's own text is used.
+_WORDS = {
+    "string_type": "must be text; put a number in quotes",
+    "int_type": "must be a whole number",
+    "float_type": "must be a number",
+    "bool_type": "must be true or false",
+    "tuple_type": "must be a list",
+    "dict_type": "must hold keys of its own",
+    "model_attributes_type": "must hold keys of its own",
+    "model_type": "must hold keys of its own",
+    "is_instance_of": "must be text",
+    "missing": "is missing",
+    "value_error": "{error}",
+    "literal_error": "must be {expected}",
+    "string_too_short": "is empty",
+    "string_too_long": "is longer than {max_length} characters",
+    "greater_than_equal": "must be {ge} or more",
+    "greater_than": "must be more than {gt}",
+    "less_than_equal": "must be {le} or less",
+}
+
+
+def translate(root: type[Section], found: ErrorDetails) -> tuple[Location, str]:
+    """The place and the message of one of pydantic's errors."""
+    section, place = section_at(root, found["loc"])
+    kind, context = found["type"], found.get("ctx", {})
+    if kind == "extra_forbidden":
+        key, known = str(place[-1]), list(section.model_fields)
+        close = difflib.get_close_matches(key, known, n=1)
+        meant = f"did you mean {close[0]}?" if close else f"known here: {', '.join(known)}"
+        return place, f"unknown key; {meant}"
+    if kind == "model_type" and section is SecretSource:
+        names = ", ".join(SecretSource.model_fields)
+        return place, f"must not be the secret itself: say where it is, with one of {names}"
+    if kind == "string_pattern_mismatch":
+        return place, PATTERNS[context["pattern"]]
+    if kind == "union_tag_invalid":
+        expected = context["expected_tags"].replace(", ", " or ")
+        return (*place, "kind"), f"must be {expected}"
+    return place, _WORDS[kind].format(**context) if kind in _WORDS else found["msg"]
+
+
+def section_at(section: type[Section], location: Location) -> tuple[type[Section], Location]:
+    """The section that a value is, or belongs to, and the value's place in the file.
+
+    Pydantic's ``location`` also marks keys, and names the kind where a section is one of several.
+    """
+    kinds: dict[str | int, type[Section]] = {}
+    place: Location = ()
+    for part in location:
+        if part in kinds:
+            section, kinds = kinds[part], {}
+        elif part != "[key]":
+            place = (*place, part)
+            known = section.model_fields.get(str(part))
+            inner = sections_in(known.annotation) if known is not None else ()
+            section = inner[0] if inner else section
+            kinds = {kind_of(one): one for one in inner} if len(inner) > 1 else {}
+    return section, place
