@@ -222,8 +222,8 @@ class DeclaredConfig(Section):
     AWS they are opened to clients."""
 
     def items(self) -> Iterator[tuple[str, str]]:
-        """Each declared item, with its value."""
-        for address, *names in map(str.split, self.hosts):
+        """Each declared item with its value. In a file with errors, invalid entries are None."""
+        for address, *names in map(str.split, filter(None, self.hosts)):
             yield from ((f"host:{name}", address) for name in names)
         for kind, values in (
             ("nameserver", self.nameservers),
@@ -232,10 +232,10 @@ class DeclaredConfig(Section):
             ("interface", self.interfaces),
             ("port", self.ports),
         ):
-            yield from ((f"{kind}:{value}", "") for value in values)
-        yield from ((f"mount:{mount.path}", "") for mount in self.mounts)
-        yield from ((link.path, link.target) for link in self.links)
-        yield from ((f"route:{route.split()[0]}", "") for route in self.routes)
+            yield from ((f"{kind}:{value}", "") for value in values if value)
+        yield from ((f"mount:{mount.path}", "") for mount in self.mounts if mount)
+        yield from ((link.path, link.target) for link in self.links if link)
+        yield from ((f"route:{route.split()[0]}", "") for route in self.routes if route)
 
 
 class InventoryConfig(Section):

@@ -7,6 +7,7 @@ that contradict each other.
 
 import os
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from types import UnionType
@@ -26,6 +27,7 @@ from onebaton.config.schema import (
 from onebaton.config.types import (
     FILES,
     FOLDER,
+    InvalidSettingError,
     Section,
     kind_of,
     sections_in,
@@ -76,9 +78,8 @@ def load(
     _unquote_settings(file, ClusterConfig, data)
     context = {FOLDER: path.absolute().parent, FILES: files}
     config = _validate(file, ClusterConfig, data, context)
-    known = config or _right_settings(ClusterConfig, data, context)
-    conflicts = [*_find_conflicts(known), *([] if examples else _until_wrong(find_examples(known)))]
-    for name, message in conflicts:
+    valid = config or _valid_settings(ClusterConfig, data, context)
+    for name, message in _find_conflicts(valid, examples=examples):
         file.add_error(split_name(name), message)
     if file.mistakes or config is None:
         raise file.error()
@@ -154,37 +155,37 @@ def _validate(
 # Values that contradict each other
 
 
-def _right_settings(
+def _valid_settings(
     section: type[S], data: Mapping[str, object], context: Mapping[str, object]
 ) -> S:
     """A section with only its valid settings.
 
     It has no attribute for the others, because their defaults are not what the file asks for.
     """
-    right: dict[str, object] = {}
+    valid: dict[str, object] = {}
     for name, known in section.model_fields.items():
-        value = _right_part(Annotated[known.annotation, known], data.get(name), context)
+        value = _valid_part(Annotated[known.annotation, known], data.get(name), context)
         if value is not None:
-            right[name] = value
-    found = section.model_construct(None, **right)
-    for name in data.keys() - right.keys():
+            valid[name] = value
+    found = section.model_construct(None, **valid)
+    for name in data.keys() - valid.keys():
         vars(found).pop(name, None)
     return found  # type: ignore[return-value] # of the same class
 
 
-def _right_part(kind: object, value: object, context: Mapping[str, object]) -> object:
+def _valid_part(kind: object, value: object, context: Mapping[str, object]) -> object:
     """The valid part of a value that should be of this type; ``None`` if there is none.
 
     A list has ``None`` for each wrong entry, so that the others keep their places.
     """
     plain = get_args(kind)[0] if get_origin(kind) is Annotated else kind
     if get_origin(plain) is tuple and isinstance(value, tuple):
-        return tuple(_right_part(get_args(plain)[0], entry, context) for entry in value)
+        return tuple(_valid_part(get_args(plain)[0], entry, context) for entry in value)
     if sections_in(plain):
         if not isinstance(value, Mapping):
             return None
         section = _section_for(plain, value)
-        return _right_settings(section, value, context) if section else None
+        return _valid_settings(section, value, context) if section else None
     try:
         return _adapter(kind).validate_python(value, context=dict(context))
     except pydantic.ValidationError:
@@ -197,24 +198,12 @@ def _adapter(kind: object) -> pydantic.TypeAdapter[object]:
     return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is known at run time only
 
 
-def _find_conflicts(config: ClusterConfig) -> Iterator[Conflict]:
-    """Valid settings that contradict each other."""
-    for rule in RULES:
-        yield from _until_wrong(rule(config))
-    platform = vars(config).get("platform")  # it may be wrong itself
-    if isinstance(platform, AwsConfig):
-        for aws_rule in AWS_RULES:
-            yield from _until_wrong(aws_rule(config, platform))
-
-
-def _until_wrong(found: Iterator[Conflict]) -> Iterator[Conflict]:
-    """What a rule finds before it reads an invalid setting, for which there is no attribute.
-
-    So each rule compares few settings: an invalid one then hides no conflict between others.
-    """
-    try:
-        yield from found
-    except AttributeError as error:
-        section = type(error.obj)
-        if not (issubclass(section, Section) and error.name in section.model_fields):
-            raise  # a mistake in the rule
+def _find_conflicts(config: ClusterConfig, *, examples: bool) -> Iterator[Conflict]:
+    """Run the cross-field rules. A rule ends at the first invalid setting that it reads."""
+    checks = [rule(config) for rule in (RULES if examples else (*RULES, find_examples))]
+    with suppress(InvalidSettingError):
+        if isinstance(config.platform, AwsConfig):
+            checks += [rule(config, config.platform) for rule in AWS_RULES]
+    for check in checks:
+        with suppress(InvalidSettingError):
+            yield from check

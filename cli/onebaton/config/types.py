@@ -14,7 +14,7 @@ from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from itertools import pairwise
 from pathlib import Path
-from typing import Annotated, Literal, Self, TypeVar, get_args
+from typing import TYPE_CHECKING, Annotated, Literal, Self, TypeVar, get_args
 from urllib.parse import urlsplit
 
 from pydantic import (
@@ -285,6 +285,10 @@ def duration_s(text: str) -> float:
     return int(text[:-1]) * {"m": 60.0, "h": 3600.0, "d": 86400.0, "w": 604800.0}[text[-1]]
 
 
+class InvalidSettingError(Exception):
+    """A cross-field rule read a setting that failed validation."""
+
+
 class Section(BaseModel):
     """Base of all parts: strict, frozen, no unknown keys; errors never repeat what was typed."""
 
@@ -295,6 +299,13 @@ class Section(BaseModel):
         validate_default=True,
         hide_input_in_errors=True,
     )
+
+    if not TYPE_CHECKING:  # mypy would accept any attribute
+
+        def __getattr__(self, name: str) -> object:
+            if name in type(self).model_fields:  # removed by load._valid_settings
+                raise InvalidSettingError(name)
+            return super().__getattr__(name)
 
 
 def describe_settings(section: type[Section]) -> Mapping[str, str]:

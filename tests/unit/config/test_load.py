@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from onebaton.config import load as module
+from onebaton.config.inventory import DeclaredConfig
 from onebaton.config.load import load, schema
 from onebaton.config.schema import AwsConfig, PodmanConfig
 from onebaton.errors import ConfigError, Status
@@ -947,6 +948,13 @@ def test_a_wrong_setting_hides_only_what_it_is_compared_in(folder, old, new, hid
     now = told(CONTRADICTORY.replace(old, new))
     assert len(set(now) - set(everything)) == 1
     assert sorted(place for place, text in everything if (place, text) not in now) == hidden
+
+
+@pytest.mark.parametrize("name", DeclaredConfig.model_fields)
+def test_an_invalid_declared_entry_hides_no_conflict(folder, name):
+    section = f"inventory: {{declared: {{{name}: ['?']}}, baked: [/opt/a], dropped: [/opt/a]}}"
+    keys = [detail.split(": ")[1] for detail in mistakes(folder, GOOD + section)]
+    assert keys == [f"inventory.declared.{name}[0]", "inventory.dropped[0]"]
 
 
 def test_a_mistake_in_a_rule_does_not_pass_for_a_wrong_setting(folder, monkeypatch):
