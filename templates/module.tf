@@ -1,5 +1,5 @@
-# A module for onebaton, to begin with: put your platform's machine in place of
-# terraform_data.machine. docs/platforms.md has the contract, and examples.
+# A skeleton module for onebaton: replace terraform_data.machine with your platform's
+# machine. docs/platforms.md has the contract, and examples.
 
 variable "cluster" {
   description = "The zone's name. Label everything with it."
@@ -19,7 +19,7 @@ variable "nodes" {
     image_digest = string
     generation   = string
     place        = number # 0, 1, 2: nodes of a generation belong on different hosts
-    user_data    = string # for cloud-init, to be passed on as it is
+    user_data    = string # for cloud-init, to be passed on unchanged
     network_data = string # for cloud-init, network configuration of version 2
   }))
 }
@@ -28,11 +28,11 @@ resource "terraform_data" "machine" {
   for_each = var.nodes
 
   provisioner "local-exec" {
-    command = "echo 'main.tf makes no machine yet: put yours into it' >&2; exit 1"
+    command = "echo 'main.tf creates no machine yet: add yours' >&2; exit 1"
   }
 
   lifecycle {
-    ignore_changes = all # a living node is replaced by onebaton, and never changed
+    ignore_changes = all # onebaton replaces a running node, and never changes it
   }
 }
 

@@ -63,12 +63,12 @@ SECRET_OPTION = re.compile(r"(?:^|,)(?:pass|password2?|secret)=")
 
 
 def is_below(path: str, directory: str) -> bool:
-    """Whether an absolute path is this directory, or is in it."""
+    """Whether an absolute path is this directory or inside it."""
     return path == directory or path.startswith(f"{directory.rstrip('/')}/")
 
 
 def covers(entry: str, item: str) -> bool:
-    """Whether an entry names an item: exactly, by a directory above it, or by a pattern with *."""
+    """Whether an entry names an item: exactly, by a parent directory, or by a * pattern."""
     if "*" in entry:
         return fnmatchcase(item, entry.replace("[", "[[]"))
     return entry == item or (entry.startswith("/") and is_below(item, entry))
@@ -83,7 +83,7 @@ def is_accepted(item: str, accepted: Collection[str]) -> bool:
 def _path(value: str) -> str:
     path = PurePosixPath(value)
     if not value.startswith("/") or str(path) != value or ".." in path.parts or "\n" in value:
-        raise ValueError("must be an absolute path without .. and without a slash at its end")
+        raise ValueError("must be an absolute path without .. or a trailing slash")
     return value
 
 
@@ -155,13 +155,13 @@ def _route(value: str) -> str:
 
 def _word(value: str) -> str:
     if not re.fullmatch(r"[^\s#]\S*", value):
-        raise ValueError("must be one word; write a blank as \\040, as in fstab(5)")
+        raise ValueError("must be one word; write a space as \\040, as in fstab(5)")
     return value
 
 
 def _mount_options(value: str) -> str:
     if SECRET_OPTION.search(value):
-        raise ValueError("must hold no secret: name a carried file (credentials=, secretfile=)")
+        raise ValueError("must contain no secret: name a carried file (credentials=, secretfile=)")
     return _word(value)
 
 
@@ -173,7 +173,7 @@ class Mount(Section):
     """A file system that every node mounts."""
 
     source: Annotated[str, AfterValidator(_word)]
-    """What is mounted, e.g. nas.example.org:/export/one."""
+    """Device or share, e.g. nas.example.org:/export/one."""
     path: AbsolutePath
     """The mount point."""
     type: Annotated[str, AfterValidator(_word)] = "nfs"
@@ -194,16 +194,16 @@ class Link(Section):
     path: AbsolutePath
     """The link."""
     target: Line
-    """What it points to."""
+    """The link's target."""
 
 
 class DeclaredConfig(Section):
-    """What new nodes are given before they join, and again at each boot."""
+    """Settings applied to new nodes before they join, and again at each boot."""
 
     hosts: Many[Annotated[str, AfterValidator(_hosts_line)]] = ()
     """Lines of /etc/hosts, e.g. "10.0.0.31 kvm1"."""
     nameservers: Many[Address] = ()
-    """DNS servers. If there are none, those that the platform gives."""
+    """DNS servers. Default: those of the platform."""
     search: Many[HostName] = ()
     """DNS search domains."""
     time_servers: Many[HostName] = ()
@@ -215,11 +215,10 @@ class DeclaredConfig(Section):
     routes: Many[Annotated[str, AfterValidator(_route)]] = ()
     """Static routes, e.g. "10.8.0.0/16 via 10.0.0.1"."""
     interfaces: Many[DeviceName] = ()
-    """Further network interfaces that the platform gives to each node. onebaton only checks that
-    they have an address."""
+    """Additional interfaces from the platform. onebaton only checks that they have an address."""
     ports: Many[Port] = ()
-    """TCP ports of your own services on the virtual IP. They are checked after each rollout, and on
-    AWS they are opened to clients."""
+    """TCP ports of your services on the virtual IP: checked after each rollout, and opened to
+    clients on AWS."""
 
     def items(self) -> Iterator[tuple[str, str]]:
         """Each declared item with its value. In a file with errors, invalid entries are None."""
@@ -239,8 +238,7 @@ class DeclaredConfig(Section):
 
 
 class InventoryConfig(Section):
-    """The fate of everything that the front-ends have and a fresh image lacks. `onebaton adopt` and
-    `onebaton inventory` propose it."""
+    """The fate of each item that the front-ends have and a fresh image lacks."""
 
     baked: Many[Annotated[str, AfterValidator(_baked_item)]] = ()
     """Part of the image: package:NAME, unit:NAME, user:NAME, disabled:UNIT, removed:PATH, and paths
@@ -250,7 +248,7 @@ class InventoryConfig(Section):
     They are in backups, and never in an image, a plan or a clone."""
     declared: DeclaredConfig = DeclaredConfig()
     dropped: Many[Annotated[str, AfterValidator(_any_item)]] = ()
-    """What new nodes do without. A * stands for any text."""
+    """Items that new nodes do not get. * matches any text."""
     directory: Annotated[Text, AfterValidator(absolute)] = "files"
     """Directory with the content of baked files: etc/motd in it becomes /etc/motd."""
 
@@ -263,7 +261,7 @@ class InventoryConfig(Section):
         return found
 
     def fate_of(self, item: str) -> Fate | None:
-        """The fate of an item. If several entries name it, the longest one counts."""
+        """The fate of an item. If several entries match, the longest wins."""
         if item in self.declarations:
             return "declared"
         lists: dict[Fate, tuple[str, ...]] = {
@@ -289,13 +287,13 @@ class InventoryConfig(Section):
         """The baked packages, and those that declared mounts and time servers need."""
         names = {*self.baked_names("package")}
         mounts = self.declared.mounts
-        names |= {_MOUNT_HELPERS[one.type] for one in mounts if one.type in _MOUNT_HELPERS}
+        names |= {_MOUNT_HELPERS[mount.type] for mount in mounts if mount.type in _MOUNT_HELPERS}
         if self.declared.time_servers and "chrony" not in names:
             names.add("systemd-timesyncd")
         return tuple(sorted(names))
 
     def find_second_fates(self) -> Iterator[tuple[str, str]]:
-        """The place of each entry that has another fate already, and a message."""
+        """The key of each entry that already has another fate, and a message."""
         first = dict.fromkeys(self.declarations, "declared")
         for fate in ("baked", "carried", "dropped"):
             for number, item in enumerate(getattr(self, fate)):
@@ -304,11 +302,10 @@ class InventoryConfig(Section):
 
 
 class VerifyConfig(Section):
-    """The checks of the cloud after a rollout or a restore, and of `onebaton verify`."""
+    """Cloud checks after a rollout or a restore, and in `onebaton verify`."""
 
     template: Text | None = None
-    """Name of a small VM template. A canary VM is deployed from it, undeployed, resumed and
-    terminated. If left out, no VM is started."""
+    """A small VM template for the canary VM, which is deployed, undeployed, resumed and terminated.
+    Default: no canary."""
     timeout_s: Seconds = 300.0
-    """Deadline of each wait, in seconds: for the ports, for the monitoring of the hosts, and for
-    each state of the canary VM."""
+    """Timeout in seconds of each wait: for ports, host monitoring and each canary state."""

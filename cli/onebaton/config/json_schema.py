@@ -15,7 +15,6 @@ from onebaton.config.yaml_file import split_name
 
 
 def schema() -> dict[str, object]:
-    """The file's JSON Schema, for editors."""
     whole = ClusterConfig.model_json_schema(schema_generator=_DescribedSchema)
     for name, reason in RETIRED_SETTINGS.items():
         section, place = section_at(ClusterConfig, split_name(name))
@@ -27,7 +26,7 @@ def schema() -> dict[str, object]:
 
 
 class _DescribedSchema(GenerateJsonSchema):
-    """The JSON Schema of sections, with the descriptions of their settings."""
+    """Adds the descriptions of settings."""
 
     def model_schema(self, schema: ModelSchema) -> JsonSchemaValue:
         found = super().model_schema(schema)

@@ -1,9 +1,4 @@
-"""Reads a ``cluster.yaml``, and lists all its mistakes at once, each with its line.
-
-:mod:`onebaton.config.yaml_file` gives the file's values with their lines, pydantic checks each
-value by itself (:mod:`onebaton.config.schema`), and the rules at the end of this module find values
-that contradict each other.
-"""
+"""Loads ``cluster.yaml`` and reports all of its errors at once, each with its line."""
 
 import os
 from collections.abc import Callable, Iterator, Mapping
@@ -24,14 +19,7 @@ from onebaton.config.schema import (
     AwsConfig,
     ClusterConfig,
 )
-from onebaton.config.types import (
-    FILES,
-    FOLDER,
-    InvalidSettingError,
-    Section,
-    kind_of,
-    sections_in,
-)
+from onebaton.config.types import FILES, FOLDER, InvalidSettingError, Section, kind_of, sections_in
 from onebaton.config.yaml_file import YamlFile, split_name
 
 __all__ = ["load", "load_section", "schema"]
@@ -49,22 +37,20 @@ def load(
     examples: bool = False,
     warn: Callable[[str], None] | None = None,
 ) -> ClusterConfig:
-    """Read and check a whole configuration file.
-
-    Relative paths in it start at its own folder; in the result they are absolute.
+    """Read and validate a configuration file; relative paths start at its directory.
 
     :param version: overrides ``image.version``.
-    :param state: overrides ``state``; relative to the working folder.
+    :param state: overrides ``state``; relative to the working directory.
     :param environ: where ``${NAME}`` is looked up, by default this process's environment.
-    :param files: whether the files that it names must be on this machine.
-    :param examples: accept the addresses of a file that ``onebaton init`` has just written.
-    :param warn: is given a line for each retired setting in the file.
-    :raises ConfigError: if it has mistakes; ``details`` lists them as ``FILE:LINE: KEY: MESSAGE``.
+    :param files: whether the named files must exist on this machine.
+    :param examples: accept the example addresses of ``onebaton init``.
+    :param warn: receives a line for each retired setting in the file.
+    :raises ConfigError: if it has errors; ``details`` lists them as ``FILE:LINE: KEY: MESSAGE``.
     """
     file = YamlFile(
         path,
         os.environ if environ is None else environ,
-        resolution=f"Correct it and look again: onebaton config check --config {path}",
+        resolution=f"Correct the file, then run: onebaton config check --config {path}",
     )
     data = file.read()
     if version is not None:
@@ -81,30 +67,24 @@ def load(
     valid = config or _valid_settings(ClusterConfig, data, context)
     for name, message in _find_conflicts(valid, examples=examples):
         file.add_error(split_name(name), message)
-    if file.mistakes or config is None:
+    if file.errors or config is None:
         raise file.error()
     return config
 
 
 def load_section(path: Path, section: type[S], *, resolution: str) -> S:
-    """Read another YAML file in the same way, but without variables and with ``<<``.
-
-    :raises ConfigError: if it has mistakes; ``details`` lists them as of :func:`load`.
-    """
+    """Load another YAML file in the same way, but without variables and with ``<<``."""
     file = YamlFile(path, None, resolution)
     data = file.read()
     _unquote_settings(file, section, data)
     found = _validate(file, section, data, {})
-    if found is None or file.mistakes:
+    if found is None or file.errors:
         raise file.error()
     return found
 
 
-# Numbers and booleans as text: templates quote them, and ${NAME} is always text
-
-
 def _unquote_settings(file: YamlFile, section: type[Section], data: dict[str, object]) -> None:
-    """Replace each text in ``data`` whose setting takes a number or a boolean."""
+    """Convert quoted numbers and booleans: templates quote them, and ``${NAME}`` is text."""
     for name in data.keys() & section.model_fields.keys():
         data[name] = _unquoted(file, section.model_fields[name].annotation, data[name])
 
@@ -120,8 +100,8 @@ def _unquoted(file: YamlFile, kind: object, value: object) -> object:
     if isinstance(value, dict) and (section := _section_for(kind, value)):
         _unquote_settings(file, section, value)
     elif origin in (Union, UnionType):
-        for one in inner:
-            value = _unquoted(file, one, value)
+        for member in inner:
+            value = _unquoted(file, member, value)
     elif isinstance(value, str):
         desired = type(inner[0]) if origin is Literal else kind
         return file.read_unquoted(value) if desired in (int, float, bool) else value
@@ -129,7 +109,7 @@ def _unquoted(file: YamlFile, kind: object, value: object) -> object:
 
 
 def _section_for(kind: object, value: Mapping[str, object]) -> type[Section] | None:
-    """The section that these keys are for, in a field of this type."""
+    """The section that these keys belong to, in a field of this type."""
     sections = sections_in(kind)
     if len(sections) > 1:
         chosen = value.get("kind", kind_of(sections[0]))
@@ -137,13 +117,10 @@ def _section_for(kind: object, value: Mapping[str, object]) -> type[Section] | N
     return sections[0] if sections else None
 
 
-# What pydantic finds, in words
-
-
 def _validate(
     file: YamlFile, section: type[S], data: Mapping[str, object], context: Mapping[str, object]
 ) -> S | None:
-    """The values as a section; if there are errors, notes them in the file and returns ``None``."""
+    """Return the section, or add its errors to the file and return ``None``."""
     try:
         return section.model_validate(data, context=dict(context))
     except pydantic.ValidationError as error:
@@ -152,19 +129,16 @@ def _validate(
     return None
 
 
-# Values that contradict each other
-
-
 def _valid_settings(
     section: type[S], data: Mapping[str, object], context: Mapping[str, object]
 ) -> S:
-    """A section with only its valid settings.
+    """A section with only its valid settings, for the cross-field rules.
 
-    It has no attribute for the others, because their defaults are not what the file asks for.
+    The others are removed, because their defaults are not what the file asks for.
     """
     valid: dict[str, object] = {}
-    for name, known in section.model_fields.items():
-        value = _valid_part(Annotated[known.annotation, known], data.get(name), context)
+    for name, field in section.model_fields.items():
+        value = _valid_part(Annotated[field.annotation, field], data.get(name), context)
         if value is not None:
             valid[name] = value
     found = section.model_construct(None, **valid)
@@ -174,10 +148,7 @@ def _valid_settings(
 
 
 def _valid_part(kind: object, value: object, context: Mapping[str, object]) -> object:
-    """The valid part of a value that should be of this type; ``None`` if there is none.
-
-    A list has ``None`` for each wrong entry, so that the others keep their places.
-    """
+    """The valid part of a value, or ``None``. Invalid list entries become ``None`` in place."""
     plain = get_args(kind)[0] if get_origin(kind) is Annotated else kind
     if get_origin(plain) is tuple and isinstance(value, tuple):
         return tuple(_valid_part(get_args(plain)[0], entry, context) for entry in value)
@@ -194,8 +165,8 @@ def _valid_part(kind: object, value: object, context: Mapping[str, object]) -> o
 
 @cache
 def _adapter(kind: object) -> pydantic.TypeAdapter[object]:
-    # Cached, because making one for each entry of long lists takes seconds.
-    return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is known at run time only
+    # Cached, because creating one for each entry of long lists takes seconds.
+    return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is field at run time only
 
 
 def _find_conflicts(config: ClusterConfig, *, examples: bool) -> Iterator[Conflict]:

@@ -13,16 +13,16 @@ from onebaton.config.types import (
 )
 from onebaton.config.yaml_file import Location
 
-#: Messages by pydantic's name for a mistake. For all others, pydantic's own text is used.
-_WORDS = {
+#: Messages by pydantic's error type. Other types keep pydantic's text.
+_MESSAGES = {
     "string_type": "must be text; put a number in quotes",
-    "int_type": "must be a whole number",
+    "int_type": "must be an integer",
     "float_type": "must be a number",
     "bool_type": "must be true or false",
     "tuple_type": "must be a list",
-    "dict_type": "must hold keys of its own",
-    "model_attributes_type": "must hold keys of its own",
-    "model_type": "must hold keys of its own",
+    "dict_type": "must be a mapping",
+    "model_attributes_type": "must be a mapping",
+    "model_type": "must be a mapping",
     "is_instance_of": "must be text",
     "missing": "is missing",
     "value_error": "{error}",
@@ -35,28 +35,27 @@ _WORDS = {
 }
 
 
-def translate(root: type[Section], found: ErrorDetails) -> tuple[Location, str]:
-    """The place and the message of one of pydantic's errors."""
-    section, place = section_at(root, found["loc"])
-    kind, context = found["type"], found.get("ctx", {})
+def translate(root: type[Section], error: ErrorDetails) -> tuple[Location, str]:
+    section, place = section_at(root, error["loc"])
+    kind, context = error["type"], error.get("ctx", {})
     if kind == "extra_forbidden":
         key, known = str(place[-1]), list(section.model_fields)
         close = difflib.get_close_matches(key, known, n=1)
-        meant = f"did you mean {close[0]}?" if close else f"known here: {', '.join(known)}"
-        return place, f"unknown key; {meant}"
+        hint = f"did you mean {close[0]}?" if close else f"valid keys: {', '.join(known)}"
+        return place, f"unknown key; {hint}"
     if kind == "model_type" and section is SecretSource:
         names = ", ".join(SecretSource.model_fields)
-        return place, f"must not be the secret itself: say where it is, with one of {names}"
+        return place, f"must not be the secret itself: name its source with one of {names}"
     if kind == "string_pattern_mismatch":
         return place, PATTERNS[context["pattern"]]
     if kind == "union_tag_invalid":
         expected = context["expected_tags"].replace(", ", " or ")
         return (*place, "kind"), f"must be {expected}"
-    return place, _WORDS[kind].format(**context) if kind in _WORDS else found["msg"]
+    return place, _MESSAGES[kind].format(**context) if kind in _MESSAGES else error["msg"]
 
 
 def section_at(section: type[Section], location: Location) -> tuple[type[Section], Location]:
-    """The section that a value is, or belongs to, and the value's place in the file.
+    """The section that a value is or belongs to, and the value's location in the file.
 
     Pydantic's ``location`` also marks keys, and names the kind where a section is one of several.
     """
@@ -70,5 +69,5 @@ def section_at(section: type[Section], location: Location) -> tuple[type[Section
             known = section.model_fields.get(str(part))
             inner = sections_in(known.annotation) if known is not None else ()
             section = inner[0] if inner else section
-            kinds = {kind_of(one): one for one in inner} if len(inner) > 1 else {}
+            kinds = {kind_of(kind): kind for kind in inner} if len(inner) > 1 else {}
     return section, place

@@ -1,4 +1,4 @@
-"""Writes the workflows of a CI system."""
+"""Writes CI workflows. Each cluster has its own, named after its path; they share scripts."""
 
 import re
 from collections.abc import Iterator
@@ -8,6 +8,7 @@ from typing import Literal
 
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
+from onebaton.config.starter import writing
 from onebaton.config.types import (
     secrets_in,
 )
@@ -16,7 +17,7 @@ from onebaton.templates import part, render_template
 
 System = Literal["github", "gitlab"]
 
-#: Names of templates below ``pipelines/``, and of the files made from them.
+#: Names of templates below ``pipelines/``, and of the files rendered from them.
 _WORKFLOWS: dict[System, dict[str, str]] = {
     "github": {
         "github/plan.yml.j2": ".github/workflows/onebaton-{slug}-plan.yml",
@@ -26,24 +27,20 @@ _WORKFLOWS: dict[System, dict[str, str]] = {
     },
     "gitlab": {"gitlab/pipeline.yml.j2": ".gitlab/onebaton-{slug}.gitlab-ci.yml"},
 }
-#: The only file that GitLab reads by itself. If it exists already, it is left as it is.
+#: The only file that GitLab reads by default. An existing one is never changed.
 _GITLAB_ENTRY = ".gitlab-ci.yml"
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
-    """Files that were written, and what the operator has to do, a sentence each."""
+class Pipeline:
+    """The files written, and the operator's remaining tasks."""
 
     written: tuple[Path, ...]
     needs: tuple[str, ...]
 
 
-def write_pipeline(system: System, config: Path, *, force: bool) -> Made:
-    """Write a cluster's workflows into the git repository that its configuration is in.
-
-    :param config: the cluster's ``cluster.yaml``; files that it names may be on another machine.
-    :param force: replace files that are there and differ.
-    """
+def write_pipeline(system: System, config: Path, *, force: bool) -> Pipeline:
+    """Write a cluster's workflows into its git repository; ``force`` replaces changed files."""
     cluster = load(config, files=False, examples=True)
     root = _repository(config)
     files = render_pipeline(system, config.absolute().relative_to(root), cluster.zone.name)
@@ -51,32 +48,27 @@ def write_pipeline(system: System, config: Path, *, force: bool) -> Made:
     if has_entry:
         del files[_GITLAB_ENTRY]
     new = {root / name: text for name, text in files.items() if _differs(root / name, text)}
-    there = [str(path.relative_to(root)) for path in new if path.exists()]
-    if there and not force:
+    existing = [str(path.relative_to(root)) for path in new if path.exists()]
+    if existing and not force:
         raise UsageError(
-            "files of the pipeline exist already, and differ from what would be written",
-            details=there,
-            resolution="Look at what would be lost, then say --force.",
+            "pipeline files already exist with different content",
+            details=existing,
+            resolution="Review them, then pass --force to overwrite them.",
         )
     for path, text in new.items():
-        try:
+        with writing(path):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
-        except OSError as error:
-            raise UsageError(
-                f"{path} cannot be written: {error.strerror}",
-                resolution="Make it writable, then run the same command again.",
-            ) from None
     needs = [*_needs_of(cluster, root), *_needs_of_system(system, cluster.platform.kind)]
     if has_entry:
         included = next(name for name in files if name.endswith(".yml"))
-        entry = f"Add to {_GITLAB_ENTRY}, which is left as it is: include: [{{local: {included}}}]"
+        entry = f"Add to {_GITLAB_ENTRY}, which was not changed: include: [{{local: {included}}}]"
         needs.insert(0, entry)
-    return Made(tuple(sorted(new)), tuple(needs))
+    return Pipeline(tuple(sorted(new)), tuple(needs))
 
 
 def render_pipeline(system: System, config: Path, zone: str) -> dict[str, str]:
-    """The files' texts by path. Paths, that of ``config`` too, start at the repository's root."""
+    """The text of each file. All paths, ``config`` too, are relative to the repository."""
     slug = _slug(config)
     variables = {
         "slug": slug,
@@ -88,8 +80,8 @@ def render_pipeline(system: System, config: Path, zone: str) -> dict[str, str]:
         name.format(slug=slug): render_template(f"pipelines/{template}", variables)
         for template, name in _WORKFLOWS[system].items()
     }
-    for folder in ("scripts", system):
-        for script in part("templates", "pipelines", folder).glob("*.sh"):
+    for directory in ("scripts", system):
+        for script in part("templates", "pipelines", directory).glob("*.sh"):
             files[f".{system}/onebaton/{script.name}"] = script.read_text(encoding="utf-8")
     if system == "gitlab":
         files[_GITLAB_ENTRY] = f"include:\n  - local: .gitlab/onebaton-{slug}.gitlab-ci.yml\n"
@@ -103,13 +95,12 @@ def _slug(config: Path) -> str:
 
 
 def _repository(config: Path) -> Path:
-    """Root of the git repository that a file is in; UsageError if it is in none."""
-    for folder in config.absolute().parents:
-        if (folder / ".git").exists():
-            return folder
+    for directory in config.absolute().parents:
+        if (directory / ".git").exists():
+            return directory
     raise UsageError(
-        f"{config} is in no git repository",
-        resolution="Put it into the repository that should hold the workflows: git init.",
+        f"{config} is not in a git repository",
+        resolution="Move it into the repository for the workflows, or run git init.",
     )
 
 
@@ -118,37 +109,33 @@ def _differs(path: Path, text: str) -> bool:
 
 
 def _needs_of_system(system: System, platform: str) -> list[str]:
-    """What the CI system has to have, for any cluster on this platform."""
+    """What the CI system must provide on this platform."""
     variables = {"system": system, "podman": platform == "podman"}
     text = render_template("pipelines/needs.txt.j2", variables)
     return [" ".join(paragraph.split()) for paragraph in text.strip().split("\n\n")]
 
 
 def _needs_of(cluster: ClusterConfig, root: Path) -> Iterator[str]:
-    """What has to change in this configuration before a pipeline can work with it."""
+    """What must change in this configuration before a pipeline can use it."""
     if "://" not in cluster.state and Path(cluster.state).is_relative_to(root):
         yield (
-            "`state` is a folder of the checkout, which every run of a pipeline begins with "
-            "emptying: name s3://BUCKET/PREFIX, or a folder of the runner by its whole path."
+            "`state` is inside the checkout, which every pipeline run empties: use "
+            "s3://BUCKET/PREFIX, or an absolute path on the runner."
         )
     elif cluster.local_directory.is_relative_to(root):
-        yield (
-            "`local` is a folder of the checkout, which every run of a pipeline begins with "
-            "emptying: name a folder of the runner by its whole path."
-        )
+        yield ("`local` is inside the checkout, which every run empties: use a path on the runner.")
     sources = dict(secrets_in(cluster))
     files = {"ssh.key": cluster.ssh.key}
     files |= {f"{key}.file": s.file for key, s in sources.items() if s.file is not None}
     inside = [key for key, path in files.items() if path.is_relative_to(root)]
     if inside:
         yield (
-            f"{' and '.join(inside)} {'name' if inside[1:] else 'names'} a file of the checkout, "
-            "where no secret may be: name a file of the runner by its whole path, or let a "
-            "`command` fetch it."
+            f"{' and '.join(inside)} {'name' if inside[1:] else 'names'} a file in the checkout, "
+            f"which must hold no secret: use an absolute path on the runner, or a `command`."
         )
     for key, source in sources.items():
         if source.env is not None:
             yield (
-                f"{key} comes from the environment variable {source.env}: set it for the "
-                "runner's own service, or let a `command` fetch it with the role of AWS."
+                f"{key} comes from the environment variable {source.env}: set it for the runner's "
+                f"service, or fetch it with a `command` that uses the AWS role."
             )

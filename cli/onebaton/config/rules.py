@@ -1,4 +1,8 @@
-"""Cross-field rules: settings that are valid alone, but contradict each other."""
+"""Cross-field rules: settings that are valid alone, but contradict each other.
+
+A rule ends at the first invalid setting that it reads. Each rule therefore compares few settings,
+so that an invalid one hides no conflict between others.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network
@@ -14,19 +18,19 @@ from onebaton.config.schema import (
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
-#: A subnet's place, such as ``clones.subnets[0]``, and the subnet.
+#: The key of a subnet, such as ``clones.subnets[0]``, and the subnet.
 Range = tuple[str, IPv4Network]
 T = TypeVar("T")
 
-#: Addresses for documentation.
+#: The addresses that ``init`` writes (RFC 5737).
 EXAMPLES = IPv4Network("192.0.2.0/24")
 
 
-def entries(place: str, values: Iterable[T]) -> Iterator[tuple[str, T]]:
-    """The valid entries of a list, each with its place."""
+def entries(key: str, values: Iterable[T]) -> Iterator[tuple[str, T]]:
+    """The valid entries of a list, each with its key."""
     for number, value in enumerate(values):
         if value is not None:
-            yield f"{place}[{number}]", value
+            yield f"{key}[{number}]", value
 
 
 def node_addresses(config: ClusterConfig) -> Iterator[tuple[str, IPv4Address]]:
@@ -35,10 +39,10 @@ def node_addresses(config: ClusterConfig) -> Iterator[tuple[str, IPv4Address]]:
 
 
 def overlaps(pairs: Iterable[tuple[Range, Range]]) -> Iterator[Conflict]:
-    """The second range of each pair that overlaps."""
-    for (other_place, other), (place, subnet) in pairs:
+    """Report the second range of each overlapping pair."""
+    for (other_key, other), (key, subnet) in pairs:
         if subnet.overlaps(other):
-            yield place, f"{subnet} overlaps {other_place} ({other})"
+            yield key, f"{subnet} overlaps {other_key} ({other})"
 
 
 def _sizes(config: ClusterConfig) -> Iterator[Conflict]:
@@ -50,16 +54,16 @@ def _sizes(config: ClusterConfig) -> Iterator[Conflict]:
             )
 
 
-def _addresses_given_twice(config: ClusterConfig) -> Iterator[Conflict]:
+def _duplicate_addresses(config: ClusterConfig) -> Iterator[Conflict]:
     taken: dict[IPv4Address, str] = {}
-    for place, address in node_addresses(config):
+    for key, address in node_addresses(config):
         if address in taken:
-            yield place, f"{address} is already {taken[address]}"
-        taken.setdefault(address, place)
-    for vip_place, vip in _vips(config):
-        for place, address in node_addresses(config):
+            yield key, f"{address} is already {taken[address]}"
+        taken.setdefault(address, key)
+    for vip_key, vip in _vips(config):
+        for key, address in node_addresses(config):
             if address == vip.address.ip:
-                yield place, f"{address} is already the zone's virtual IP ({vip_place}.address)"
+                yield key, f"{address} is already the zone's virtual IP ({vip_key}.address)"
 
 
 def _vips(config: ClusterConfig) -> Iterator[tuple[str, VipConfig]]:
@@ -67,51 +71,48 @@ def _vips(config: ClusterConfig) -> Iterator[tuple[str, VipConfig]]:
     yield from entries("zone.more_vips", config.zone.more_vips)
 
 
-def _vips_given_twice(config: ClusterConfig) -> Iterator[Conflict]:
+def _duplicate_vips(config: ClusterConfig) -> Iterator[Conflict]:
     taken: dict[IPv4Address, str] = {}
-    for place, vip in _vips(config):
-        first = taken.setdefault(vip.address.ip, place)
-        if first != place:
-            yield f"{place}.address", f"{vip.address.ip} is already {first}.address"
+    for key, vip in _vips(config):
+        first = taken.setdefault(vip.address.ip, key)
+        if first != key:
+            yield f"{key}.address", f"{vip.address.ip} is already {first}.address"
 
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
-    for place, address in node_addresses(config):
-        yield from _is_free(place, address, config.network.subnet)
+    for key, address in node_addresses(config):
+        yield from _check_usable(key, address, config.network.subnet)
 
 
 def _vip_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     platform = config.platform
     # An Elastic IP is not in the nodes' own network.
     if not (isinstance(platform, AwsConfig) and platform.address.via == "elastic-ip"):
-        yield from _is_free("zone.vip.address", config.zone.vip.address.ip, config.network.subnet)
+        yield from _check_usable(
+            "zone.vip.address", config.zone.vip.address.ip, config.network.subnet
+        )
 
 
-def _is_free(place: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[Conflict]:
-    """The reason why a machine of the subnet cannot have the address, if there is one."""
+def _check_usable(key: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[Conflict]:
     if address not in subnet:
-        yield place, f"{address} is outside the subnet {subnet}"
+        yield key, f"{address} is outside the subnet {subnet}"
     elif address == subnet.network_address:
-        yield place, f"{address} is the address of the subnet itself"
+        yield key, f"{address} is the address of the subnet itself"
     elif address == subnet.broadcast_address:
-        yield place, f"{address} is the broadcast address of {subnet}"
+        yield key, f"{address} is the broadcast address of {subnet}"
     elif address == subnet.network_address + 1:
-        yield place, f"{address}, the first of {subnet}, is its gateway"
+        yield key, f"{address}, the first of {subnet}, is its gateway"
 
 
 def find_examples(config: ClusterConfig) -> Iterator[Conflict]:
-    """The example addresses of a new file (RFC 5737) were replaced by real ones."""
     if config.network.subnet.overlaps(EXAMPLES):
-        yield "network.subnet", f"{config.network.subnet} is an example: put the nodes' own subnet"
+        yield "network.subnet", f"{config.network.subnet} is an example: set the nodes' subnet"
     if config.zone.vip.address.ip in EXAMPLES:
-        yield "zone.vip.address", f"{config.zone.vip.address} is an example: put the zone's own"
+        yield "zone.vip.address", f"{config.zone.vip.address} is an example: set the real address"
 
 
 def _steered_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
-    """The steered node starts no election against a healthy leader.
-
-    With 500 ms beside a broadcast timeout of 500 ms it did (docs/opennebula.md, "Elections").
-    """
+    """With 500 ms for both, elections did start (docs/opennebula.md, "Elections")."""
     steered = config.rollout.steered_election_timeout_ms
     broadcast = config.oned.broadcast_timeout_ms
     if steered < 2 * broadcast:
@@ -123,7 +124,6 @@ def _steered_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _steered_before_others(config: ClusterConfig) -> Iterator[Conflict]:
-    """The steered node wins every election."""
     steered, election = config.rollout.steered_election_timeout_ms, config.oned.election_timeout_ms
     if steered >= election:
         yield (
@@ -134,26 +134,25 @@ def _steered_before_others(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _steered_or(config: ClusterConfig, other: str) -> str:
-    """The place of the steered timeout; if the file does not set it, that of the other setting."""
+    """The key of the steered timeout if the file sets it, else that of the other setting."""
     steered = "steered_election_timeout_ms"
     return f"rollout.{steered}" if steered in config.rollout.model_fields_set else f"oned.{other}"
 
 
-def _outage(config: ClusterConfig) -> Iterator[Conflict]:
+def _downtime(config: ClusterConfig) -> Iterator[Conflict]:
     allowed_s = config.rollout.max_outage_s
     steered_ms = config.rollout.steered_election_timeout_ms
     if allowed_s * 1000 <= steered_ms:
         yield (
             "rollout.max_outage_s",
-            f"no cut-over ends within {allowed_s:g} s: the steered timeout alone, after which the "
-            f"new node stands for election, is {steered_ms} ms",
+            f"no cut-over fits {allowed_s:g} s: the steered timeout alone is {steered_ms} ms",
         )
 
 
 def _repository_key(config: ClusterConfig) -> Iterator[Conflict]:
     repository = config.image.repository
     if repository.url.startswith(("http://", "https://")) and repository.key is None:
-        yield "image.repository.key", "is missing: only a local folder needs no public key"
+        yield "image.repository.key", "is missing: a remote repository needs its public key"
 
 
 def _repository_components(config: ClusterConfig) -> Iterator[Conflict]:
@@ -161,15 +160,14 @@ def _repository_components(config: ClusterConfig) -> Iterator[Conflict]:
     if not repository.suite.endswith("/") and not repository.components:
         yield (
             "image.repository.components",
-            f"is missing: the suite {repository.suite} has components (a flat repository's suite "
-            "is ./)",
+            f"is required by the suite {repository.suite} (a flat repository's suite is ./)",
         )
 
 
 def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
     repository = config.image.repository
     if repository.login is not None and not repository.url.startswith(("http://", "https://")):
-        yield "image.repository.login", "is for a repository on the web, not for a local folder"
+        yield "image.repository.login", "is for a repository on the web, not for a local directory"
 
 
 def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:
@@ -180,32 +178,30 @@ def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:
 def _encryption(config: ClusterConfig) -> Iterator[Conflict]:
     chosen = config.s3.encryption
     if config.s3.kms_key_id is not None and chosen != "aws:kms":
-        yield "s3.kms_key_id", f"is for s3.encryption aws:kms; chosen is {chosen}"
+        yield "s3.kms_key_id", f"needs s3.encryption aws:kms, not {chosen}"
 
 
 def _signatures(config: ClusterConfig) -> Iterator[Conflict]:
     if config.plans.require_signature and not config.plans.public_keys:
-        yield "plans.require_signature", "needs a key in plans.public_keys to check signatures with"
+        yield "plans.require_signature", "needs a key in plans.public_keys"
 
 
 def _seeds(config: ClusterConfig) -> Iterator[Conflict]:
     if config.seed.via == "ssh" and config.seed.bucket is not None:
-        yield "seed.bucket", "is for seed.via s3; chosen is ssh"
+        yield "seed.bucket", "needs seed.via s3, not ssh"
     if config.seed.via == "s3" and config.seed.bucket is None and "://" not in config.state:
         yield "seed.via", "seeds through S3 need seed.bucket, or a `state` in s3://"
 
 
-def _clones_apart(config: ClusterConfig) -> Iterator[Conflict]:
-    """Each clone's subnet is apart from the others and from production's."""
+def _clones_isolated(config: ClusterConfig) -> Iterator[Conflict]:
     if config.clones is not None:
         subnets = [*entries("clones.subnets", config.clones.subnets)]
         yield from overlaps(combinations(subnets, 2))
-        whole = "network.subnet", config.network.subnet
-        yield from overlaps((whole, subnet) for subnet in subnets)
+        production = "network.subnet", config.network.subnet
+        yield from overlaps((production, subnet) for subnet in subnets)
 
 
 def _clones_fenced(config: ClusterConfig) -> Iterator[Conflict]:
-    """Either the platform or the operator fences each clone's network."""
     platform, clones = config.platform, config.clones
     is_fenced = isinstance(platform, PodmanConfig | AwsConfig)
     if not is_fenced and clones is not None and clones.fence != "own":
@@ -213,28 +209,27 @@ def _clones_fenced(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _clones_fit(config: ClusterConfig) -> Iterator[Conflict]:
-    """Each clone's subnet holds two generations of it."""
     if config.clones is None:
         return
     if config.clone is not None:
         yield "clones", "must not be in a clone's own file: a clone has no clones"
     size = config.clones.size
-    # Its own address, the gateway, the virtual IP and the broadcast; AWS keeps two more.
-    not_for_nodes = 6 if isinstance(config.platform, AwsConfig) else 4
-    for place, subnet in entries("clones.subnets", config.clones.subnets):
-        if subnet.num_addresses < 2 * size + not_for_nodes:
-            yield place, f"{subnet} is too small for two generations of {size} nodes and a VIP"
+    # The network, gateway, virtual and broadcast addresses; AWS reserves two more.
+    reserved = 6 if isinstance(config.platform, AwsConfig) else 4
+    for key, subnet in entries("clones.subnets", config.clones.subnets):
+        if subnet.num_addresses < 2 * size + reserved:
+            yield key, f"{subnet} is too small for two generations of {size} nodes and a VIP"
 
 
 RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _sizes,
-    _addresses_given_twice,
-    _vips_given_twice,
+    _duplicate_addresses,
+    _duplicate_vips,
     _addresses_in_subnet,
     _vip_in_subnet,
     _steered_after_broadcasts,
     _steered_before_others,
-    _outage,
+    _downtime,
     _repository_key,
     _repository_components,
     _repository_login,
@@ -242,7 +237,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _encryption,
     _signatures,
     _seeds,
-    _clones_apart,
+    _clones_isolated,
     _clones_fenced,
     _clones_fit,
 )

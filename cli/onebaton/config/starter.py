@@ -1,15 +1,12 @@
-"""Writes the first files of a cluster: its ``cluster.yaml``, and the workflows of a CI system.
-
-The ``cluster.yaml`` has what a person has to decide; a full one has every option with its default
-and what it is for. Each cluster has workflows of its own, named after the place of its
-configuration, and they share their scripts.
-"""
+"""Writes a first ``cluster.yaml``: short, or with every setting and its default."""
 
 import json
 import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 
 from onebaton.config.schema import ClusterConfig
@@ -38,10 +35,7 @@ _NOT_TEXT = frozenset({"true", "false", "null"})
 
 @dataclass(frozen=True, slots=True)
 class Choices:
-    """The options of ``onebaton init``; without a repository, the vendor's is used.
-
-    :param full: write every option, with its default.
-    """
+    """The options of ``onebaton init``. Without a repository, the vendor's is used."""
 
     platform: str
     name: str
@@ -50,7 +44,7 @@ class Choices:
     full: bool = False
 
 
-#: What a platform cannot do without, besides its kind. All ids and addresses are examples.
+#: Required settings of each platform. All ids and addresses are examples.
 PLATFORMS: Mapping[str, Mapping[str, object]] = {
     "podman": {},
     "aws": {
@@ -62,49 +56,50 @@ PLATFORMS: Mapping[str, Mapping[str, object]] = {
     "kvm": {"hosts": ["qemu+ssh://root@kvm1.example.org/system"], "bridge": "br0"},
     "module": {"module": "module"},
 }
-GENERATIONS = "While nodes of one generation serve, the addresses of the other wait for the next."
-#: How the files are made that a new ``cluster.yaml`` names.
+GENERATIONS = "One generation serves; the addresses of the other stay free for its replacement."
+#: Commands that create the files that a new ``cluster.yaml`` names.
 PASSWORD_LINES = ("mkdir -m 700 secrets", "(umask 077; openssl rand -hex 16 > secrets/oneadmin)")
 SSH_LINE = 'ssh-keygen -q -t ed25519 -N "" -f secrets/id_ed25519'
 KEY_LINE = "curl -fsSo opennebula.asc https://downloads.opennebula.io/repo/repo2.key"
 
 
 def write_config(path: Path, choices: Choices, *, force: bool) -> None:
-    """Write the file, with ``force`` over an existing one; UsageError if anything prevents it."""
     write_new(path, render_config(choices), force=force)
 
 
 def write_new(path: Path, text: str, *, force: bool) -> None:
-    """Write a file, with ``force`` over an existing one; UsageError if anything prevents it."""
-    try:
-        with path.open("w" if force else "x", encoding="utf-8") as file:
-            file.write(text)
-    except FileExistsError:
-        raise UsageError(
-            f"{path} is there already", resolution="Name another file, or say --force."
-        ) from None
-    except OSError as error:
-        raise UsageError(
-            f"{path} cannot be written: {error.strerror}", resolution="Name another file."
-        ) from None
+    """Write a file; only ``force`` overwrites an existing one."""
+    with writing(path), path.open("w" if force else "x", encoding="utf-8") as file:
+        file.write(text)
 
 
-def write_module(folder: Path) -> Path:
-    """Write a Terraform module to begin with; a folder that is there already is left as it is."""
-    file = folder / "main.tf"
-    if not folder.exists():
-        try:
-            folder.mkdir()
+def write_module(directory: Path) -> Path:
+    """Write a skeleton Terraform module, unless the directory exists."""
+    file = directory / "main.tf"
+    if not directory.exists():
+        with writing(file):
+            directory.mkdir()
             file.write_text(part("templates", "module.tf").read_text("utf-8"), "utf-8")
-        except OSError as error:
-            raise UsageError(
-                f"{file} cannot be written: {error.strerror}", resolution="Name another file."
-            ) from None
     return file
 
 
+@contextmanager
+def writing(path: Path) -> Iterator[None]:
+    """Turn a failure to write ``path`` into a UsageError."""
+    try:
+        yield
+    except OSError as error:
+        if isinstance(error, FileExistsError) and path.exists():
+            raise UsageError(
+                f"{path} already exists", resolution="Name another file, or pass --force."
+            ) from None
+        raise UsageError(
+            f"{path} cannot be written: {error.strerror}",
+            resolution="Make its directory writable, or name another path.",
+        ) from None
+
+
 def render_config(choices: Choices) -> str:
-    """The text of a ``cluster.yaml``; UsageError if the name or the version cannot be one."""
     problems = {
         "--name": find_problem(choices.name, Name),
         "--version": find_problem(choices.version, Version),
@@ -135,12 +130,12 @@ def _on_the_web(choices: Choices) -> bool:
 
 
 def interface_of(platform: str) -> str:
-    """The network interface that nodes have: the images of all platforms but AWS use old names."""
+    """The nodes' network interface: all images except those for AWS use legacy names."""
     return "ens5" if platform == "aws" else "eth0"
 
 
 def vendors_repository(version: str) -> dict[str, object]:
-    """Where the vendor has the packages of a release for Debian 12, as ``image.repository``."""
+    """``image.repository`` for the vendor's Debian 12 packages of a release."""
     series = ".".join(version.split(".")[:2])
     return {
         "url": f"https://downloads.opennebula.io/repo/{series}/Debian/12",
@@ -151,7 +146,7 @@ def vendors_repository(version: str) -> dict[str, object]:
 
 
 def _render_first(choices: Choices) -> str:
-    """The text of a short file, with addresses that have to be replaced."""
+    """A short file with example addresses."""
     repository = vendors_repository(choices.version)
     if choices.repository is not None:
         repository = {"url": choices.repository}
@@ -181,7 +176,7 @@ def _render_first(choices: Choices) -> str:
     }
     remarks = {
         "zone.vip": "The leader's address, and the interface of the nodes that carries it.",
-        "network": "The addresses are examples: put your own.",
+        "network": "These addresses are examples: replace them.",
         "network.generations": GENERATIONS,
     }
     missing = [*PASSWORD_LINES, SSH_LINE, *([KEY_LINE] if _on_the_web(choices) else [])]
@@ -196,14 +191,11 @@ def render_short(
 ) -> str:
     """The text of a short ``cluster.yaml``.
 
-    :param settings: the whole file as plain values.
     :param remarks: comments to write above settings, by their dotted keys.
-    :param missing: commands that make files which it names.
+    :param missing: commands that create the files that it names.
     """
-    lines: list[str] = []
-    for key, value in settings.items():
-        lines += _write_setting(key, value, remarks, key, "")
-    text = "\n".join(lines)
+    sections = (_write_setting(key, value, remarks, key, "") for key, value in settings.items())
+    text = "\n".join(chain.from_iterable(sections))
     heading = textwrap.wrap(title[:1].upper() + title[1:], LINE - 2)
     variables = {"title": heading, "settings": text, "missing": missing}
     return render_template("cluster-short.yaml.j2", variables)
@@ -215,10 +207,8 @@ def _write_setting(
     """Lines of YAML; a short section without remarks gets one line, except at the top level."""
     if place in remarks:
         width = LINE - len(indent) - 2
-        yield from (
-            f"{indent}# {line}"
-            for line in textwrap.wrap(remarks[place], width, break_on_hyphens=False)
-        )
+        for line in textwrap.wrap(remarks[place], width, break_on_hyphens=False):
+            yield f"{indent}# {line}"
     line = f"{indent}{name}: {render_value(value)}"
     inside = any(key.startswith(f"{place}.") for key in remarks)
     if isinstance(value, Mapping) and (inside or not indent or len(line) > 80):
@@ -232,7 +222,7 @@ def _write_setting(
 def render_value(value: object) -> str:
     """A value in one line of YAML."""
     if isinstance(value, Mapping):
-        return "{" + ", ".join(f"{key}: {render_value(one)}" for key, one in value.items()) + "}"
+        return "{" + ", ".join(f"{key}: {render_value(item)}" for key, item in value.items()) + "}"
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(render_value, value))}]"
     if isinstance(value, str) and _ADDRESS_OR_PATH.fullmatch(value):
@@ -243,7 +233,7 @@ def render_value(value: object) -> str:
 def _describe(
     section: type[Section], platform: str, prefix: str = ""
 ) -> Iterator[tuple[str, str, object]]:
-    """The dotted key of every option and section, with its description and an option's default."""
+    """The dotted key, description and default of every setting and section."""
     texts = describe_settings(section)
     for name, field in section.model_fields.items():
         key, kinds = f"{prefix}{name}", sections_in(field.annotation)
@@ -256,7 +246,6 @@ def _describe(
 
 
 def _yaml(value: object) -> str:
-    """A default as it is written in the file."""
     if isinstance(value, str) and _PLAIN.fullmatch(value) and value not in _NOT_TEXT:
         return value
     return json.dumps(value, ensure_ascii=False)

@@ -1,7 +1,8 @@
-"""Reads a YAML file into plain values with their lines, and writes one.
+"""Reads YAML into plain values with line numbers, and writes YAML.
 
-A ``cluster.yaml`` arrives by pull request, so the work that a file can cause is limited. The limits
-are checked while it is parsed, before any alias is expanded.
+A ``cluster.yaml`` arrives by pull request, so limits are checked while it is parsed, before any
+alias is expanded. ruamel's round-trip loader has line numbers too, but stops at the first duplicate
+key or bad tag, and takes 45 % longer.
 """
 
 import io
@@ -36,7 +37,7 @@ SHOWN_ERRORS = 100
 #: ``${NAME}``; ``$${`` stands for ``${`` itself. The bound keeps the search linear.
 _VARIABLE = re.compile(r"\$(\$\{)|\$\{([^}]{0,256})\}")
 _VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-#: Stands for the line of a value that the command line gave.
+#: The line number of a value from the command line.
 _COMMAND_LINE = 0
 
 
@@ -45,7 +46,7 @@ class _LimitError(Exception):
 
 
 class _Extent(NamedTuple):
-    """How much a node holds, with aliases expanded."""
+    """The size of a node, with aliases expanded."""
 
     nodes: int
     characters: int
@@ -117,38 +118,36 @@ class _LimitedComposer(Composer):
 
 @dataclass(slots=True)
 class YamlFile:
-    """A file being read: the line of each value, and what is wrong so far.
+    """A file being read: the line of each value, and the errors found.
 
-    :ivar environ: where ``${NAME}`` is looked up; ``None`` if the file is plain YAML, where that
-        stands for itself and ``<<`` takes over the keys of another mapping.
-    :ivar unreadable: places whose value is not known: further mistakes there mean nothing.
+    :ivar environ: resolves ``${NAME}``; ``None`` for plain YAML: no variables, but ``<<`` merges.
+    :ivar unreadable: locations whose value is unknown; further errors there are suppressed.
     """
 
     path: Path
     environ: Mapping[str, str] | None
     resolution: str
     lines: dict[Location, int] = field(default_factory=dict)
-    mistakes: set[tuple[int, str, str]] = field(default_factory=set)
+    errors: set[tuple[int, str, str]] = field(default_factory=set)
     unreadable: set[Location] = field(default_factory=set)
     _yaml: YAML = field(default_factory=lambda: YAML(typ="safe", pure=True))
 
     def read(self) -> dict[str, object]:
-        """The file's plain values."""
         root = self._compose()
         self.lines[()] = 1
         if not isinstance(root, MappingNode):
-            self.mistakes.add((1, "", "the file holds no keys" if root else "the file is empty"))
+            self.errors.add((1, "", "the file has no keys" if root else "the file is empty"))
             raise self.error()
         return self._mapping(root, ())
 
     def override(self, data: dict[str, object], location: tuple[str, ...], value: str) -> None:
-        """Set a value that the command line gave, if the file has the section for it."""
+        """Set a value from the command line, if the file has its section."""
         inner = _parent(data, location)
         if inner is not None:
             inner[location[-1]] = value
             self.lines[location] = _COMMAND_LINE
             self.unreadable.discard(location)
-            self.mistakes = {known for known in self.mistakes if known[1] != dotted(location)}
+            self.errors = {known for known in self.errors if known[1] != dotted(location)}
 
     def remove(self, data: dict[str, object], location: Location) -> int | None:
         """Remove a value; returns its line, or ``None`` if the file does not have it."""
@@ -158,7 +157,7 @@ class YamlFile:
         return self.lines[location]
 
     def read_unquoted(self, text: str) -> object:
-        """The number or boolean that a text is without its quotes; else the text itself."""
+        """Parse a text as a number or boolean, if it is one."""
         if len(text) <= MAX_WORD:
             tag = self._yaml.resolver.resolve(ScalarNode, text, (True, False))
             if str(tag).endswith((":int", ":float", ":bool")):
@@ -167,16 +166,16 @@ class YamlFile:
         return text
 
     def add_error(self, location: Location, message: str) -> None:
-        """Note a mistake at the line of its value, or of the section that lacks the value."""
+        """Record an error at the line of its value, or of the section that lacks the value."""
         if any(location[: len(place)] == place for place in self.unreadable):
             return
         end = next(end for end in range(len(location), -1, -1) if location[:end] in self.lines)
-        self.mistakes.add((self.lines[location[:end]], dotted(location), message))
+        self.errors.add((self.lines[location[:end]], dotted(location), message))
 
     def error(self) -> ConfigError:
-        count = len(self.mistakes)
+        count = len(self.errors)
         details = []
-        for line, key, message in sorted(self.mistakes)[:SHOWN_ERRORS]:
+        for line, key, message in sorted(self.errors)[:SHOWN_ERRORS]:
             if line == _COMMAND_LINE:
                 place = "--version" if key == "image.version" else "--state"
             else:
@@ -185,7 +184,7 @@ class YamlFile:
         if count > SHOWN_ERRORS:
             details.append(f"and {count - SHOWN_ERRORS} more")
         return ConfigError(
-            f"{self.path} has {'a mistake' if count == 1 else f'{count} mistakes'}",
+            f"{self.path} has {'an error' if count == 1 else f'{count} errors'}",
             details=details,
             resolution=self.resolution,
         )
@@ -203,18 +202,18 @@ class YamlFile:
         except FileNotFoundError:
             raise ConfigError(
                 f"there is no configuration file {self.path}",
-                resolution="Go to the folder that has it, or name it: --config FILE. If there is "
-                "none yet: `onebaton adopt` for a zone that exists, `onebaton init` for a new one.",
+                resolution="Change to its directory, or pass --config FILE. To create one, run "
+                "`onebaton adopt` for an existing zone or `onebaton init` for a new one.",
             ) from None
         except UnicodeDecodeError:
             raise ConfigError(
-                f"{self.path} is not text in UTF-8",
+                f"{self.path} is not UTF-8 text",
                 resolution="Save it as UTF-8, or name another file.",
             ) from None
         except OSError as error:
             raise ConfigError(
                 f"{self.path} cannot be read: {error.strerror}",
-                resolution="Make it readable for the user who runs this, or name another file.",
+                resolution="Correct its permissions, or name another file.",
             ) from None
 
     def _compose(self) -> Node | None:
@@ -223,17 +222,17 @@ class YamlFile:
         try:
             return self._yaml.compose(text)  # type: ignore[no-any-return] # compose has no types
         except _LimitError as error:
-            self.mistakes.add(error.args)
+            self.errors.add(error.args)
         except MarkedYAMLError as error:
             # Only the problem: what the library quotes of the file might be a secret.
             mark = error.problem_mark or error.context_mark
             problem = error.problem or error.context or "cannot be understood"
             line = mark.line + 1 if mark else 1
-            self.mistakes.add((line, "", f"this is not YAML: {problem}{_no_break_hint(text)}"))
+            self.errors.add((line, "", f"this is not YAML: {problem}{_no_break_hint(text)}"))
         except (YAMLError, ValueError, OverflowError):  # the latter two: an escape beyond Unicode
-            self.mistakes.add((1, "", "this is not YAML: it holds forbidden characters"))
+            self.errors.add((1, "", "this is not YAML: it contains forbidden characters"))
         except AssertionError:  # how the library refuses a version
-            self.mistakes.add((1, "", "%YAML must name version 1.1 or 1.2; remove that line"))
+            self.errors.add((1, "", "%YAML must name version 1.1 or 1.2; remove that line"))
         raise self.error() from None
 
     def _plain(self, node: Node, location: Location) -> object:
@@ -243,7 +242,7 @@ class YamlFile:
             return self._sequence(node, location)
         return self._scalar(node, location)
 
-    def _give_up(self, location: Location, message: str) -> None:
+    def _mark_unreadable(self, location: Location, message: str) -> None:
         self.add_error(location, message)
         self.unreadable.add(location)
 
@@ -254,23 +253,23 @@ class YamlFile:
             try:
                 self._yaml.constructor.flatten_mapping(node)
             except YAMLError:
-                self._give_up(location, "has a << that YAML cannot read")
+                self._mark_unreadable(location, "has a << that YAML cannot read")
                 return values
-        # The keys that << takes over come first, and the mapping may give them again.
-        taken_over = len(getattr(node, "merge", None) or ())
+        # Merged keys come first, and the mapping may override them.
+        merged = len(getattr(node, "merge", None) or ())
         for number, (key_node, value_node) in enumerate(node.value):
             line = key_node.start_mark.line + 1
             if not isinstance(key_node, ScalarNode):
-                self.mistakes.add((line, dotted(location), "a key must be one word"))
+                self.errors.add((line, dotted(location), "a key must be one word"))
                 continue
             key = str(key_node.value)
             here = (*location, key)
             if key in first:
-                message = f"is here twice, first in line {first[key]}"
-                self.mistakes.add((line, dotted(here), message))
+                message = f"is a duplicate of line {first[key]}"
+                self.errors.add((line, dotted(here), message))
                 continue
             self.lines[here] = line
-            if number >= taken_over:
+            if number >= merged:
                 first[key] = line
             values[key] = self._plain(value_node, here)
         # A key without a value counts as no key.
@@ -286,18 +285,20 @@ class YamlFile:
 
     def _scalar(self, node: Node, location: Location) -> object:
         if len(node.value) > MAX_WORD and str(node.tag).endswith((":int", ":float")):
-            self._give_up(location, f"is a number of more than {MAX_WORD} digits; put it in quotes")
+            self._mark_unreadable(
+                location, f"is a number of more than {MAX_WORD} digits; put it in quotes"
+            )
             return None
         try:
             value = self._yaml.constructor.construct_object(node)
         except (YAMLError, ValueError, LookupError, OverflowError):
-            self._give_up(location, "has a value that YAML cannot read")
+            self._mark_unreadable(location, "has a value that YAML cannot read")
             return None
         if not isinstance(value, str) or self.environ is None:
             return value
-        known = len(self.mistakes)
+        known = len(self.errors)
         text = _VARIABLE.sub(partial(self._variable, location), value)
-        if len(self.mistakes) > known:
+        if len(self.errors) > known:
             self.unreadable.add(location)
         return text
 
@@ -315,10 +316,10 @@ class YamlFile:
 
 
 def _no_break_hint(text: str) -> str:
-    """Name the first no-break space outside of comments: text from a web page often has one."""
+    """Point to the first no-break space outside comments; text from web pages often has one."""
     for number, line in enumerate(text.split("\n"), start=1):
         if "\xa0" in line.partition("#")[0]:
-            return f" (line {number} has a no-break space: replace it by a plain one)"
+            return f" (line {number} has a no-break space: replace it with a normal space)"
     return ""
 
 
@@ -345,7 +346,7 @@ def split_name(name: str) -> Location:
 
 
 def written(data: Mapping[str, object], *, head: str) -> str:
-    """A text that is read back as these plain values, below ``head`` as a comment."""
+    """Serialise plain values, with ``head`` as a comment above them."""
     out = io.StringIO()
     yaml = YAML(typ="safe", pure=True)
     yaml.default_flow_style = False

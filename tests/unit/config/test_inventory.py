@@ -51,7 +51,7 @@ def test_the_longest_entry_gives_the_fate(item, fate):
         ({"declared": {"routes": ["10.8.0.0/16"]}}, "a network and its gateway"),
         (
             {"declared": {"mounts": [{"source": "//a/b", "path": "/m", "options": "password=x"}]}},
-            "must hold no secret",
+            "must contain no secret",
         ),
     ],
 )

@@ -112,7 +112,7 @@ CASES = {
     "unknown key like none": (
         "  kind: podman",
         "  kind: podman\n  xyz: 1",
-        ["18: platform.xyz: unknown key; known here: kind, memory_mib, volumes"],
+        ["18: platform.xyz: unknown key; valid keys: kind, memory_mib, volumes"],
     ),
     "unknown section": (
         "oned:\n",
@@ -128,14 +128,14 @@ CASES = {
     "platform that is none": (
         "platform:\n  kind: podman",
         "platform: 3",
-        ["16: platform: must hold keys of its own"],
+        ["16: platform: must be a mapping"],
     ),
     "missing section": ("platform:\n  kind: podman\n", "", ["1: platform: is missing"]),
     "key with nothing": ("  name: lab", "  name:", ["2: zone.name: is missing"]),
     "key twice": (
         "  kind: podman",
         "  kind: podman\n  kind: podman",
-        ["18: platform.kind: is here twice, first in line 17"],
+        ["18: platform.kind: is a duplicate of line 17"],
     ),
     "size 2": (
         "size: 3",
@@ -151,7 +151,7 @@ CASES = {
     "a quoted fraction for a whole number": (
         "election_timeout_ms: 5000",
         "election_timeout_ms: '5000.5'",
-        ["26: oned.election_timeout_ms: must be a whole number"],
+        ["26: oned.election_timeout_ms: must be an integer"],
     ),
     "a quoted number out of range": (
         "election_timeout_ms: 5000",
@@ -179,8 +179,8 @@ CASES = {
         "name: lab",
         "name: Lab_1",
         [
-            "2: zone.name: must start with a letter and hold only lower-case letters, digits and "
-            "hyphens, 40 at most"
+            "2: zone.name: must be up to 40 lower-case letters, digits and hyphens, starting with "
+            "a letter"
         ],
     ),
     "version as a number": (
@@ -191,14 +191,14 @@ CASES = {
     "half a version": (
         "6.10.5",
         "'6.10'",
-        ["11: image.version: must be a whole version such as 6.10.0"],
+        ["11: image.version: must be a full version, e.g. 6.10.0"],
     ),
     "a secret in the file": (
         "password:\n      file: secret",
         "password: hunter2",
         [
-            "8: zone.credentials.password: must not be the secret itself: say where it is, with "
-            "one of file, env, command, ssm, secretsmanager"
+            "8: zone.credentials.password: must not be the secret itself: name its source with one "
+            "of file, env, command, ssm, secretsmanager"
         ],
     ),
     "no name of a parameter": (
@@ -213,8 +213,8 @@ CASES = {
         "file: secret",
         "secretsmanager: 'cloud#a#b'",
         [
-            "9: zone.credentials.password.secretsmanager: must be the name of a secret or its "
-            "ARN, and may have #KEY behind it"
+            "9: zone.credentials.password.secretsmanager: must be the name or ARN of a secret, "
+            "optionally followed by #KEY"
         ],
     ),
     "seeds through S3 without a bucket": (
@@ -230,7 +230,7 @@ CASES = {
     "a bucket of seeds through ssh": (
         "state: states",
         "seed:\n  bucket: s3://seeds/lab",
-        ["31: seed.bucket: is for seed.via s3; chosen is ssh"],
+        ["31: seed.bucket: needs seed.via s3, not ssh"],
     ),
     "a bucket that is none": (
         "state: states",
@@ -246,7 +246,7 @@ CASES = {
         "file: secret",
         "file: secret\n      env: SECRET",
         [
-            "8: zone.credentials.password: give exactly one of file, env, command, ssm, "
+            "8: zone.credentials.password: set exactly one of file, env, command, ssm, "
             "secretsmanager"
         ],
     ),
@@ -341,7 +341,7 @@ CASES = {
     "a third generation": (
         "ssh:\n",
         "    c: []\nssh:\n",
-        ["23: network.generations.c: unknown key; known here: a, b"],
+        ["23: network.generations.c: unknown key; valid keys: a, b"],
     ),
     "subnet of an address": (
         "subnet: 10.0.0.0/24",
@@ -385,10 +385,7 @@ CASES = {
     "outage shorter than an election": (
         "strategy: surge",
         "max_outage_s: 1.0",
-        [
-            "28: rollout.max_outage_s: no cut-over ends within 1 s: the steered timeout alone, "
-            "after which the new node stands for election, is 1000 ms"
-        ],
+        ["28: rollout.max_outage_s: no cut-over fits 1 s: the steered timeout alone is 1000 ms"],
     ),
     "outage of no time": (
         "strategy: surge",
@@ -416,7 +413,7 @@ CASES = {
     "a repository key that is none": (
         "url: packages",
         "url: packages\n    key: id.pub",
-        ["14: image.repository.key: id.pub holds no public key of OpenPGP"],
+        ["14: image.repository.key: id.pub is not an OpenPGP public key"],
     ),
     "no secret": (
         "file: secret",
@@ -426,19 +423,19 @@ CASES = {
     "repository without key": (
         "url: packages",
         "url: https://example.org/",
-        ["12: image.repository.key: is missing: only a local folder needs no public key"],
+        ["12: image.repository.key: is missing: a remote repository needs its public key"],
     ),
     "repository nowhere": (
         "url: packages",
         "url: ftp://example.org/",
-        ["13: image.repository.url: must be an http or https address, or a local folder"],
+        ["13: image.repository.url: must be an http or https address, or a local directory"],
     ),
     "suite without components": (
         "url: packages",
         "url: packages\n    suite: stable",
         [
-            "12: image.repository.components: is missing: the suite stable has components (a flat "
-            "repository's suite is ./)"
+            "12: image.repository.components: is required by the suite stable (a flat repository's "
+            "suite is ./)"
         ],
     ),
     "variable that is not set": (
@@ -456,9 +453,9 @@ CASES = {
         "${VIP}",
         ["5: zone.vip.address: the environment variable VIP is not set"],
     ),
-    "text for a section": ("ssh:\n  key: id", "ssh: id", ["23: ssh: must hold keys of its own"]),
+    "text for a section": ("ssh:\n  key: id", "ssh: id", ["23: ssh: must be a mapping"]),
     "text for a list": ("[opennebula]", "opennebula", ["14: image.packages: must be a list"]),
-    "empty list": ("[opennebula]", "[]", ["14: image.packages: must hold at least one entry"]),
+    "empty list": ("[opennebula]", "[]", ["14: image.packages: must not be empty"]),
     "a package's name": (
         "[opennebula]",
         "[opennebula, 'a b', opennebula-flow=6.10.0-1]",
@@ -496,7 +493,7 @@ CASES = {
     "an escape beyond Unicode": (
         "name: lab",
         'name: "\\UFFFFFFFF"',
-        ["1: this is not YAML: it holds forbidden characters"],
+        ["1: this is not YAML: it contains forbidden characters"],
     ),
     "an unknown version of YAML": (
         "zone:",
@@ -513,7 +510,7 @@ CASES = {
         "name:\xa0lab",
         [
             "3: this is not YAML: mapping values are not allowed here (line 2 has a no-break "
-            "space: replace it by a plain one)"
+            "space: replace it with a normal space)"
         ],
     ),
     "broken YAML": (
@@ -541,7 +538,7 @@ def test_a_mistake_is_told_once_with_its_line(folder, name):
     [
         ("", "the file is empty"),
         ("# nothing\n", "the file is empty"),
-        ("- 1", "the file holds no keys"),
+        ("- 1", "the file has no keys"),
     ],
 )
 def test_a_file_without_keys(folder, text, expected):
@@ -627,7 +624,7 @@ def test_the_state_in_s3_leaves_a_folder_here(folder):
     assert (config.state, config.local_directory) == ("s3://zones", folder / ".onebaton")
 
 
-NO_BUCKET = "must be a folder, or s3://BUCKET/PREFIX with the name of a bucket"
+NO_BUCKET = "must be a directory, or s3://BUCKET/PREFIX with a valid bucket name"
 
 
 @pytest.mark.parametrize(
@@ -638,9 +635,9 @@ NO_BUCKET = "must be a folder, or s3://BUCKET/PREFIX with the name of a bucket"
         ("s3://Zones/x", NO_BUCKET),
         ("s3://user:password@zones/x", NO_BUCKET),
         ("https://zones/x", NO_BUCKET),
-        ("s3://zones/a//b", "the prefix behind the bucket must"),
-        ("s3://zones/../b", "the prefix behind the bucket must"),
-        ("s3://zones/a?b", "the prefix behind the bucket must"),
+        ("s3://zones/a//b", "each part of the prefix must"),
+        ("s3://zones/../b", "each part of the prefix must"),
+        ("s3://zones/a?b", "each part of the prefix must"),
     ],
 )
 def test_a_place_that_is_none_is_told(folder, state, message):
@@ -659,7 +656,7 @@ def test_a_place_that_is_none_is_told(folder, state, message):
         ("region: EU 1", ["32: s3.region: must be the name of a region, such as eu-central-1"]),
         (
             "kms_key_id: k",
-            ["32: s3.kms_key_id: is for s3.encryption aws:kms; chosen is AES256"],
+            ["32: s3.kms_key_id: needs s3.encryption aws:kms, not AES256"],
         ),
         (
             "endpoint_url: minio:9000",
@@ -671,8 +668,8 @@ def test_a_place_that_is_none_is_told(folder, state, message):
         (
             "endpoint_url: https://u:secret@minio:9000",
             [
-                "32: s3.endpoint_url: must hold no user and no password: keys come from the usual "
-                "AWS places"
+                "32: s3.endpoint_url: must not contain a login: credentials come from the standard "
+                "AWS chain"
             ],
         ),
         ("endpoint: x", ["32: s3.endpoint: unknown key; did you mean endpoint_url?"]),
@@ -684,7 +681,7 @@ def test_mistakes_in_the_object_store_are_told(folder, settings, expected):
 
 def test_a_wrong_version_of_the_command_line_is_not_laid_on_the_file(folder):
     assert mistakes(folder, GOOD, version="new") == [
-        "--version: image.version: must be a whole version such as 6.10.0"
+        "--version: image.version: must be a full version, e.g. 6.10.0"
     ]
 
 
@@ -796,18 +793,18 @@ AWS_CASES = {
     "unknown key of a subnet": (
         "cidr: 10.0.0.0/25}",
         "cidr: 10.0.0.0/25, zone: a}",
-        ["21: platform.subnets[0].zone: unknown key; known here: id, cidr"],
+        ["21: platform.subnets[0].zone: unknown key; valid keys: id, cidr"],
     ),
     "missing key": ("  vpc_id: vpc-0a1b2c3d\n", "", ["16: platform.vpc_id: is missing"]),
     "no such id": (
         "vpc-0a1b2c3d",
         "myvpc",
-        ["19: platform.vpc_id: must be an id as AWS gives them, such as vpc-0a1b2c3d4e5f67890"],
+        ["19: platform.vpc_id: must be an AWS id, such as vpc-0a1b2c3d4e5f67890"],
     ),
     "nobody may reach it": (
         "operators: [10.9.0.0/16]",
         "operators: []",
-        ["23: platform.access.operators: must hold at least one entry"],
+        ["23: platform.access.operators: must not be empty"],
     ),
     "a tag of AWS's": (
         "tags: {}",
@@ -817,7 +814,7 @@ AWS_CASES = {
     "a base": (
         "  version: 6.10.5",
         "  version: 6.10.5\n  base: debian",
-        ["12: image.base: is for other platforms: on aws, use platform.source_ami"],
+        ["12: image.base: is not supported on aws: use platform.source_ami"],
     ),
     "node in no subnet": (
         "10.0.0.23]",
@@ -833,8 +830,8 @@ AWS_CASES = {
         "cidr: 10.0.0.0/25}",
         "cidr: 10.0.0.0/25}\n    - {id: subnet-1a1b2c3d, cidr: 10.1.0.0/25}",
         [
-            "20: platform.subnets: are several, but a private address cannot move between subnets: "
-            "use one subnet, or platform.address.via elastic-ip",
+            "20: platform.subnets: a private address cannot move between subnets: use one, or "
+            "address.via elastic-ip",
             "22: platform.subnets[1].cidr: 10.1.0.0/25 is outside network.subnet 10.0.0.0/24",
         ],
     ),
@@ -842,8 +839,8 @@ AWS_CASES = {
         "cidr: 10.0.0.0/25}",
         "cidr: 10.0.0.0/25}\n    - {id: subnet-1a1b2c3d, cidr: 10.0.0.64/26}",
         [
-            "20: platform.subnets: are several, but a private address cannot move between subnets: "
-            "use one subnet, or platform.address.via elastic-ip",
+            "20: platform.subnets: a private address cannot move between subnets: use one, or "
+            "address.via elastic-ip",
             "22: platform.subnets[1].cidr: 10.0.0.64/26 overlaps platform.subnets[0].cidr "
             "(10.0.0.0/25)",
         ],
@@ -856,7 +853,7 @@ AWS_CASES = {
     "allocation without its use": (
         "via: secondary-private-ip",
         "allocation_id: eipalloc-0a1b2c3d",
-        ["25: platform.address.allocation_id: is for platform.address.via elastic-ip"],
+        ["25: platform.address.allocation_id: needs platform.address.via elastic-ip"],
     ),
     "use without its allocation": (
         "via: secondary-private-ip",

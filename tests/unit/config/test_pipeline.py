@@ -45,15 +45,15 @@ def test_the_files_that_it_names_may_be_elsewhere(repository):
 
 def test_what_a_checkout_cannot_keep_is_told(repository):
     told = needs(repository)
-    assert "`state` is a folder of the checkout" in told
-    assert "ssh.key and zone.credentials.password.file name a file of the checkout" in told
+    assert "`state` is inside the checkout" in told
+    assert "ssh.key and zone.credentials.password.file name a file in the checkout" in told
     change(repository, 'state: ".onebaton"', "state: s3://bucket/lab")
-    assert "`local` is a folder of the checkout" in needs(repository)
+    assert "`local` is inside the checkout" in needs(repository)
     change(repository, "local: null", "local: /var/lib/onebaton/lab")
     change(repository, "file: secrets/oneadmin", "env: ONE_PASSWORD")
     change(repository, "key: secrets/id_ed25519", "key: /etc/onebaton/id_ed25519")
     told = needs(repository)
-    assert "of the checkout" not in told
+    assert "the checkout" not in told
     assert "comes from the environment variable ONE_PASSWORD" in told
 
 
@@ -187,5 +187,5 @@ def test_nothing_is_written_where_one_thing_is_in_the_way(repository):
 
 def test_it_has_to_be_in_a_repository(repository):
     (repository / ".git").rmdir()
-    with pytest.raises(UsageError, match="is in no git repository"):
+    with pytest.raises(UsageError, match="is not in a git repository"):
         pipeline.write_pipeline("github", repository / "cluster.yaml", force=False)

@@ -127,12 +127,12 @@ CHANGES = {
     "hooks without a word": (
         "after: {}",
         "after: {cut: []}",
-        "stages.hooks.after.cut: must hold at least one entry",
+        "stages.hooks.after.cut: must not be empty",
     ),
     "the webhook's address": (
         "  # url:",
         "  url: https://example.org/t0psecret\n  # url:",
-        "notify.url: must not be the secret itself: say where it is, with one of file, "
+        "notify.url: must not be the secret itself: name its source with one of file, "
         "env, command, ssm, secretsmanager",
     ),
 }
@@ -220,8 +220,8 @@ def test_a_short_one_says_what_a_person_decides_and_waits_for_addresses(folder, 
     with pytest.raises(ConfigError) as caught:
         load(path)
     assert [detail.partition(": ")[2] for detail in caught.value.details] == [
-        "zone.vip.address: 192.0.2.100/24 is an example: put the zone's own",
-        "network.subnet: 192.0.2.0/24 is an example: put the nodes' own subnet",
+        "zone.vip.address: 192.0.2.100/24 is an example: set the real address",
+        "network.subnet: 192.0.2.0/24 is an example: set the nodes' subnet",
     ]
     assert load(path, examples=True).platform.kind == platform
 
@@ -229,7 +229,7 @@ def test_a_short_one_says_what_a_person_decides_and_waits_for_addresses(folder, 
 def test_it_replaces_nothing_unasked(tmp_path):
     path = tmp_path / "cluster.yaml"
     path.write_text("mine")
-    with pytest.raises(UsageError, match="is there already"):
+    with pytest.raises(UsageError, match="already exists"):
         write_config(path, CHOICES, force=False)
     assert path.read_text() == "mine"
     write_config(path, CHOICES, force=True)
@@ -244,8 +244,8 @@ def test_the_folder_is_missing(tmp_path):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"name": "My Zone"}, "--name: must start"),
-        ({"version": "6.10"}, "--version: must be a whole"),
+        ({"name": "My Zone"}, "--name: must be up to 40"),
+        ({"version": "6.10"}, "--version: must be a full"),
     ],
 )
 def test_choices_that_are_none_write_nothing(tmp_path, change, message):
