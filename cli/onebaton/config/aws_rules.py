@@ -91,10 +91,7 @@ def _clones_profile(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conf
     if config.clones is not None and platform.clones is not None:
         profile = platform.clones.instance_profile
         if profile is not None and profile == platform.instance_profile:
-            yield (
-                "platform.clones.instance_profile",
-                "is the zone's, which may move its address",
-            )
+            yield "platform.clones.instance_profile", "is the zone's, which may move its address"
 
 
 def _clones_subnets(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:

@@ -63,7 +63,6 @@ SECRET_OPTION = re.compile(r"(?:^|,)(?:pass|password2?|secret)=")
 
 
 def is_below(path: str, directory: str) -> bool:
-    """Whether an absolute path is this directory or inside it."""
     return path == directory or path.startswith(f"{directory.rstrip('/')}/")
 
 
@@ -98,7 +97,7 @@ def _movable_path(value: str) -> str:
 
 
 def can_move(path: str) -> bool:
-    """Whether a path may be baked or carried."""
+    """Whether a path can be baked or carried."""
     try:
         _movable_path(path)
     except ValueError:
@@ -217,8 +216,7 @@ class DeclaredConfig(Section):
     interfaces: Many[DeviceName] = ()
     """Additional interfaces from the platform. onebaton only checks that they have an address."""
     ports: Many[Port] = ()
-    """TCP ports of your services on the virtual IP: checked after each rollout, and opened to
-    clients on AWS."""
+    """Your TCP ports on the virtual IP: checked after a rollout, and opened to clients on AWS."""
 
     def items(self) -> Iterator[tuple[str, str]]:
         """Each declared item with its value. In a file with errors, invalid entries are None."""
@@ -278,7 +276,6 @@ class InventoryConfig(Section):
         return max(matches, default=(0, None), key=lambda match: match[0])[1]
 
     def baked_names(self, kind: str) -> tuple[str, ...]:
-        """Names of the baked items of a kind, e.g. ``jq`` for ``package``."""
         prefix = f"{kind}:"
         return tuple(item.removeprefix(prefix) for item in self.baked if item.startswith(prefix))
 

@@ -14,11 +14,7 @@ from onebaton.config.aws_rules import AWS_RULES
 from onebaton.config.json_schema import schema
 from onebaton.config.messages import translate
 from onebaton.config.rules import RULES, Conflict, find_examples
-from onebaton.config.schema import (
-    RETIRED_SETTINGS,
-    AwsConfig,
-    ClusterConfig,
-)
+from onebaton.config.schema import RETIRED_SETTINGS, AwsConfig, ClusterConfig
 from onebaton.config.types import FILES, FOLDER, InvalidSettingError, Section, kind_of, sections_in
 from onebaton.config.yaml_file import YamlFile, split_name
 
@@ -45,7 +41,7 @@ def load(
     :param files: whether the named files must exist on this machine.
     :param examples: accept the example addresses of ``onebaton init``.
     :param warn: receives a line for each retired setting in the file.
-    :raises ConfigError: if it has errors; ``details`` lists them as ``FILE:LINE: KEY: MESSAGE``.
+    :raises ConfigError: with ``details`` as ``FILE:LINE: KEY: MESSAGE``.
     """
     file = YamlFile(
         path,
@@ -166,7 +162,7 @@ def _valid_part(kind: object, value: object, context: Mapping[str, object]) -> o
 @cache
 def _adapter(kind: object) -> pydantic.TypeAdapter[object]:
     # Cached, because creating one for each entry of long lists takes seconds.
-    return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is field at run time only
+    return pydantic.TypeAdapter(kind, config=pydantic.ConfigDict(strict=True))  # type: ignore[arg-type] # the type is known at run time only
 
 
 def _find_conflicts(config: ClusterConfig, *, examples: bool) -> Iterator[Conflict]:

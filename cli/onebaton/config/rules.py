@@ -47,11 +47,8 @@ def overlaps(pairs: Iterable[tuple[Range, Range]]) -> Iterator[Conflict]:
 
 def _sizes(config: ClusterConfig) -> Iterator[Conflict]:
     for name, addresses in config.network.generations:
-        if len(addresses) < config.zone.size:
-            yield (
-                f"network.generations.{name}",
-                f"has {len(addresses)} addresses, but zone.size is {config.zone.size}",
-            )
+        if (count := len(addresses)) < (size := config.zone.size):
+            yield f"network.generations.{name}", f"has {count} addresses, but zone.size is {size}"
 
 
 def _duplicate_addresses(config: ClusterConfig) -> Iterator[Conflict]:
@@ -81,19 +78,17 @@ def _duplicate_vips(config: ClusterConfig) -> Iterator[Conflict]:
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     for key, address in node_addresses(config):
-        yield from _check_usable(key, address, config.network.subnet)
+        yield from _unusable(key, address, config.network.subnet)
 
 
 def _vip_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     platform = config.platform
     # An Elastic IP is not in the nodes' own network.
     if not (isinstance(platform, AwsConfig) and platform.address.via == "elastic-ip"):
-        yield from _check_usable(
-            "zone.vip.address", config.zone.vip.address.ip, config.network.subnet
-        )
+        yield from _unusable("zone.vip.address", config.zone.vip.address.ip, config.network.subnet)
 
 
-def _check_usable(key: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[Conflict]:
+def _unusable(key: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[Conflict]:
     if address not in subnet:
         yield key, f"{address} is outside the subnet {subnet}"
     elif address == subnet.network_address:
@@ -112,7 +107,7 @@ def find_examples(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _steered_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
-    """With 500 ms for both, elections did start (docs/opennebula.md, "Elections")."""
+    """With both at 500 ms, such elections were observed (docs/opennebula.md, "Elections")."""
     steered = config.rollout.steered_election_timeout_ms
     broadcast = config.oned.broadcast_timeout_ms
     if steered < 2 * broadcast:
@@ -158,16 +153,13 @@ def _repository_key(config: ClusterConfig) -> Iterator[Conflict]:
 def _repository_components(config: ClusterConfig) -> Iterator[Conflict]:
     repository = config.image.repository
     if not repository.suite.endswith("/") and not repository.components:
-        yield (
-            "image.repository.components",
-            f"is required by the suite {repository.suite} (a flat repository's suite is ./)",
-        )
+        yield "image.repository.components", "is required unless the repository is flat (suite ./)"
 
 
 def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
     repository = config.image.repository
     if repository.login is not None and not repository.url.startswith(("http://", "https://")):
-        yield "image.repository.login", "is for a repository on the web, not for a local directory"
+        yield "image.repository.login", "applies only to a remote repository"
 
 
 def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:

@@ -214,8 +214,8 @@ class AwsAccess(Section):
     operators: Some[Subnet]
     """Machines that run onebaton: they reach ssh and the API of each node."""
     clients: Many[Subnet] = ()
-    """Clients: they reach XML-RPC, gRPC, the services in image.packages and
-    inventory.declared.ports."""
+    """Clients: they reach the API (XML-RPC, gRPC), the installed services and the declared
+    ports."""
     hypervisors: Many[Subnet] = ()
     """Hypervisors: they send monitoring data to the nodes, and log in to them over ssh."""
 
@@ -240,8 +240,7 @@ class AwsClones(Section):
     endpoints: Some[Subnet]
     """Ranges of the VPC's endpoints, at least EC2's: a clone's only egress, on port 443."""
     instance_profile: AwsName | None = None
-    """Instance profile for clones; not the zone's, which may move the zone's address. Default: one
-    is created for each clone."""
+    """Profile of clones; not the zone's, which may move its address. Default: one per clone."""
 
 
 class AwsTimeouts(Section):
@@ -301,8 +300,7 @@ class ModuleConfig(Section):
     """Command, run in the module's directory with the zone's name, that prints a line per machine:
     node name, instance, and running or stopped. Default: ask Terraform's provider (slower)."""
     host_key: Many[Text] = ()
-    """Command that prints the public ssh host key of a given instance. Default: trust on first
-    use."""
+    """Command that prints a given instance's public ssh host key. Default: trust on first use."""
     apply_s: Seconds = 1800.0
     """Timeout of Terraform's changes to the nodes, in seconds."""
     inventory_s: Seconds = 60.0
@@ -507,11 +505,7 @@ _WINDOW = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """A maintenance window.
-
-    :param days: on which it begins; 0 is Monday.
-    :param end: on the next day if it is not after ``begin``.
-    """
+    """A maintenance window. It starts on ``days`` (0 is Monday) and may end after midnight."""
 
     text: str
     days: frozenset[int]
@@ -620,7 +614,7 @@ class StagesConfig(Section):
     """Stages that need approval: the rollout exits with status 3 before each, and `onebaton
     continue` approves it and resumes. The joins after a cut need none."""
     soak_s: dict[SoakStage, Seconds] = Field(default={})
-    """Seconds to watch the zone after a stage, e.g. {joined: 600}. A failed check stops the
+    """Seconds to watch the zone after a stage, e.g. {joined: 600}. One failure stops the
     rollout."""
     windows: Many[Annotated[str, AfterValidator(_window)]] = ()
     """Maintenance windows for leader changes, e.g. ["Sat 02:00-05:00 Europe/Berlin", "Mon-Fri
@@ -772,8 +766,7 @@ class ClusterConfig(Section):
     database: DatabaseConfig = DatabaseConfig()
     oned: OnedConfig = OnedConfig()
     inventory: InventoryConfig | None = None
-    """The fate of each item that the front-ends have and a fresh image lacks (`onebaton
-    inventory`)."""
+    """The fate of each item that the front-ends have and a fresh image lacks."""
     verify: VerifyConfig | None = None
     """Cloud checks after a rollout or a restore, and in `onebaton verify`."""
     rollout: RolloutConfig = RolloutConfig()

@@ -159,11 +159,7 @@ def _render_first(choices: Choices) -> str:
             "vip": {"address": "192.0.2.100/24", "interface": interface_of(choices.platform)},
             "credentials": {"password": {"file": "secrets/oneadmin"}},
         },
-        "image": {
-            "version": choices.version,
-            "repository": repository,
-            "packages": ["opennebula"],
-        },
+        "image": {"version": choices.version, "repository": repository, "packages": ["opennebula"]},
         "platform": {"kind": choices.platform, **PLATFORMS[choices.platform]},
         "network": {
             "subnet": "192.0.2.0/24",

@@ -43,7 +43,7 @@ def _read_address(value: object) -> IPv4Address:
 
 def _read_interface(value: object) -> IPv4Interface:
     try:
-        # Without a prefix, Python would take it for /32.
+        # Without a prefix, Python would assume /32.
         return IPv4Interface(str(value) if "/" in str(value) else "")
     except ValueError:
         raise ValueError(
@@ -63,9 +63,9 @@ def _read_subnet(value: object) -> IPv4Network:
 
 def absolute(text: str, info: ValidationInfo) -> str:
     """Resolve a path against the configuration's directory, if that is known."""
-    folder = info.context.get(FOLDER) if isinstance(info.context, dict) else None
+    directory = info.context.get(FOLDER) if isinstance(info.context, dict) else None
     # expanduser() of os.path leaves the "~name" of an unknown user as it is; pathlib would raise.
-    return str(folder / os.path.expanduser(text)) if isinstance(folder, Path) else text  # noqa: PTH111 - see above
+    return str(directory / os.path.expanduser(text)) if isinstance(directory, Path) else text  # noqa: PTH111 - see above
 
 
 def _existing_file(value: object, info: ValidationInfo) -> object:
@@ -79,7 +79,7 @@ def _existing_file(value: object, info: ValidationInfo) -> object:
     return path
 
 
-def _existing_folder(value: object, info: ValidationInfo) -> object:
+def _existing_directory(value: object, info: ValidationInfo) -> object:
     if not isinstance(value, str):
         return value
     path = Path(absolute(value, info))
@@ -89,7 +89,6 @@ def _existing_folder(value: object, info: ValidationInfo) -> object:
 
 
 def files_are_here(info: ValidationInfo) -> bool:
-    """Whether the files that the configuration names should be on this machine."""
     return isinstance(info.context, dict) and info.context.get(FILES) is not False
 
 
@@ -105,19 +104,19 @@ def _repository_url(value: str, info: ValidationInfo) -> str:
     parts = urlsplit(value)
     if parts.scheme in {"http", "https"} and parts.hostname:
         return value
-    folder = parts.path if parts.scheme == "file" else value
-    if parts.scheme not in {"", "file"} or not folder:
+    directory = parts.path if parts.scheme == "file" else value
+    if parts.scheme not in {"", "file"} or not directory:
         raise ValueError("must be an http or https address, or a local directory")
-    return absolute(folder, info)
+    return absolute(directory, info)
 
 
 def _service_url(value: str) -> str:
     try:
         parts = urlsplit(value)
-        is_one = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
+        is_valid = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        is_one = False
-    if not is_one or parts.query or parts.fragment:
+        is_valid = False
+    if not is_valid or parts.query or parts.fragment:
         raise ValueError("must be an http or https address, such as https://minio.example.org:9000")
     if "@" in parts.netloc:
         raise ValueError("must not contain a login: credentials come from the standard AWS chain")
@@ -187,7 +186,7 @@ Address = Annotated[IPv4Address, BeforeValidator(_read_address)]
 Interface = Annotated[IPv4Interface, BeforeValidator(_read_interface)]
 Subnet = Annotated[IPv4Network, BeforeValidator(_read_subnet)]
 ExistingFile = Annotated[Path, BeforeValidator(_existing_file)]
-ExistingFolder = Annotated[Path, BeforeValidator(_existing_folder)]
+ExistingFolder = Annotated[Path, BeforeValidator(_existing_directory)]
 #: A URL, or a directory as an absolute path.
 RepositoryUrl = Annotated[Text, AfterValidator(_repository_url)]
 ServiceUrl = Annotated[str, AfterValidator(_service_url)]
@@ -203,7 +202,7 @@ _PACKAGE = "must be the name of a Debian package; its version is image.version"
 _HOOK_WORD = "must contain no spaces, quotes or backslashes, which oned does not pass on"
 _VOLUME = "must be two absolute paths joined by a colon, such as /srv/images:/mnt"
 _PARAMETER = "must be the name of a parameter, such as /cloud/oneadmin, or its ARN"
-_SECRET = "must be the name or ARN of a secret, optionally followed by #KEY"
+_MANAGER_NAME = "must be the name or ARN of a secret, optionally followed by #KEY"
 _REGION = "must be the name of a region, such as eu-central-1"
 _AWS_ID = "must be an AWS id, such as vpc-0a1b2c3d4e5f67890"
 _INSTANCE_TYPE = "must be an instance type, such as m6i.large"
@@ -223,7 +222,9 @@ HookWord = Annotated[str, _match(r'^[^\s"\\]+$', _HOOK_WORD)]
 Volume = Annotated[str, _match(r"^/[^:,\n]*:/[^:,\n]+$", _VOLUME)]
 Duration = Annotated[str, _match(r"^[1-9]\d{0,4}[mhdw]$", _DURATION)]
 ParameterName = Annotated[str, _match(r"^[A-Za-z0-9_.:/-]{1,2048}$", _PARAMETER)]
-SecretName = Annotated[str, _match(r"^[A-Za-z0-9/_+=.@:-]{1,2048}(#[^#\s]{1,256})?$", _SECRET)]
+SecretName = Annotated[
+    str, _match(r"^[A-Za-z0-9/_+=.@:-]{1,2048}(#[^#\s]{1,256})?$", _MANAGER_NAME)
+]
 Region = Annotated[str, _match(r"^[a-z0-9][a-z0-9-]{0,62}$", _REGION)]
 AwsId = Annotated[str, _match(r"^[a-z]+-[0-9a-f]{8,17}$", _AWS_ID)]
 AwsName = Annotated[str, _match(r"^[A-Za-z0-9_.:/=+,@ -]{1,255}$", "must be a valid AWS name")]

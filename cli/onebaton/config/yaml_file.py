@@ -150,7 +150,7 @@ class YamlFile:
             self.errors = {known for known in self.errors if known[1] != dotted(location)}
 
     def remove(self, data: dict[str, object], location: Location) -> int | None:
-        """Remove a value; returns its line, or ``None`` if the file does not have it."""
+        """Remove a value and return its line, if the file has it."""
         inner = _parent(data, location)
         if inner is None or inner.pop(str(location[-1]), None) is None:
             return None
@@ -324,7 +324,6 @@ def _no_break_hint(text: str) -> str:
 
 
 def _parent(data: dict[str, object], location: Location) -> dict[str, object] | None:
-    """The mapping that has, or would have, the value of this location."""
     inner: object = data
     for key in location[:-1]:
         inner = inner.get(key) if isinstance(inner, dict) else None

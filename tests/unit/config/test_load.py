@@ -1,4 +1,4 @@
-"""cluster.yaml: each mistake is told once, at its line, and none hides another."""
+"""cluster.yaml: each error is reported once, at its line, and none hides another."""
 
 import json
 from ipaddress import IPv4Address
@@ -47,8 +47,8 @@ state: states
 
 
 @pytest.fixture
-def folder(tmp_path, monkeypatch):
-    """A folder with all the files that GOOD names; the working folder is another one."""
+def directory(tmp_path, monkeypatch):
+    """A directory with all the files that GOOD names; the working directory is another one."""
     home = tmp_path / "cluster"
     home.mkdir()
     for name in ("id", "id.pub", "more.sh", "secret"):
@@ -59,38 +59,39 @@ def folder(tmp_path, monkeypatch):
     return home
 
 
-def write(folder: Path, text: str) -> Path:
-    path = folder / "cluster.yaml"
+def write(directory: Path, text: str) -> Path:
+    path = directory / "cluster.yaml"
     path.write_text(text)
     return path
 
 
-def mistakes(folder: Path, text: str, *, version: str | None = None) -> list[str]:
-    """``LINE: key: message`` of each mistake."""
-    path = write(folder, text)
+def errors(directory: Path, text: str, *, version: str | None = None) -> list[str]:
+    """``LINE: key: message`` of each error."""
+    path = write(directory, text)
     with pytest.raises(ConfigError) as caught:
         load(path, version=version, environ={})
     assert caught.value.status is Status.CONFIG
     assert caught.value.resolution
     return [
-        detail.replace(f"{path}:", "").replace(f"{folder}/", "") for detail in caught.value.details
+        detail.replace(f"{path}:", "").replace(f"{directory}/", "")
+        for detail in caught.value.details
     ]
 
 
-def test_a_good_file_is_read_whole(folder):
-    config = load(write(folder, GOOD), environ={})
+def test_a_valid_file_loads(directory):
+    config = load(write(directory, GOOD), environ={})
     assert config.zone.size == 3
     assert config.network.generations.b[2] == IPv4Address("10.0.0.23")
     assert config.rollout.gates.max_lag_records == 50
 
 
-def test_relative_paths_start_at_the_folder_of_the_file(folder):
-    config = load(write(folder, GOOD), environ={})
-    assert config.ssh.key == folder / "id"
-    assert config.zone.credentials.password.file == folder / "secret"
-    assert config.image.scripts == (folder / "more.sh",)
-    assert config.image.repository.url == str(folder / "packages")
-    assert config.state == str(folder / "states")
+def test_relative_paths_start_at_the_directory_of_the_file(directory):
+    config = load(write(directory, GOOD), environ={})
+    assert config.ssh.key == directory / "id"
+    assert config.zone.credentials.password.file == directory / "secret"
+    assert config.image.scripts == (directory / "more.sh",)
+    assert config.image.repository.url == str(directory / "packages")
+    assert config.state == str(directory / "states")
 
 
 @pytest.mark.parametrize(
@@ -101,12 +102,12 @@ def test_relative_paths_start_at_the_folder_of_the_file(folder):
         ("/srv/packages", "/srv/packages"),
     ],
 )
-def test_a_repository_is_an_address_or_an_absolute_folder(folder, written, meant):
+def test_a_repository_is_an_address_or_an_absolute_directory(directory, written, meant):
     text = GOOD.replace("url: packages", f"url: {written}\n    key: key.asc")
-    assert load(write(folder, text), environ={}).image.repository.url == meant
+    assert load(write(directory, text), environ={}).image.repository.url == meant
 
 
-#: What is changed in GOOD, and every mistake that is then told.
+#: What is changed in GOOD, and every error that is then reported.
 CASES = {
     "unknown key": ("  size: 3", "  sise: 3", ["3: zone.sise: unknown key; did you mean size?"]),
     "unknown key like none": (
@@ -222,7 +223,7 @@ CASES = {
         "seed:\n  via: s3",
         ["31: seed.via: seeds through S3 need seed.bucket, or a `state` in s3://"],
     ),
-    "seeds through S3 beside a folder": (
+    "seeds through S3 beside a directory": (
         "state: states",
         "state: states\nseed:\n  via: s3",
         ["32: seed.via: seeds through S3 need seed.bucket, or a `state` in s3://"],
@@ -433,10 +434,7 @@ CASES = {
     "suite without components": (
         "url: packages",
         "url: packages\n    suite: stable",
-        [
-            "12: image.repository.components: is required by the suite stable (a flat repository's "
-            "suite is ./)"
-        ],
+        ["12: image.repository.components: is required unless the repository is flat (suite ./)"],
     ),
     "variable that is not set": (
         "url: packages",
@@ -527,10 +525,10 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_a_mistake_is_told_once_with_its_line(folder, name):
+def test_an_error_is_reported_once_with_its_line(directory, name):
     old, new, expected = CASES[name]
     assert GOOD.count(old) >= 1
-    assert mistakes(folder, GOOD.replace(old, new, 1)) == expected
+    assert errors(directory, GOOD.replace(old, new, 1)) == expected
 
 
 @pytest.mark.parametrize(
@@ -541,11 +539,11 @@ def test_a_mistake_is_told_once_with_its_line(folder, name):
         ("- 1", "the file has no keys"),
     ],
 )
-def test_a_file_without_keys(folder, text, expected):
-    assert mistakes(folder, text) == [f"1: {expected}"]
+def test_a_file_without_keys(directory, text, expected):
+    assert errors(directory, text) == [f"1: {expected}"]
 
 
-def test_all_mistakes_are_told_at_once_in_the_order_of_lines(folder):
+def test_all_errors_are_reported_at_once_in_the_order_of_lines(directory):
     text = (
         GOOD.replace("size: 3", "size: 4")
         .replace("6.10.5", "six")
@@ -553,7 +551,7 @@ def test_all_mistakes_are_told_at_once_in_the_order_of_lines(folder):
         .replace("key: id", "kee: id")
         .replace("surge", "fast")
     )
-    found = [detail.split(": ")[:2] for detail in mistakes(folder, text)]
+    found = [detail.split(": ")[:2] for detail in errors(directory, text)]
     assert found == [
         ["3", "zone.size"],
         ["11", "image.version"],
@@ -564,12 +562,12 @@ def test_all_mistakes_are_told_at_once_in_the_order_of_lines(folder):
     ]
 
 
-def test_of_very_many_errors_the_first_hundred_are_listed(folder):
-    found = mistakes(folder, GOOD.replace("10.0.0.11,", "1," * 150))
+def test_of_very_many_errors_the_first_hundred_are_listed(directory):
+    found = errors(directory, GOOD.replace("10.0.0.11,", "1," * 150))
     assert (len(found), found[-1]) == (101, "and 50 more")
 
 
-def test_numbers_and_booleans_may_be_quoted_or_come_from_variables(folder):
+def test_numbers_and_booleans_may_be_quoted_or_come_from_variables(directory):
     more = (
         "stages: {soak_s: {joined: Q600Q}, interrupt_after_s: Q1.5Q}\n"
         "plans: {require_signature: QfalseQ}\n"
@@ -578,50 +576,50 @@ def test_numbers_and_booleans_may_be_quoted_or_come_from_variables(folder):
     text = GOOD.replace("size: 3", "size: Q3Q").replace(
         "kind: podman", "kind: kvm\n  hosts: ['7']\n  vcpus: Q4Q\n  emulated: QtrueQ"
     )
-    plain = load(write(folder, (text + more).replace("Q", "")), environ={})
-    assert load(write(folder, (text + more).replace("Q", '"')), environ={}) == plain
+    plain = load(write(directory, (text + more).replace("Q", "")), environ={})
+    assert load(write(directory, (text + more).replace("Q", '"')), environ={}) == plain
     assert plain.platform.hosts == ("7",)
     text = GOOD.replace("size: 3", "size: ${SIZE}")
-    assert load(write(folder, text), environ={"SIZE": "1"}).zone.size == 1
+    assert load(write(directory, text), environ={"SIZE": "1"}).zone.size == 1
 
 
-def test_the_settings_of_a_module_keep_their_quotes(folder):
+def test_the_settings_of_a_module_keep_their_quotes(directory):
     platform = "kind: module\n  module: .\n  settings: {a: '1', b: 'true', c: 1}"
-    config = load(write(folder, GOOD.replace("kind: podman", platform)), environ={})
+    config = load(write(directory, GOOD.replace("kind: podman", platform)), environ={})
     assert config.platform.settings == {"a": "1", "b": "true", "c": 1}
 
 
-def test_variables_are_replaced_and_can_be_written_plainly(folder):
+def test_variables_are_replaced_and_can_be_written_plainly(directory):
     text = GOOD.replace("url: packages", "url: ${BASE}/$${x}").replace("id\n", "${KEY}\n")
-    config = load(write(folder, text), environ={"BASE": "/srv", "KEY": "id"})
+    config = load(write(directory, text), environ={"BASE": "/srv", "KEY": "id"})
     assert config.image.repository.url == "/srv/${x}"
-    assert config.ssh.key == folder / "id"
+    assert config.ssh.key == directory / "id"
 
 
-def test_the_command_line_replaces_version_and_state(folder, tmp_path):
+def test_the_command_line_replaces_version_and_state(directory, tmp_path):
     text = GOOD.replace("6.10.5", "${UNSET}")
-    config = load(write(folder, text), version="7.0.2", state="mine", environ={})
+    config = load(write(directory, text), version="7.0.2", state="mine", environ={})
     assert config.image.version == "7.0.2"
     assert config.state == str(tmp_path / "elsewhere" / "mine")
 
 
-def test_without_a_word_everything_is_in_one_folder(folder):
-    config = load(write(folder, GOOD), environ={})
+def test_by_default_everything_is_in_one_directory(directory):
+    config = load(write(directory, GOOD), environ={})
     assert config.local is None
-    assert config.local_directory == folder / "states"
+    assert config.local_directory == directory / "states"
 
 
-def test_the_state_in_s3_leaves_a_folder_here(folder):
+def test_the_state_in_s3_leaves_a_directory_here(directory):
     text = GOOD.replace("state: states", "state: s3://zones/prod/lab/")
-    config = load(write(folder, text), environ={})
+    config = load(write(directory, text), environ={})
     assert config.state == "s3://zones/prod/lab"
-    assert config.local_directory == folder / ".onebaton"
-    config = load(write(folder, text + "local: here\n"), environ={})
-    assert config.local_directory == folder / "here"
-    config = load(write(folder, text), state="mine", environ={})
+    assert config.local_directory == directory / ".onebaton"
+    config = load(write(directory, text + "local: here\n"), environ={})
+    assert config.local_directory == directory / "here"
+    config = load(write(directory, text), state="mine", environ={})
     assert config.local_directory == Path(config.state) == Path("mine").absolute()
-    config = load(write(folder, GOOD), state="s3://zones", environ={})
-    assert (config.state, config.local_directory) == ("s3://zones", folder / ".onebaton")
+    config = load(write(directory, GOOD), state="s3://zones", environ={})
+    assert (config.state, config.local_directory) == ("s3://zones", directory / ".onebaton")
 
 
 NO_BUCKET = "must be a directory, or s3://BUCKET/PREFIX with a valid bucket name"
@@ -640,11 +638,11 @@ NO_BUCKET = "must be a directory, or s3://BUCKET/PREFIX with a valid bucket name
         ("s3://zones/a?b", "each part of the prefix must"),
     ],
 )
-def test_a_place_that_is_none_is_told(folder, state, message):
-    (found,) = mistakes(folder, GOOD.replace("state: states", f"state: {state}"))
+def test_an_invalid_state_location_is_reported(directory, state, message):
+    (found,) = errors(directory, GOOD.replace("state: states", f"state: {state}"))
     assert found.startswith(f"30: state: {message}")
     with pytest.raises(ConfigError) as caught:
-        load(write(folder, GOOD), state=state, environ={})
+        load(write(directory, GOOD), state=state, environ={})
     assert caught.value.details[0].startswith(f"--state: state: {message}")
 
 
@@ -675,26 +673,26 @@ def test_a_place_that_is_none_is_told(folder, state, message):
         ("endpoint: x", ["32: s3.endpoint: unknown key; did you mean endpoint_url?"]),
     ],
 )
-def test_mistakes_in_the_object_store_are_told(folder, settings, expected):
-    assert mistakes(folder, f"{GOOD}s3:\n  {settings}\n") == expected
+def test_errors_in_the_object_store_are_reported(directory, settings, expected):
+    assert errors(directory, f"{GOOD}s3:\n  {settings}\n") == expected
 
 
-def test_a_wrong_version_of_the_command_line_is_not_laid_on_the_file(folder):
-    assert mistakes(folder, GOOD, version="new") == [
+def test_a_wrong_version_of_the_command_line_is_not_blamed_on_the_file(directory):
+    assert errors(directory, GOOD, version="new") == [
         "--version: image.version: must be a full version, e.g. 6.10.0"
     ]
 
 
-def test_the_file_is_not_there(folder):
+def test_the_file_is_missing(directory):
     with pytest.raises(ConfigError, match="there is no configuration file") as caught:
-        load(folder / "none.yaml")
+        load(directory / "none.yaml")
     assert "onebaton init" in str(caught.value.resolution)
 
 
-def test_the_file_is_not_text(folder):
-    (folder / "cluster.yaml").write_bytes(b"zone: \xff\xfe")
+def test_the_file_is_not_text(directory):
+    (directory / "cluster.yaml").write_bytes(b"zone: \xff\xfe")
     with pytest.raises(ConfigError, match="UTF-8"):
-        load(folder / "cluster.yaml")
+        load(directory / "cluster.yaml")
 
 
 @pytest.mark.parametrize(
@@ -709,9 +707,9 @@ def test_the_file_is_not_text(folder):
         'password: "hunter2',
     ],
 )
-def test_what_might_be_a_secret_is_never_repeated(folder, new):
+def test_what_might_be_a_secret_is_never_repeated(directory, new):
     text = GOOD.replace("password:\n      file: secret", new)
-    path = write(folder, text)
+    path = write(directory, text)
     with pytest.raises(ConfigError) as caught:
         load(path, environ={})
     error = caught.value
@@ -755,8 +753,8 @@ ELASTIC = "via: elastic-ip\n    allocation_id: eipalloc-0a1b2c3d"
 TWO_SUBNETS = "10.0.0.0/25}\n    - {id: subnet-1a1b2c3d, cidr: 10.0.0.128/25}"
 
 
-def test_nodes_on_aws_are_read_whole(folder):
-    config = load(write(folder, ON_AWS), environ={})
+def test_a_valid_aws_file_loads(directory):
+    config = load(write(directory, ON_AWS), environ={})
     platform = config.platform
     assert isinstance(platform, AwsConfig)
     assert [(s.id, str(s.cidr)) for s in platform.subnets] == [("subnet-0a1b2c3d", "10.0.0.0/25")]
@@ -764,7 +762,7 @@ def test_nodes_on_aws_are_read_whole(folder):
     assert platform.source_ami.owner == "136693071363"
 
 
-def test_an_elastic_ip_serves_nodes_in_several_subnets(folder):
+def test_an_elastic_ip_serves_nodes_in_several_subnets(directory):
     text = (
         ON_AWS.replace("10.0.0.0/25}", TWO_SUBNETS)
         .replace(
@@ -773,14 +771,14 @@ def test_an_elastic_ip_serves_nodes_in_several_subnets(folder):
         .replace("10.0.0.100/24", "198.51.100.7/32")
         .replace("10.0.0.23]", "10.0.0.223]")
     )
-    config = load(write(folder, text), environ={})
+    config = load(write(directory, text), environ={})
     assert isinstance(config.platform, AwsConfig)
     assert config.platform.address.allocation_id == "eipalloc-0a1b2c3d"
 
 
-def test_a_platform_without_a_kind_is_the_machine_at_hand(folder):
+def test_a_platform_without_a_kind_is_podman(directory):
     text = GOOD.replace("  kind: podman", "  memory_mib: 2048")
-    assert load(write(folder, text), environ={}).platform == PodmanConfig(memory_mib=2048)
+    assert load(write(directory, text), environ={}).platform == PodmanConfig(memory_mib=2048)
 
 
 #: The same on aws.
@@ -867,12 +865,12 @@ AWS_CASES = {
 
 
 @pytest.mark.parametrize(("old", "new", "expected"), AWS_CASES.values(), ids=AWS_CASES)
-def test_a_mistake_about_aws_is_told_once_at_its_line(folder, old, new, expected):
+def test_an_error_about_aws_is_reported_once_at_its_line(directory, old, new, expected):
     assert ON_AWS.count(old) == 1
-    assert mistakes(folder, ON_AWS.replace(old, new)) == expected
+    assert errors(directory, ON_AWS.replace(old, new)) == expected
 
 
-#: Each setting here is right by itself, and none goes together with the others.
+#: Each setting here is valid alone, and conflicts with the others.
 CONTRADICTORY = """\
 zone:
   name: lab
@@ -907,7 +905,7 @@ s3: {kms_key_id: key}
 seed: {via: ssh, bucket: "s3://seeds/lab"}
 clones: {subnets: [10.0.0.128/28, 10.2.0.0/29, 10.2.0.0/28], size: 3}
 """
-#: A setting of it, a wrong one in its place, and the places of what cannot be told until it is
+#: A setting of it, a wrong one in its place, and the places of what cannot be reported until it is
 #: corrected.
 WRONG = [
     ("size: 3\n  vip", "size: 4\n  vip", ["network.generations.a"]),
@@ -934,27 +932,27 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("old", "new", "hidden"), WRONG)
-def test_a_wrong_setting_hides_only_what_it_is_compared_in(folder, old, new, hidden):
-    def told(text: str) -> list[tuple[str, str]]:
+def test_an_invalid_setting_hides_only_its_own_conflicts(directory, old, new, hidden):
+    def reported(text: str) -> list[tuple[str, str]]:
         """Places and messages, without the lines."""
-        return [tuple(line.split(": ", 2)[1:]) for line in mistakes(folder, text)]
+        return [tuple(line.split(": ", 2)[1:]) for line in errors(directory, text)]
 
-    everything = told(CONTRADICTORY)
+    everything = reported(CONTRADICTORY)
     assert len(everything) == 28
     assert CONTRADICTORY.count(old) == 1
-    now = told(CONTRADICTORY.replace(old, new))
+    now = reported(CONTRADICTORY.replace(old, new))
     assert len(set(now) - set(everything)) == 1
     assert sorted(place for place, text in everything if (place, text) not in now) == hidden
 
 
 @pytest.mark.parametrize("name", DeclaredConfig.model_fields)
-def test_an_invalid_declared_entry_hides_no_conflict(folder, name):
+def test_an_invalid_declared_entry_hides_no_conflict(directory, name):
     section = f"inventory: {{declared: {{{name}: ['?']}}, baked: [/opt/a], dropped: [/opt/a]}}"
-    keys = [detail.split(": ")[1] for detail in mistakes(folder, GOOD + section)]
+    keys = [detail.split(": ")[1] for detail in errors(directory, GOOD + section)]
     assert keys == [f"inventory.declared.{name}[0]", "inventory.dropped[0]"]
 
 
-def test_a_mistake_in_a_rule_does_not_pass_for_a_wrong_setting(folder, monkeypatch):
+def test_an_error_in_a_rule_is_not_suppressed(directory, monkeypatch):
     monkeypatch.setattr(module, "RULES", (lambda config: iter(config.zone.vip.adress),))
     with pytest.raises(AttributeError, match="adress"):
-        load(write(folder, GOOD.replace("size: 3", "size: 4")), environ={})
+        load(write(directory, GOOD.replace("size: 3", "size: 4")), environ={})

@@ -1,4 +1,4 @@
-"""Where workflows are written, what they are called, and what an operator is told to do."""
+"""Where workflows are written, what they are called, and what an operator must do."""
 
 import importlib
 import re
@@ -32,8 +32,8 @@ def change(repository: Path, old: str, new: str) -> None:
 
 
 def needs(repository: Path) -> str:
-    made = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
-    return "\n".join(made.needs)
+    result = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
+    return "\n".join(result.needs)
 
 
 def test_the_files_that_it_names_may_be_elsewhere(repository):
@@ -43,18 +43,18 @@ def test_the_files_that_it_names_may_be_elsewhere(repository):
     assert "A runner that reaches the zone" in needs(repository)
 
 
-def test_what_a_checkout_cannot_keep_is_told(repository):
-    told = needs(repository)
-    assert "`state` is inside the checkout" in told
-    assert "ssh.key and zone.credentials.password.file name a file in the checkout" in told
+def test_what_a_checkout_cannot_keep_is_reported(repository):
+    reported = needs(repository)
+    assert "`state` is inside the checkout" in reported
+    assert "ssh.key and zone.credentials.password.file name a file in the checkout" in reported
     change(repository, 'state: ".onebaton"', "state: s3://bucket/lab")
     assert "`local` is inside the checkout" in needs(repository)
     change(repository, "local: null", "local: /var/lib/onebaton/lab")
     change(repository, "file: secrets/oneadmin", "env: ONE_PASSWORD")
     change(repository, "key: secrets/id_ed25519", "key: /etc/onebaton/id_ed25519")
-    told = needs(repository)
-    assert "the checkout" not in told
-    assert "comes from the environment variable ONE_PASSWORD" in told
+    reported = needs(repository)
+    assert "the checkout" not in reported
+    assert "comes from the environment variable ONE_PASSWORD" in reported
 
 
 @pytest.mark.parametrize(
@@ -72,9 +72,9 @@ def test_each_cluster_has_workflows_of_its_own(place, slug):
     rollout = files[f".github/workflows/onebaton-{slug}-rollout.yml"]
     assert f'ONEBATON_CONFIG: "{place}"' in plan
     assert f"onebaton-{slug}-plan.yml" in rollout
-    folder = place.rpartition("/")[0]
-    assert (f'paths: ["{folder}/**", ".github/**"]' in rollout) is bool(folder)
-    assert ("paths: [" in rollout) is bool(folder)
+    directory = place.rpartition("/")[0]
+    assert (f'paths: ["{directory}/**", ".github/**"]' in rollout) is bool(directory)
+    assert ("paths: [" in rollout) is bool(directory)
 
 
 @pytest.mark.parametrize("system", ["github", "gitlab"])
@@ -157,7 +157,7 @@ def test_the_commands_take_what_the_workflows_say(text, words):
 
 
 def test_gitlab_takes_the_link_to_the_plan():
-    """It refuses names with anything else in them, and its schema does not tell."""
+    """It refuses names with anything else in them, which its schema does not check."""
     files = pipeline.render_pipeline("gitlab", Path("cluster.yaml"), "lab-2")
     (name,) = re.findall(r"expose_as: (.*)", files[".gitlab/onebaton-cluster.gitlab-ci.yml"])
     assert re.fullmatch(r"\w[-\w ]*", name)
@@ -166,13 +166,13 @@ def test_gitlab_takes_the_link_to_the_plan():
 def test_gitlabs_entry_is_left_as_it_is(repository):
     entry = repository / ".gitlab-ci.yml"
     entry.write_text("mine")
-    made = pipeline.write_pipeline("gitlab", repository / "cluster.yaml", force=True)
+    result = pipeline.write_pipeline("gitlab", repository / "cluster.yaml", force=True)
     assert entry.read_text() == "mine"
-    assert ".gitlab/onebaton-cluster.gitlab-ci.yml" in made.needs[0]
-    assert entry not in made.written
+    assert ".gitlab/onebaton-cluster.gitlab-ci.yml" in result.needs[0]
+    assert entry not in result.written
 
 
-def test_nothing_is_written_where_one_thing_is_in_the_way(repository):
+def test_nothing_is_written_if_one_file_blocks(repository):
     there = repository / ".github/onebaton/plan.sh"
     there.parent.mkdir(parents=True)
     there.write_text("mine")
@@ -180,8 +180,8 @@ def test_nothing_is_written_where_one_thing_is_in_the_way(repository):
         pipeline.write_pipeline("github", repository / "cluster.yaml", force=False)
     assert caught.value.details == (".github/onebaton/plan.sh",)
     assert list(repository.rglob("*.yml")) == []
-    made = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
-    assert len(made.written) == 13
+    result = pipeline.write_pipeline("github", repository / "cluster.yaml", force=True)
+    assert len(result.written) == 13
     assert pipeline.write_pipeline("github", repository / "cluster.yaml", force=False).written == ()
 
 

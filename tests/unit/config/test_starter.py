@@ -33,8 +33,8 @@ CHOICES = Choices("podman", "lab", "6.10.5", None, full=True)
 
 
 @pytest.fixture
-def folder(tmp_path):
-    """A folder with the files that a new cluster.yaml names."""
+def directory(tmp_path):
+    """A directory with the files that a new cluster.yaml names."""
     (tmp_path / "secrets").mkdir()
     (tmp_path / "module").mkdir()
     for name in ("id_ed25519", "id_ed25519.pub", "oneadmin"):
@@ -43,15 +43,15 @@ def folder(tmp_path):
     return tmp_path
 
 
-def begin(folder, choices=CHOICES):
-    write_config(folder / "cluster.yaml", choices, force=False)
-    return load(folder / "cluster.yaml", environ={"REPO": "/srv/packages"}, examples=True)
+def begin(directory, choices=CHOICES):
+    write_config(directory / "cluster.yaml", choices, force=False)
+    return load(directory / "cluster.yaml", environ={"REPO": "/srv/packages"}, examples=True)
 
 
 @pytest.mark.parametrize("repository", [None, "${REPO}", "/srv/packages", "https://example.org/r"])
-def test_it_is_right_once_the_files_it_names_are_there(folder, repository):
+def test_it_is_valid_once_its_files_exist(directory, repository):
     choices = dataclasses.replace(CHOICES, repository=repository, name="true", version="7.0.2")
-    config = begin(folder, choices)
+    config = begin(directory, choices)
     assert (config.zone.name, config.image.version) == ("true", "7.0.2")
     expected = (
         "https://downloads.opennebula.io/repo/7.0/Debian/12" if repository is None else repository
@@ -59,8 +59,8 @@ def test_it_is_right_once_the_files_it_names_are_there(folder, repository):
     assert config.image.repository.url == expected.replace("${REPO}", "/srv/packages")
 
 
-def test_its_values_are_the_defaults(folder):
-    config = begin(folder)
+def test_its_values_are_the_defaults(directory):
+    config = begin(directory)
     assert config.rollout == RolloutConfig()
     assert config.rollout.timeouts == Timeouts()
     assert config.rollout.gates == Gates()
@@ -73,7 +73,7 @@ def test_its_values_are_the_defaults(folder):
             if not field.is_required():
                 assert getattr(section, name) == field.default, name
     state = ClusterConfig.model_fields["state"].default
-    assert config.state == str(folder / state)
+    assert config.state == str(directory / state)
     assert config.local is None
     assert config.s3 == S3Config()
     assert config.stages == StagesConfig()
@@ -82,8 +82,8 @@ def test_its_values_are_the_defaults(folder):
     assert config.secrets == SecretsConfig()
 
 
-def test_on_aws_too_its_values_are_the_defaults(folder):
-    config = begin(folder, dataclasses.replace(CHOICES, platform="aws"))
+def test_on_aws_too_its_values_are_the_defaults(directory):
+    config = begin(directory, dataclasses.replace(CHOICES, platform="aws"))
     platform = config.platform
     assert isinstance(platform, AwsConfig)
     assert platform.clones is not None  # where the clones are that the file speaks of
@@ -138,22 +138,22 @@ CHANGES = {
 }
 
 
-@pytest.mark.parametrize(("old", "new", "said"), CHANGES.values(), ids=CHANGES)
-def test_mistakes_in_stages_are_told(folder, old, new, said):
-    begin(folder)
-    file = folder / "cluster.yaml"
+@pytest.mark.parametrize(("old", "new", "message"), CHANGES.values(), ids=CHANGES)
+def test_errors_in_stages_are_reported(directory, old, new, message):
+    begin(directory)
+    file = directory / "cluster.yaml"
     text = file.read_text()
     assert old in text
     file.write_text(text.replace(old, new))
     with pytest.raises(ConfigError) as error:
         load(file, examples=True)
-    assert [detail.partition(": ")[2] for detail in error.value.details] == [said]
+    assert [detail.partition(": ")[2] for detail in error.value.details] == [message]
     assert "t0psecret" not in str(error.value.details)
 
 
-def test_stages_as_they_are_meant(folder):
-    begin(folder)
-    file = folder / "cluster.yaml"
+def test_valid_stages_load(directory):
+    begin(directory)
+    file = directory / "cluster.yaml"
     text = file.read_text()
     for old, new in (
         ("approve: []", "approve: [cut, handed-over]"),
@@ -179,11 +179,11 @@ def test_stages_as_they_are_meant(folder):
 def test_it_holds_every_option_with_a_comment(platform):
     text = render_config(dataclasses.replace(CHOICES, platform=kind_of(platform)))
     data = YAML(typ="safe", pure=True).load(text)
-    # Said in comments: there is one way to give a secret at a time.
+    # Only in comments: there is one way to give a secret at a time.
     password = "zone.credentials.password"
     others = [name for name in SecretSource.model_fields if name != "file"]
-    unsaid = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
-    unsaid |= {"backup", "inventory", "image.repository.login"}
+    commented = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
+    commented |= {"backup", "inventory", "image.repository.login"}
     # On aws platform.source_ami says it.
     absent = {"image.base"} if platform is AwsConfig else set()
 
@@ -193,7 +193,7 @@ def test_it_holds_every_option_with_a_comment(platform):
             # A clone's own file alone says that it is one, and no person writes it.
             if key == "clone":
                 continue
-            if key in unsaid:
+            if key in commented:
                 assert f"# {name}:" in text
                 continue
             if key in absent:
@@ -213,8 +213,8 @@ def test_it_holds_every_option_with_a_comment(platform):
 
 
 @pytest.mark.parametrize("platform", PLATFORMS)
-def test_a_short_one_says_what_a_person_decides_and_waits_for_addresses(folder, platform):
-    path = folder / "cluster.yaml"
+def test_a_short_file_needs_real_addresses(directory, platform):
+    path = directory / "cluster.yaml"
     write_config(path, dataclasses.replace(CHOICES, platform=platform, full=False), force=False)
     assert len(path.read_text().splitlines()) <= 45
     with pytest.raises(ConfigError) as caught:
@@ -226,7 +226,7 @@ def test_a_short_one_says_what_a_person_decides_and_waits_for_addresses(folder, 
     assert load(path, examples=True).platform.kind == platform
 
 
-def test_it_replaces_nothing_unasked(tmp_path):
+def test_only_force_overwrites(tmp_path):
     path = tmp_path / "cluster.yaml"
     path.write_text("mine")
     with pytest.raises(UsageError, match="already exists"):
@@ -236,7 +236,7 @@ def test_it_replaces_nothing_unasked(tmp_path):
     assert path.read_text() == render_config(CHOICES)
 
 
-def test_the_folder_is_missing(tmp_path):
+def test_the_directory_is_missing(tmp_path):
     with pytest.raises(UsageError, match="No such file or directory"):
         write_config(tmp_path / "none" / "cluster.yaml", CHOICES, force=False)
 
@@ -248,7 +248,7 @@ def test_the_folder_is_missing(tmp_path):
         ({"version": "6.10"}, "--version: must be a full"),
     ],
 )
-def test_choices_that_are_none_write_nothing(tmp_path, change, message):
+def test_invalid_choices_write_nothing(tmp_path, change, message):
     path = tmp_path / "cluster.yaml"
     with pytest.raises(UsageError, match=message):
         write_config(path, dataclasses.replace(CHOICES, **change), force=False)
