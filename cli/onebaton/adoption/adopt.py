@@ -1,4 +1,4 @@
-"""Adopts a zone: reads it, and writes its ``cluster.yaml`` with the files that this names."""
+"""Adopts a zone: reads it, then writes its ``cluster.yaml`` and the files that it names."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 from onebaton.adoption.draft import Draft, describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.proposal import fetch_baked
-from onebaton.adoption.survey import Access, look
+from onebaton.adoption.survey import Access, survey_zone
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
@@ -21,11 +21,7 @@ from onebaton.zone.api import OneZone, session_of
 
 @dataclass(frozen=True, slots=True)
 class Adopted:
-    """What was written.
-
-    :param module: the Terraform module to begin with, if the platform needs one.
-    :param baked: paths of the files that were copied into ``directory``.
-    """
+    """The files written. ``baked`` has the paths that were copied into ``directory``."""
 
     draft: Draft
     module: Path | None
@@ -36,21 +32,21 @@ class Adopted:
 def adopt_zone(
     access: Access, out: Path, platform: str | None, reporter: Reporter, *, force: bool
 ) -> Adopted:
-    """Read the zone and its machines, and write the files. Nothing is changed there."""
-    folder = out.absolute().parent
+    """The zone and its machines are only read."""
+    base = out.absolute().parent
     directory = out.with_name(InventoryConfig().directory)
     source = SecretSource(file=access.password_file)
     session = session_of(access.user, resolve(source, key="--password-file", reporter=reporter))
     settings = SshConfig(user=access.ssh_user, port=access.ssh_port, key=access.ssh_key)
-    with Ssh(settings, known_hosts=folder / ".onebaton" / "known_hosts", host_key=str) as ssh:
+    with Ssh(settings, known_hosts=base / ".onebaton" / "known_hosts", host_key=str) as ssh:
         zone_id = OneZone(session).settings(access.endpoint).zone_id
-        found = look(access, OneZone(session, zone_id=zone_id), ssh, reporter)
+        found = survey_zone(access, OneZone(session, zone_id=zone_id), ssh, reporter)
         platform = platform or platform_of(found.machine)
-        draft = describe(found, platform, folder)
-        entries = [str(one.value) for one in draft.proposals if one.key == "baked"]
+        draft = describe(found, platform, base)
+        entries = [str(entry.value) for entry in draft.proposals if entry.key == "baked"]
         if not force:
             _require_free(directory, entries)
-        _copy_key(draft, ssh, found.host, folder, force=force)
+        _copy_key(draft, ssh, found.host, base, force=force)
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
@@ -59,18 +55,18 @@ def adopt_zone(
 
 def _require_free(directory: Path, entries: list[str]) -> None:
     paths = (directory / entry[1:] for entry in entries if entry.startswith("/"))
-    if there := [str(path) for path in paths if path.exists()]:
+    if existing := [str(path) for path in paths if path.exists()]:
         raise UsageError(
-            "copies of baked files are there already",
-            details=there,
-            resolution="Name a file in another directory (--out), or say --force.",
+            "copies of baked files already exist",
+            details=existing,
+            resolution="Name a file in another directory (--out), or pass --force.",
         )
 
 
-def _copy_key(draft: Draft, ssh: Ssh, host: SshTarget, folder: Path, *, force: bool) -> None:
-    """Put the repository's key beside the file, unless there is one already."""
-    if not draft.key or ((folder / "opennebula.asc").exists() and not force):
+def _copy_key(draft: Draft, ssh: Ssh, host: SshTarget, base: Path, *, force: bool) -> None:
+    """Save the repository's key beside the file, unless one exists."""
+    if not draft.key or ((base / "opennebula.asc").exists() and not force):
         return
     is_path = draft.key.startswith("/")
     content = read_key(ssh, host, draft.key) if is_path else draft.key.encode()
-    (folder / "opennebula.asc").write_bytes(content)
+    (base / "opennebula.asc").write_bytes(content)

@@ -1,8 +1,7 @@
-"""What belongs to an operating system or to a platform, and not to the operator's cloud.
+"""Patterns for what belongs to the operating system or the platform, not to the operator.
 
-The inventory works from differences to the packages. These tables say which differences every
-machine has, and which ones a new node gets from its own image and platform. A pattern also matches
-all that is below it.
+The inventory lists differences from the packages. These tables name the differences that every
+machine has, or that a new node gets from its image and platform. A pattern also matches subpaths.
 """
 
 import re
@@ -12,13 +11,13 @@ from fnmatch import translate
 
 def _matcher(*patterns: str) -> Callable[[str], bool]:
     either = re.compile(
-        "|".join(translate(f"{one}{end}") for one in patterns for end in ("", "/*"))
+        "|".join(translate(f"{glob}{end}") for glob in patterns for end in ("", "/*"))
     )
     return lambda text: either.match(text) is not None
 
 
-def _words(text: str) -> list[str]:
-    return text.split()
+def _name_matcher(names: str) -> Callable[[str], bool]:
+    return _matcher(*names.split())
 
 
 def _below(directory: str, names: str) -> tuple[str, ...]:
@@ -27,7 +26,7 @@ def _below(directory: str, names: str) -> tuple[str, ...]:
 
 SEARCHED = ("/etc", "/var/spool/cron", "/usr/local", "/var/lib/one", "/opt")
 
-#: Never items: a machine's identity, generated files, copies, and what is read in another way.
+#: Never items: a machine's identity, generated files, copies, and files that are read separately.
 MACHINE_STATE = (
     *("*~", "*.dpkg-*", "*.ucf-*", "*.rpmnew", "*.rpmsave", "*.swp", "*/__pycache__", "*/.uuid"),
     *_below(
@@ -70,7 +69,7 @@ is_platform_file = _matcher(
 )
 #: Replaced by ``declared.time_servers``.
 is_time_file = _matcher(*_below("/etc", "chrony* ntp* systemd/timesyncd.conf*"))
-#: A wrong one locks onebaton out of a node, or keeps its database from starting.
+#: An error in these locks onebaton out of a node, or stops its database.
 is_delicate_file = _matcher(
     *_below(
         "/etc",
@@ -92,37 +91,28 @@ is_shared_directory: Callable[[str], object] = re.compile(
 ).fullmatch
 
 #: Boot, network, guest tools and package management: the image has what its platform needs.
-is_platform_package = _matcher(
-    *_words(
-        """linux-* grub* shim* efibootmgr firmware-* *-microcode initramfs-tools* dracut* busybox*
-        kmod udev init cloud-* one-context qemu-guest-agent open-vm-tools hyperv-daemons amazon-*
-        ifupdown* netplan* network-manager isc-dhcp-* resolvconf systemd-* libnss-* libpam-systemd
-        dbus* apt* dpkg* debian-* debconf* tasksel* task-* unattended-upgrades software-properties-*
-        reportbug installation-report popularity-contest discover laptop-detect console-* keyboard-*
-        kbd locales lvm2 mdadm cryptsetup* os-prober apparmor mariadb-* mysql-* galera-* ntp
-        ntpsec*"""
-    )
+is_platform_package = _name_matcher(
+    """linux-* grub* shim* efibootmgr firmware-* *-microcode initramfs-tools* dracut* busybox*
+    kmod udev init cloud-* one-context qemu-guest-agent open-vm-tools hyperv-daemons amazon-*
+    ifupdown* netplan* network-manager isc-dhcp-* resolvconf systemd-* libnss-* libpam-systemd
+    dbus* apt* dpkg* debian-* debconf* tasksel* task-* unattended-upgrades software-properties-*
+    reportbug installation-report popularity-contest discover laptop-detect console-* keyboard-*
+    kbd locales lvm2 mdadm cryptsetup* os-prober apparmor mariadb-* mysql-* galera-* ntp
+    ntpsec*"""
 )
 #: Started by systemd itself, by a platform, or by onebaton.
-is_platform_unit = _matcher(
-    *_words(
-        """systemd-* *getty@* *.target ssh.* sshd.* mariadb.* mysql* opennebula* onebaton-*
-        apt-daily* cloud-* one-context* qemu-guest-agent.*"""
-    )
+is_platform_unit = _name_matcher(
+    """systemd-* *getty@* *.target ssh.* sshd.* mariadb.* mysql* opennebula* onebaton-*
+    apt-daily* cloud-* one-context* qemu-guest-agent.*"""
 )
 #: The first user of a distribution's cloud images, and OpenNebula's own.
-PLATFORM_USERS = frozenset(
-    _words("debian ubuntu admin ec2-user almalinux rocky centos cloud-user oneadmin")
-)
-#: Debian's name of packages that other distributions have too.
+_USERS = "debian ubuntu admin ec2-user almalinux rocky centos cloud-user oneadmin"
+PLATFORM_USERS = frozenset(_USERS.split())
+_SAME_NAMES = """apache2 autofs bc ceph-common chrony cifs-utils cron git haproxy jq nfs-common
+nginx postfix restic rsync rsyslog wget"""
+#: Debian's names for packages of other distributions.
 DEBIAN_NAMES = {
-    **{
-        name: name
-        for name in _words(
-            """apache2 autofs bc ceph-common chrony cifs-utils cron git haproxy jq nfs-common nginx
-            postfix restic rsync rsyslog wget"""
-        )
-    },
+    **{name: name for name in _SAME_NAMES.split()},
     "cronie": "cron",
     "nfs-utils": "nfs-common",
     "glusterfs-fuse": "glusterfs-client",
@@ -132,12 +122,10 @@ DEBIAN_NAMES = {
 DEBIAN_UNITS = {"crond.service": "cron.service", "chronyd.service": "chrony.service"}
 
 #: The kernel's own file systems, and those of a machine's system disks and containers.
-is_system_mount = _matcher(
-    *_words(
-        """/proc /sys /dev /run /boot /efi /snap /tmp /var/tmp /var/log /var/cache /var/lib/mysql
-        /var/lib/containers /var/lib/docker /var/lib/nfs /var/snap /etc/hosts /etc/hostname
-        /etc/resolv.conf"""
-    )
+is_system_mount = _name_matcher(
+    """/proc /sys /dev /run /boot /efi /snap /tmp /var/tmp /var/log /var/cache /var/lib/mysql
+    /var/lib/containers /var/lib/docker /var/lib/nfs /var/snap /etc/hosts /etc/hostname
+    /etc/resolv.conf"""
 )
 #: These are a machine's own, unless they come from the network.
 SYSTEM_PARTITIONS = ("/", "/var", "/var/lib", "/usr", "/home", "/srv", "/opt", "/root")

@@ -1,7 +1,4 @@
-"""Decides what the ``cluster.yaml`` of a foreign zone says.
-
-What is not certain is marked as a guess, and what a rollout cannot take over is reported.
-"""
+"""Drafts the ``cluster.yaml`` of an existing zone, marking guesses and listing losses."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,7 +12,7 @@ from onebaton.adoption import proposal
 from onebaton.adoption.foreign import ForeignMachine, Repository
 from onebaton.adoption.item import Item
 from onebaton.adoption.network import bound_directory
-from onebaton.adoption.software import BROUGHT_ALONG
+from onebaton.adoption.software import IMPLIED_PACKAGES
 from onebaton.adoption.survey import ForeignZone, own_address, vips_of
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import (
@@ -28,20 +25,19 @@ from onebaton.config.starter import (
 )
 from onebaton.model import VENDORS_HOOK, is_same_charset
 
-#: The platform to suggest, by what `systemd-detect-virt` says of a machine.
+#: The platform to suggest, by the output of `systemd-detect-virt`.
 _PLATFORMS: Mapping[str, str] = {"amazon": "aws", "kvm": "kvm", "qemu": "kvm", "podman": "podman"}
 LOGIN_FILE = "repository_login"
 
 
 @dataclass(slots=True)
 class Draft:
-    """What a ``cluster.yaml`` is written from.
+    """The contents of a ``cluster.yaml``.
 
     :ivar remarks: comments to write above settings, by their dotted keys.
-    :ivar losses: what cannot be taken over, a sentence each.
-    :ivar missing: commands that make files which the configuration names.
+    :ivar losses: what cannot be carried over.
+    :ivar missing: commands that create the files that it names.
     :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
-    :ivar proposals: the entries of the section ``inventory``.
     """
 
     title: str
@@ -61,11 +57,8 @@ class Draft:
         self.remarks[key] = f"GUESS: {text}"
 
 
-def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
-    """Decide what the configuration says.
-
-    :param folder: of the file: paths below it are written without it.
-    """
+def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
+    """Draft the configuration; paths below ``base`` are written relative to it."""
     access, machine, zone = found.access, found.machine, found.zone
     servers = ", ".join(f"{server.name} ({server.address})" for server in zone.servers)
     leader = f"led by {found.leader.name}" if found.leader is not None else "without a leader"
@@ -75,7 +68,7 @@ def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
         f"schema {schema or 'unknown'}, on {datetime.now(UTC):%Y-%m-%d}",
         {key: {} for key in ("zone", "image", "platform", "network", "ssh", "database", "oned")},
     )
-    draft.settings["zone"] = _zone(draft, found, platform, folder)
+    draft.settings["zone"] = _zone(draft, found, platform, base)
     draft.settings["image"] = _image(draft, machine)
     draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
     draft.guess("platform", _reason(machine.virtualisation, platform))
@@ -83,11 +76,11 @@ def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
     draft.settings["ssh"] = {
         **({"user": access.ssh_user} if access.ssh_user != "root" else {}),
         **({"port": access.ssh_port} if access.ssh_port != 22 else {}),
-        "key": _path(access.ssh_key, folder),
+        "key": _path(access.ssh_key, base),
     }
     names = {"name": ("DB_NAME", "opennebula"), "user": ("USER", "oneadmin")}
-    for key, (attribute, usual) in names.items():
-        if (value := machine.settings.get(f"DB/{attribute}", usual)) != usual:
+    for key, (attribute, default) in names.items():
+        if (value := machine.settings.get(f"DB/{attribute}", default)) != default:
             draft.settings["database"][key] = value
     draft.settings["oned"] = dict(_raft(machine))
     broadcast_ms = draft.settings["oned"].get("broadcast_timeout_ms", 0)
@@ -100,7 +93,7 @@ def describe(found: ForeignZone, platform: str, folder: Path) -> Draft:
 
 
 def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[Item]:
-    """The items for the section ``inventory``. Some belong into other sections."""
+    """The items for ``inventory``; some belong in other sections."""
     volumes = []
     is_moved = platform == "aws" and found.machine.virtualisation != "amazon"
     for item in found.inventory.items:
@@ -117,45 +110,42 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
 
 
 def platform_of(machine: ForeignMachine) -> str:
-    """The platform that fits where a machine runs now."""
     return _PLATFORMS.get(machine.virtualisation, "module")
 
 
 def _reason(virtualisation: str, platform: str) -> str:
-    """Why this platform was written, and what a person has to do about it."""
-    seen = {"": "run on something unknown", "none": "are no virtual machines"}.get(
+    seen = {"": "run on an unknown platform", "none": "run on bare metal"}.get(
         virtualisation, f"run on {virtualisation}"
     )
     todo = {
-        "podman": "`podman` makes containers on the machine that runs onebaton, to try things.",
-        "kvm": "Name the hosts with libvirt, and their bridge. On Proxmox, OpenStack or OpenNebula "
-        "take the kind `module`.",
-        "module": "`module` is a folder with your own Terraform module (docs/platforms.md).",
-    }.get(platform, "All ids and addresses are examples: put your own.")
+        "podman": "`podman` creates local containers, for trials.",
+        "kvm": "Set the libvirt hosts and bridge. Proxmox, OpenStack and OpenNebula need `module`.",
+        "module": "`module` is a directory with your own Terraform module (docs/platforms.md).",
+    }.get(platform, "All ids and addresses are examples: replace them.")
     return f"the old servers {seen}. {todo}"
 
 
-def _path(path: Path, folder: Path) -> str:
-    whole = path.absolute()
-    return str(whole.relative_to(folder)) if whole.is_relative_to(folder) else str(whole)
+def _path(path: Path, base: Path) -> str:
+    absolute = path.absolute()
+    return str(absolute.relative_to(base)) if absolute.is_relative_to(base) else str(absolute)
 
 
-def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict[str, object]:
+def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[str, object]:
     access, machine = found.access, found.machine
     name = re.sub(r"[^a-z0-9]+", "-", found.zone.name.lower()).strip("-") or "cloud"
     name = (name if name[0].isalpha() else f"z{name}")[:40].strip("-")
     if name != found.zone.name:
         draft.guess(
             "zone.name",
-            f"OpenNebula calls the zone {found.zone.name}. New nodes are named by this: "
-            f"{name}-a1 and so on. Choose it now: it cannot be changed later.",
+            f"OpenNebula calls the zone {found.zone.name}. Node names derive from this setting "
+            f"({name}-a1), which cannot be changed later.",
         )
     if found.size != len(found.zone.servers):
         draft.guess("zone.size", "the zone has one server less, and needs an odd number.")
     vips = vips_of(machine)
     at = urlsplit(access.endpoint).hostname
     subnet = own_address(machine, found.host.address).network
-    # First the virtual IP that was given on the command line, then those in the servers' subnet.
+    # First the virtual IP from the command line, then those in the servers' subnet.
     vips.sort(key=lambda vip: (str(vip[1].ip) != at, vip[1].ip not in subnet))
     settings: dict[str, object] = {"name": name, "size": found.size}
     if found.zone.id:
@@ -165,13 +155,13 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict
         settings["port"] = port
     if not vips:
         vips = [("eth0", IPv4Interface("192.0.2.100/24"))]
-        draft.losses.append("a virtual IP: no hook of Raft has one, and a rollout needs it")
-    olds, new = {interface for interface, _ in vips}, interface_of(platform)
+        draft.losses.append("a virtual IP: no Raft hook has one, and a rollout needs it")
+    old, new = {interface for interface, _ in vips}, interface_of(platform)
     vips = [(new, address) for _, address in vips]
-    if olds != {new}:
+    if old != {new}:
         draft.guess(
             "zone.vip",
-            f"new nodes have the interface {new}, the old servers {' and '.join(sorted(olds))}.",
+            f"new nodes have the interface {new}, the old servers {' and '.join(sorted(old))}.",
         )
     first, *more = ({"address": str(address), "interface": nic} for nic, address in vips)
     settings["vip"] = first
@@ -187,10 +177,10 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, folder: Path) -> dict
         settings["hook"] = [hook.command, *options]
         draft.guess(
             "zone.hook",
-            "the old servers' own hook. It is taken over if it is below /var/lib/one/remotes; "
-            "otherwise a script of image.scripts has to bring it.",
+            "the old servers' own hook. It is carried over if it is below /var/lib/one/remotes; "
+            "otherwise install it with image.scripts.",
         )
-    credentials: dict[str, object] = {"password": {"file": _path(access.password_file, folder)}}
+    credentials: dict[str, object] = {"password": {"file": _path(access.password_file, base)}}
     if access.user != "oneadmin":
         credentials = {"user": access.user, **credentials}
     settings["credentials"] = credentials
@@ -204,11 +194,11 @@ def _image(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
     if source is None or distribution != "debian":
         settings["repository"] = vendors_repository(machine.version)
         draft.missing.append(KEY_LINE)
-        where = f"from {source.url}" if source is not None else "from a source that was not found"
+        where = f"from {source.url}" if source is not None else "from an unknown source"
         draft.guess(
             "image.repository",
-            f"new nodes run Debian 12. The old servers run {distribution} {release}, and got their "
-            f"packages {where}.",
+            f"new nodes run Debian 12. The old servers run {distribution} {release}, with packages "
+            f"{where}.",
         )
     else:
         repository: dict[str, object] = {"url": source.url, "suite": source.suite}
@@ -220,20 +210,20 @@ def _image(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
             if not draft.key:
                 draft.missing.append(KEY_LINE)
         else:
-            text = "a folder on the old servers: name the one that this machine has."
+            text = "a directory on the old servers: set its path on this machine."
             draft.guess("image.repository", text)
         settings["repository"] = repository
         if name not in ("bookworm", ""):
             settings["base"] = f"mmdebstrap:{name}"
     if source is not None and source.needs_login:
         _ask_for_login(draft, settings, source)
-    packages = [one for one in machine.packages if not BROUGHT_ALONG.fullmatch(one)]
+    packages = [name for name in machine.packages if not IMPLIED_PACKAGES.fullmatch(name)]
     settings["packages"] = packages or ["opennebula"]
     return settings
 
 
 def _ask_for_login(draft: Draft, image: dict[str, object], source: Repository) -> None:
-    """The login stays on the old servers: name a file for it."""
+    """The login is not copied from the old servers: name a file for it."""
     repository = image["repository"]
     if isinstance(repository, dict) and repository["url"].startswith("http"):
         # On another distribution, the address is a guess, but its server is that of the login.
@@ -254,8 +244,8 @@ def _is_key(text: str) -> bool:
 
 def _choose(repositories: Sequence[Repository]) -> Repository | None:
     """OpenNebula's repository: by its name, or else the last that is not the distribution's."""
-    named = [one for one in repositories if "opennebula" in one.url.lower()]
-    others = [one for one in repositories if not re.search(r"debian\.|ubuntu\.", one.url)]
+    named = [repo for repo in repositories if "opennebula" in repo.url.lower()]
+    others = [repo for repo in repositories if not re.search(r"debian\.|ubuntu\.", repo.url)]
     return next(iter((*named, *reversed(others))), None)
 
 
@@ -265,8 +255,8 @@ def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, objec
     others = "" if found.facts is None else ", and no hypervisor or virtual network has them"
     draft.guess(
         "network.generations",
-        f"nothing answers at these addresses now{others}. They have to be free for ever: reserve "
-        f"them, outside of DHCP's range. {GENERATIONS}",
+        f"nothing answers at these addresses now{others}. Reserve them permanently, outside the "
+        f"DHCP range. {GENERATIONS}",
     )
     own: dict[str, object] = {}
     if platform in ("kvm", "module") and found.machine.gateway:
@@ -280,7 +270,7 @@ def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, objec
 
 
 def _raft(machine: ForeignMachine) -> Iterator[tuple[str, object]]:
-    """Settings of the section RAFT that are not the usual ones."""
+    """The RAFT settings that are not defaults."""
     for name, setting in OnedConfig.model_fields.items():
         value = int(machine.settings.get(f"RAFT/{name.upper()}", setting.default))
         if value != setting.default:
@@ -299,19 +289,19 @@ def _database_losses(machine: ForeignMachine) -> Iterator[str]:
 
 
 def _losses(found: ForeignZone) -> Iterator[str]:
-    """What new nodes would not take over, and what would stop a rollout."""
+    """What new nodes would not carry over, and what would block a rollout."""
     settings = found.machine.settings
     mode = settings.get("FEDERATION/MODE", "STANDALONE")
     if mode.upper() != "STANDALONE":
-        yield f"the federation (MODE {mode}): a federated zone is not rolled"
+        yield f"the federation (MODE {mode}): federated zones are not supported"
     if settings.get("DB/BACKEND", "sqlite").lower() == "sqlite":
         yield "the database in SQLite: move it to MariaDB first (`onedb sqlite2mysql`)"
     elif (server := settings.get("DB/SERVER", "localhost")) not in ("localhost", "127.0.0.1"):
-        yield f"the database on {server}: every server needs a MariaDB on its own machine"
+        yield f"the database on {server}: every server needs a local MariaDB"
     else:
         yield from _database_losses(found.machine)
     if len(found.zone.servers) == 1:
-        yield "a single server: without two others it cannot be replaced while the zone serves"
+        yield "a single server: replacing it without downtime needs two more"
     for name, why in found.unread.items():
         yield f"the machine of {name}, which ssh does not reach: {why}"
     for name, machine in found.machines.items():

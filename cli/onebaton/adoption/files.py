@@ -1,4 +1,4 @@
-"""The files and symbolic links of a front-end that differ from what its packages brought."""
+"""The files and symbolic links of a front-end that differ from its packages."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -14,9 +14,9 @@ from onebaton.adoption.software import Software
 from onebaton.config.inventory import can_move
 from onebaton.node.carried import debian_path, is_link_directory
 
-#: More than this is not proposed for a git repository, and not for a copy through memory.
+#: Size limits for proposing a file for git, and for a copy through memory.
 BAKED_BYTES, CARRIED_BYTES = 1 << 20, 16 << 20
-#: Links that packages make: to a CA certificate, and the alias of a unit.
+#: Links that packages create: to a CA certificate, and the alias of a unit.
 _GENERATED_LINK = re.compile(
     r"/etc/ssl/certs/[^/]+ /usr/(local/)?share/ca-certificates/.*"
     r"|/etc/systemd/(system|user)/[^/]+ (/usr)?/lib/systemd/.*"
@@ -25,8 +25,6 @@ _GENERATED_LINK = re.compile(
 
 @dataclass(frozen=True)
 class Files:
-    """The differences of one machine."""
-
     scan: Scan
 
     @cached_property
@@ -60,11 +58,11 @@ class Files:
 
     @property
     def edited_packages(self) -> frozenset[str]:
-        paths = (one.path for one in self._different if not debian.is_platform_file(one.path))
+        paths = (entry.path for entry in self._different if not debian.is_platform_file(entry.path))
         return frozenset(self.scan.owners[path] for path in paths if path in self.scan.owners)
 
     def items(self, software: Software) -> Iterator[Item]:
-        grouped = sorted((self._group(one.path), one.path, one) for one in self._different)
+        grouped = sorted((self._group(entry.path), entry.path, entry) for entry in self._different)
         for group, found in groupby(grouped, key=lambda row: row[0]):
             entries = [entry for _, _, entry in found]
             proposed = self._propose(group, entries, software)
@@ -75,7 +73,7 @@ class Files:
         yield from self._removed(software)
 
     def _group(self, path: str) -> str:
-        """The topmost directory that no package has, or the path itself."""
+        """The topmost directory that no package owns, or the path itself."""
         for parent in map(str, reversed(PurePosixPath(path).parents[:-2])):
             is_searched = any(parent.startswith(f"{root}/") for root in debian.SEARCHED)
             is_own = parent not in self.scan.owners and not debian.is_shared_directory(parent)
@@ -84,17 +82,17 @@ class Files:
         return path
 
     def _propose(self, group: str, entries: list[Entry], software: Software) -> Item:
-        first, package = entries[0], self._package_of(group)
+        first, package = entries[0], self.scan.owners.get(group, "")
         is_changed = first.path in self._packaged
         what = "changed file" if is_changed else "added file"
         if first.path != group or first.kind == "d":
             what = "directory"
         owner = software.package_item(package)
         item = Item(group, what, "carried", group=debian_path(group))
-        if debian.is_platform_file(group) or debian.is_time_file(group):
-            is_time = debian.is_time_file(group)
-            area = group if is_time else self._platform_area(group)
-            return replace(item, fate="dropped", group=area)
+        if debian.is_time_file(group):
+            return replace(item, fate="dropped", group=group)
+        if debian.is_platform_file(group):
+            return replace(item, fate="dropped", group=self._platform_area(group))
         if is_changed and owner is not None and not owner.group:
             item = replace(item, package=owner.id)
             if owner.fate == "dropped":
@@ -109,10 +107,10 @@ class Files:
     def _with_doubts(self, item: Item, entries: list[Entry], *, is_changed: bool) -> Item:
         size = sum(entry.size for entry in entries)
         if "\n" in item.id or not (item.fate == "declared" or can_move(item.id)):
-            doubt = "cluster.yaml cannot name it: rename it, or install it by image.scripts"
+            doubt = "cluster.yaml cannot name it: rename it, or install it with image.scripts"
             return replace(item, fate="dropped", doubt=doubt, group=item.id.replace("\n", "*"))
         if size > CARRIED_BYTES:
-            doubt = f"{size >> 20} MiB is too much to carry: install it by image.scripts"
+            doubt = f"{size >> 20} MiB is too much to carry: install it with image.scripts"
             return replace(item, fate="dropped", doubt=doubt)
         if not self.scan.is_like_image and (is_changed or debian.is_delicate_file(item.id)):
             doubt = f"written for {self.scan.distribution}: make the change in Debian's file"
@@ -121,11 +119,8 @@ class Files:
             return replace(item, doubt="it may lock onebaton out of a node, or stop its database")
         return item
 
-    def _package_of(self, path: str) -> str:
-        return self.scan.owners.get(path, "")
-
     def _platform_area(self, path: str) -> str:
-        """The topmost of the platform's directories above a file: one entry drops all of it."""
+        """The topmost platform directory above a file: one entry drops all of it."""
         parents = map(str, reversed(PurePosixPath(path).parents))
         return next(filter(debian.is_platform_file, parents), path)
 
@@ -134,7 +129,7 @@ class Files:
         return frozenset(self.scan.names("text")) - frozenset(self.scan.names("secret"))
 
     def _is_plain(self, entries: list[Entry]) -> bool:
-        """Whether these are small public texts of root, which git keeps as they are."""
+        """Whether these are small, public text files of root, which git preserves exactly."""
         return sum(entry.size for entry in entries) <= BAKED_BYTES and all(
             entry.kind == "f"
             and (entry.path in self._public_texts or not entry.size)
@@ -144,14 +139,14 @@ class Files:
         )
 
     def _removed(self, software: Software) -> Iterator[Item]:
-        """Files in /etc that a package brought and that are gone."""
+        """Packaged files in /etc that were deleted."""
         if self.scan.is_own or not self.scan.is_like_image:
             return
         present = {entry.path for entry in self.scan.entries}
         searched = {"/etc", *self.scan.names("directory")}
         for path in self._packaged.keys() & self.scan.owners.keys() - present:
             is_seen = path.rpartition("/")[0] in searched and not debian.is_machine_state(path)
-            owner = software.package_item(self._package_of(path))
+            owner = software.package_item(self.scan.owners[path])
             if path.startswith("/etc/") and is_seen and not debian.is_platform_file(path):
                 package = owner.id if owner is not None else ""
                 yield Item(f"removed:{path}", "removed file", "baked", package=package)

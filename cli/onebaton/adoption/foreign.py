@@ -1,7 +1,4 @@
-"""Reads the settings for a first ``cluster.yaml`` from front-ends that onebaton did not build.
-
-Nothing is changed there, and passwords stay on the machine.
-"""
+"""Reads settings from front-ends that onebaton did not build. Passwords stay on the machine."""
 
 import base64
 import re
@@ -21,10 +18,7 @@ TIMEOUT_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Repository:
-    """A source of packages, without its login.
-
-    :param signed_by: path of its key on the machine, or the key itself; empty if it has none.
-    """
+    """A package source. ``signed_by`` is the path of its key, the key itself, or empty."""
 
     url: str
     suite: str
@@ -38,16 +32,13 @@ class ForeignMachine:
     """One front-end.
 
     :param system: distribution, release and code name, e.g. ``("debian", "12", "bookworm")``.
-    :param virtualisation: as ``systemd-detect-virt`` says it, e.g. ``kvm``, or ``none``.
+    :param virtualisation: from ``systemd-detect-virt``, e.g. ``kvm``, or ``none``.
     :param version: of OpenNebula; empty if its package is not installed.
-    :param settings: those of its ``oned.conf`` and ``monitord.conf`` that onebaton sets, e.g.
-        ``RAFT/LOG_RETENTION``.
-    :param packages: names of all packages of OpenNebula.
-    :param addresses: each with the interface that has it.
+    :param settings: the managed ones of ``oned.conf`` and ``monitord.conf``, e.g. ``DB/USER``.
+    :param packages: those of OpenNebula.
     :param gateway: of its default route; empty if it has none.
-    :param database: the version of its database server, and the character set of the database; each
-        is empty if it could not be read.
-    :param keys: paths of keys of apt with OpenNebula in their name.
+    :param database: the server's version and the character set; each is empty if unreadable.
+    :param keys: paths of apt keys with OpenNebula in their name.
     """
 
     system: tuple[str, str, str]
@@ -70,12 +61,11 @@ class ForeignMachine:
 
 def read(ssh: Ssh, host: SshTarget) -> ForeignMachine:
     script = shell.script("adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED))
-    done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking at the machine")
+    done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="inspecting the machine")
     return understand(host.name, lambda: parse(done.stdout))
 
 
 def parse(output: str) -> ForeignMachine:
-    """Read the output of ``foreign.sh``."""
     values = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     distribution, release, name = values["system"].split(" ")
     places = (word.split(",") for word in values["addresses"].split())
@@ -91,15 +81,15 @@ def parse(output: str) -> ForeignMachine:
         nameservers=tuple(values["nameservers"].split()),
         database=(values["database_server"], values["charset"]),
         repositories=tuple(
-            _without_login(one, values["logins"].split())
-            for one in parse_sources(_decode(values["sources"]))
+            _without_login(source, values["logins"].split())
+            for source in parse_sources(_decode(values["sources"]))
         ),
         keys=tuple(values["keys"].split()),
     )
 
 
 def _without_login(repository: Repository, logins: Iterable[str]) -> Repository:
-    """Note whether a repository has a login: in its address, or among these in apt's auth.conf."""
+    """Strip the login, and record whether the URL or apt's auth.conf has one."""
     url = repository.url.replace("//LOGIN@", "//")
     known = any(re.match(rf"(\w+://)?{re.escape(machine)}", url) for machine in logins)
     return replace(repository, url=url, needs_login=known or url != repository.url)
@@ -110,7 +100,7 @@ def _decode(text: str) -> str:
 
 
 def parse_sources(text: str) -> Iterator[Repository]:
-    """Repositories in files of apt, in both of their formats (sources.list(5)), and of dnf."""
+    """Repositories in both formats of apt (sources.list(5)), and in that of dnf."""
     for paragraph in re.split(r"\n[ \t]*\n", text):
         lines = [line for line in paragraph.splitlines() if not line.startswith("#")]
         fields = dict(re.findall(r"^([\w-]+):[ \t]*(.*(?:\n[ \t].*)*)", "\n".join(lines), re.M))
@@ -132,7 +122,6 @@ def parse_sources(text: str) -> Iterator[Repository]:
 
 
 def read_key(ssh: Ssh, host: SshTarget, path: str) -> bytes:
-    """Read a repository's public key from a file on the machine."""
     script = f"base64 -w 0 {shlex.quote(path)}"
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="reading the repository's key")
     return base64.b64decode(done.stdout)
@@ -141,12 +130,12 @@ def read_key(ssh: Ssh, host: SshTarget, path: str) -> bytes:
 def find_taken(
     ssh: Ssh, host: SshTarget, addresses: Iterable[IPv4Address], *, database: str
 ) -> frozenset[IPv4Address]:
-    """Those of the addresses that a machine, a hypervisor or a virtual network of the zone has."""
+    """The addresses in use by a machine, a hypervisor or a virtual network of the zone."""
     desired = tuple(addresses)
     script = shell.script(
         "adoption/taken.sh", addresses=" ".join(map(str, desired)), database=database
     )
-    done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="looking which addresses are free")
+    done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="checking for free addresses")
     return understand(host.name, lambda: frozenset(_taken(done.stdout, desired)))
 
 
@@ -159,8 +148,8 @@ def _taken(output: str, addresses: Iterable[IPv4Address]) -> Iterator[IPv4Addres
 
 
 def candidates(subnet: IPv4Network, after: IPv4Address) -> list[IPv4Address]:
-    """At most 250 addresses of a subnet that a machine may have, beginning behind ``after``."""
-    first = subnet.network_address + 2  # the one before is mostly the gateway's
+    """Up to 250 usable addresses of a subnet, starting after ``after``."""
+    first = subnet.network_address + 2  # the previous one is usually the gateway
     size = max(0, subnet.num_addresses - 3)
     start = int(after) + 1 - int(first)
     return [first + (start + i) % size for i in range(min(size, 250))]

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Print what `onebaton adopt` has to know of a front-end that somebody else built, as key=value lines.
+# Print the settings of an existing front-end for `onebaton adopt`, as key=value lines.
 # Passwords stay on the machine.
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
 source ../node/read_conf.sh

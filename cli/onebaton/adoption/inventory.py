@@ -20,30 +20,26 @@ from onebaton.node.facts import ask_each
 from onebaton.node.ssh import Ssh
 
 #: How many items of a group a message names.
-NAMED = 30
+MAX_NAMED = 30
 
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """The items of all servers.
-
-    :param unread: why the other machines could not be read, by name.
-    """
+    """The items of all servers, and the error for each machine that could not be read."""
 
     items: tuple[Item, ...]
     unread: Mapping[str, str]
 
 
 def take(ssh: Ssh, hosts: Sequence[SshTarget]) -> Inventory:
-    """Read all machines at once; changes nothing."""
+    """Read all machines in parallel; changes nothing."""
     answers = ask_each(hosts, lambda host: scan(ssh, host))
-    scans = {name: one for name, one in answers.items() if isinstance(one, Scan)}
-    unread = {name: one.reason for name, one in answers.items() if isinstance(one, Unknown)}
-    return Inventory(compare({name: find_items(one) for name, one in scans.items()}), unread)
+    scans = {name: answer for name, answer in answers.items() if isinstance(answer, Scan)}
+    unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
+    return Inventory(compare({name: find_items(found) for name, found in scans.items()}), unread)
 
 
 def find_items(machine: Scan) -> Iterator[Item]:
-    """The items of one machine."""
     files = Files(machine)
     software = Software(machine, files.edited_packages)
     yield from software.items()
@@ -52,7 +48,7 @@ def find_items(machine: Scan) -> Iterator[Item]:
 
 
 def compare(servers: Mapping[str, Iterable[Item]]) -> tuple[Item, ...]:
-    """Merge the items of all servers. One that is not the same on all of them needs a decision."""
+    """Merge the items of all servers. An item that differs between them needs a decision."""
     found: defaultdict[str, dict[str, Item]] = defaultdict(dict)
     for server, items in servers.items():
         for item in items:
@@ -62,26 +58,21 @@ def compare(servers: Mapping[str, Iterable[Item]]) -> tuple[Item, ...]:
 
 def _merge(versions: Mapping[str, Item], count: int) -> Item:
     # A file is baked only if no server's version of it may hold a secret.
-    item = replace(
-        max(versions.values(), key=lambda one: one.fate != "baked"), servers=(*versions,)
-    )
+    safest = max(versions.values(), key=lambda version: version.fate != "baked")
+    item = replace(safest, servers=(*versions,))
     if item.doubt or item.fate == "dropped":
         return item
-    if len({one.value for one in versions.values()}) > 1:
+    if len({version.value for version in versions.values()}) > 1:
         fate: Fate = "carried" if item.fate == "baked" else item.fate
-        return replace(
-            item, fate=fate, doubt="it differs between servers; new nodes get one version"
-        )
+        return replace(item, fate=fate, doubt="it differs between servers; new nodes get one copy")
     # More names or packages do no harm, and only the leader has some of the ports.
     if len(versions) < count and not item.id.startswith(("host:", "package:", "port:")):
-        return replace(
-            item, doubt=f"it is only on {', '.join(versions)}; all new nodes would get it"
-        )
+        return replace(item, doubt=f"it is only on {', '.join(versions)}; new nodes would get it")
     return item
 
 
 def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
-    """What the configuration does with an item; ``None`` if it does not say."""
+    """An item's configured fate, if any."""
     fates = config.fates
     kind, _, name = item.id.partition(":")
     fate = fates.fate_of(item.id)
@@ -99,7 +90,7 @@ def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
 
 
 def _is_given_elsewhere(kind: str, name: str, config: ClusterConfig) -> bool:
-    """Whether other settings than ``inventory`` give an item to new nodes."""
+    """Whether a setting outside ``inventory`` provides an item."""
     if kind == "nameserver":
         return name in map(str, config.network.nameservers)
     if kind == "interface":
@@ -113,7 +104,7 @@ def without_fate(inventory: Inventory, config: ClusterConfig) -> list[Item]:
 
 
 def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]:
-    """What new nodes would lack although nobody decided that."""
+    """Items that new nodes would lack without a decision."""
     lacking = without_fate(inventory, config)
     dropped = {item.id for item in lacking if item.id.startswith("package:")}
     # The fate of a package decides that of its units and files.
@@ -132,7 +123,7 @@ def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]
 def review_image(
     config: ClusterConfig, image: bytes | None, servers: tuple[str, ...]
 ) -> tuple[Undecided, ...]:
-    """Report an image that was baked with another ``inventory.baked`` than there is now.
+    """Report an image that was baked with a different ``inventory.baked``.
 
     :param image: the archive of its configuration files; ``None`` if there is none.
     """
@@ -145,7 +136,7 @@ def review_image(
     else:
         if read_files(image).get(baked.DIGEST_FILE, File(b"")).text.strip() == digest:
             return ()
-        problem = "the image was baked with other items or files; `onebaton bake` bakes it again"
+        problem = "the image was baked with other items or files; run `onebaton bake`"
     return (Undecided("inventory.baked", "packages, units and files", servers, problem=problem),)
 
 
@@ -157,12 +148,12 @@ def _outdated_copies(inventory: Inventory, config: ClusterConfig) -> Iterator[Un
             if not copy.is_file():
                 yield Undecided(item.id, item.what, item.servers, problem=f"there is no {copy}")
             elif not has_digest(File(copy.read_bytes()), item.value):
-                problem = f"{copy} has another content"
+                problem = f"{copy} has different content"
                 yield Undecided(item.id, item.what, item.servers, problem=problem, is_lost=False)
 
 
 def by_name(items: Iterable[Item]) -> dict[str, list[Item]]:
-    """The items that each entry of ``cluster.yaml`` would stand for."""
+    """Group items by their entry in ``cluster.yaml``."""
     groups: dict[str, list[Item]] = {}
     for item in items:
         groups.setdefault(item.name, []).append(item)
@@ -174,9 +165,8 @@ def servers_of(items: Iterable[Item]) -> tuple[str, ...]:
 
 
 def describe(items: Sequence[Item]) -> str:
-    """Say what the items of one entry are."""
     if len(items) == 1 and items[0].id == items[0].name:
         return items[0].what
     names = [item.id.rpartition("/")[2] for item in items if item.id != item.name]
-    more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
-    return f"{items[0].what}: {', '.join(names[:NAMED]) or 'empty'}{more}"
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return f"{items[0].what}: {', '.join(names[:MAX_NAMED]) or 'empty'}{more}"

@@ -1,4 +1,4 @@
-"""An item of the inventory: one thing that a front-end has and a fresh image lacks."""
+"""An inventory item: something that a front-end has and a fresh image lacks."""
 
 from dataclasses import dataclass
 
@@ -7,16 +7,16 @@ from onebaton.config.inventory import Fate
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One item, with the fate that is proposed for it.
+    """An item with its proposed fate.
 
     :param id: an absolute path, or ``KIND:NAME``.
-    :param what: says in a few words what it is.
-    :param doubt: why a person has to decide; empty if the proposed fate is obvious.
+    :param what: a short description.
+    :param doubt: why the operator must decide; empty if the proposed fate is obvious.
     :param value: compared between servers: a digest, the target of a link, the address of a host.
     :param entry: for the fate ``declared``: the name of its list, and its entry there.
     :param group: an entry that stands for this item and others: a directory, or a pattern.
     :param package: the item of the package that it belongs to. It is dropped with that package.
-    :param servers: the names of those that have it.
+    :param servers: those that have it.
     """
 
     id: str
@@ -31,5 +31,5 @@ class Item:
 
     @property
     def name(self) -> str:
-        """What ``cluster.yaml`` and messages call it."""
+        """Its name in ``cluster.yaml`` and in messages."""
         return self.group or self.id

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
+from itertools import filterfalse
 
 from onebaton.adoption import debian
 from onebaton.adoption.item import Item
@@ -14,7 +15,7 @@ from onebaton.config.inventory import SECRET_OPTION
 _LOCAL_NAME = re.compile(
     r"(ip6-)?(localhost|loopback).*|ip6-.*|host\.(containers|docker)\.internal"
 )
-#: Options that the kernel adds to a mount, and that hold for one machine or one connection.
+#: Mount options that the kernel adds for one machine or connection.
 _NEGOTIATED = re.compile(r"(client|mount)?addr=.*|mountport=.*|seclabel")
 #: The virtual interfaces of containers and VMs that run on the machine.
 _VIRTUAL = re.compile(r"(docker|virbr|podman|cni|veth|vnet|lxcbr).*")
@@ -52,20 +53,18 @@ def _hosts(scan: Scan) -> Iterator[Item]:
         if parsed.is_multicast or (is_own and (parsed.is_loopback or scan.is_own)):
             continue
         # Of several lines with one name, the first one counts.
-        for name in (
-            name for name in names if name not in seen and not _LOCAL_NAME.fullmatch(name)
-        ):
+        for name in names:
+            if name in seen or _LOCAL_NAME.fullmatch(name):
+                continue
             seen.add(name)
             entry = ("hosts", f"{address} {name}")
             yield Item(f"host:{name}", f"{address} in /etc/hosts", "declared", "", address, entry)
 
 
 def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
-    addresses = [(name, str(ip_interface(one).ip)) for name, one in scan.rows("address")]
+    addresses = [(name, str(ip_interface(cidr).ip)) for name, cidr in scan.rows("address")]
     names = list(dict.fromkeys(name for name, _ in addresses if not _VIRTUAL.fullmatch(name)))
-    main = next((name for name, one in addresses if one == scan.address), None) or "".join(
-        names[:1]
-    )
+    main = next((name for name, ip in addresses if ip == scan.address), "".join(names[:1]))
     for name in names:
         if name != main:
             doubt = "only the platform `module` can give nodes further interfaces"
@@ -78,33 +77,31 @@ def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
 
 
 def _mounts(scan: Scan) -> Iterator[Item]:
-    """The entries of fstab(5) come first, and count before what is mounted at the same place."""
+    """Entries of fstab(5) come first, and override a live mount at the same path."""
     seen = {*map(_unescape, scan.names("image-mount"))}
     for escaped, kind, source, options in scan.rows("mount"):
-        place = _unescape(escaped)
+        target = _unescape(escaped)
         is_remote = bool(re.match(r"[^/]*:|//", source))
-        is_system = debian.is_system_mount(place) or not place.startswith("/")
-        if place in seen or kind in ("swap", "autofs") or (is_system and not is_remote):
+        is_system = debian.is_system_mount(target) or not target.startswith("/")
+        if target in seen or kind in ("swap", "autofs") or (is_system and not is_remote):
             continue
-        if place == "/" or (place in debian.SYSTEM_PARTITIONS and not is_remote):
+        if target == "/" or (target in debian.SYSTEM_PARTITIONS and not is_remote):
             continue
-        seen.add(place)
-        kept = [one for one in options.split(",") if not _NEGOTIATED.fullmatch(one)]
-        mount = {"source": _unescape(source).replace(" ", r"\040"), "path": place, "type": kind}
-        mount["options"] = (
-            ",".join(one for one in kept if not SECRET_OPTION.search(one)) or "defaults"
-        )
-        item = Item(f"mount:{place}", f"mount of {source}", "declared", entry=("mounts", mount))
+        seen.add(target)
+        kept = [option for option in options.split(",") if not _NEGOTIATED.fullmatch(option)]
+        mount = {"source": _unescape(source).replace(" ", r"\040"), "path": target, "type": kind}
+        mount["options"] = ",".join(filterfalse(SECRET_OPTION.search, kept)) or "defaults"
+        item = Item(f"mount:{target}", f"mount of {source}", "declared", entry=("mounts", mount))
         if any(map(SECRET_OPTION.search, kept)):
-            item = replace(item, doubt="its options hold a secret: move that into a carried file")
+            item = replace(item, doubt="its options contain a secret: move it into a carried file")
         elif not is_remote:
-            doubt = "not a network file system: new nodes do not have what is on it"
+            doubt = "not a network file system: new nodes lack its contents"
             item = replace(item, fate="dropped", doubt=doubt)
         yield item
 
 
 def bound_directory(item: Item) -> str:
-    """For a bind mount, the directory that it shows, within its file system; otherwise empty."""
+    """The source directory of a bind mount within its file system; otherwise empty."""
     found = re.fullmatch(r"mount of /dev/\S+\[(/.*)\]", item.what)
     return _unescape(found[1]) if found else ""
 

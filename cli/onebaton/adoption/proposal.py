@@ -1,4 +1,4 @@
-"""Writes the section ``inventory``: decided entries as they are, and doubtful ones as comments."""
+"""Writes the section ``inventory``; doubtful entries are commented out."""
 
 import io
 import re
@@ -11,34 +11,25 @@ from pathlib import Path
 from onebaton.adoption.inventory import by_name, describe
 from onebaton.adoption.item import Item
 from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
-from onebaton.config.starter import LINE, render_value
-from onebaton.errors import UsageError
+from onebaton.config.starter import LINE, render_value, writing
 from onebaton.model import SshTarget
 from onebaton.node.carried import read_paths
 from onebaton.node.ssh import Ssh
 
-#: The lists of the section, in the order in which they are written.
-_KEYS = (
-    "baked",
-    "carried",
-    *(f"declared.{name}" for name in DeclaredConfig.model_fields),
-    "dropped",
-)
+#: The section's lists, in output order.
+_DECLARED = [f"declared.{name}" for name in DeclaredConfig.model_fields]
+_KEYS = ("baked", "carried", *_DECLARED, "dropped")
 #: Entries that need no quotes.
 _PLAIN = re.compile(r"(/|[a-z-]+:)[\w.@/+*-]+")
 HEADING = (
     "What the front-ends have and a fresh image lacks (docs/inventory.md). An entry below DECIDE "
-    "is a proposal: remove its # to accept it, or put it into another list."
+    "is a proposal: uncomment it to accept it, or move it to another list."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """An entry of one of the lists.
-
-    :param key: of the list, e.g. ``baked`` or ``declared.hosts``.
-    :param question: what a person has to decide; empty if the entry is obvious.
-    """
+    """An entry of a list such as ``declared.hosts``; ``question`` is set if it needs a decision."""
 
     key: str
     value: object
@@ -46,11 +37,11 @@ class Proposal:
 
 
 def propose(items: Iterable[Item]) -> list[Proposal]:
-    """One proposal for each item or group, except for what is dropped with its package."""
+    """One proposal for each item or group, except those dropped with their package."""
     items = list(items)
     dropped = {item.id for item in items if item.fate == "dropped"}
     proposals = []
-    for name, group in by_name(one for one in items if one.package not in dropped).items():
+    for name, group in by_name(item for item in items if item.package not in dropped).items():
         # A directory is baked only if all of it can be.
         first = max(group, key=lambda item: (item.fate != "baked", bool(item.doubt)))
         doubt = next((item.doubt for item in group if item.doubt), "")
@@ -63,20 +54,20 @@ def propose(items: Iterable[Item]) -> list[Proposal]:
 
 
 def _join_hosts(proposals: Iterable[Proposal]) -> Iterator[Proposal]:
-    """Put the obvious names of one address into one line."""
+    """Join the obvious names of an address into one line."""
     names: dict[str, list[str]] = {}
-    for one in proposals:
-        if one.key == "declared.hosts" and not one.question:
-            address, name = str(one.value).split()
+    for entry in proposals:
+        if entry.key == "declared.hosts" and not entry.question:
+            address, name = str(entry.value).split()
             names.setdefault(address, []).append(name)
         else:
-            yield one
+            yield entry
     for address, found in names.items():
         yield Proposal("declared.hosts", " ".join([address, *found]))
 
 
 def keep(fates: InventoryConfig) -> Iterator[Proposal]:
-    """The entries that a configuration has already."""
+    """The entries that are already configured."""
     data = fates.model_dump(mode="json")
     for key in _KEYS:
         section, _, name = key.rpartition(".")
@@ -84,20 +75,17 @@ def keep(fates: InventoryConfig) -> Iterator[Proposal]:
 
 
 def render(proposals: Sequence[Proposal], *, directory: str = "") -> str:
-    """The text of the section.
-
-    :param directory: of the baked files, unless it is the default.
-    """
+    """The section's text. ``directory`` is that of the baked files, unless it is the default."""
     lines = [*_comment(HEADING, ""), "inventory:" if proposals or directory else "inventory: {}"]
     lines += [f"  directory: {render_value(directory)}"] if directory else []
     for key in _KEYS:
-        entries = [one for one in proposals if one.key == key]
+        entries = [entry for entry in proposals if entry.key == key]
         section, _, name = key.rpartition(".")
         indent = "    " if section else "  "
         if entries and section and f"  {section}:" not in lines:
             lines.append(f"  {section}:")
         lines += [f"{indent}{name}:"] if entries else []
-        for entry in sorted(entries, key=lambda one: bool(one.question)):
+        for entry in sorted(entries, key=lambda entry: bool(entry.question)):
             text = entry.value
             text = text if isinstance(text, str) and _PLAIN.fullmatch(text) else render_value(text)
             if entry.question:
@@ -121,7 +109,7 @@ def fetch_baked(
 ) -> list[str]:
     """Copy the plain files below these entries into the directory; returns their paths.
 
-    A file that may hold a secret is never copied, as the directory belongs into version control.
+    A file that may hold a secret is never copied, because the directory is in version control.
     """
     plain = {item.id for item in items if item.fate == "baked" and item.id.startswith("/")}
     paths = sorted(path for path in plain if any(covers(entry, path) for entry in entries))
@@ -130,17 +118,8 @@ def fetch_baked(
     with tarfile.open(fileobj=io.BytesIO(read_paths(ssh, hosts, paths, plain.__contains__))) as tar:
         for member in tar:
             if member.isfile() and (content := tar.extractfile(member)) is not None:
-                _write(directory / member.name, content.read(), member.mode)
+                with writing(path := directory / member.name):
+                    path.parent.mkdir(parents=True, exist_ok=True)
+                    path.write_bytes(content.read())
+                    path.chmod(0o755 if member.mode & 0o100 else 0o644)
     return paths
-
-
-def _write(path: Path, content: bytes, mode: int) -> None:
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
-        path.chmod(0o755 if mode & 0o100 else 0o644)
-    except OSError as error:
-        raise UsageError(
-            f"{path} cannot be written: {error.strerror}",
-            resolution="Make it writable, then run the same command again.",
-        ) from None

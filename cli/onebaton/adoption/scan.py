@@ -1,4 +1,4 @@
-"""Reads everything that a front-end has, and what its packages brought (``scan.sh``)."""
+"""Reads the files, packages and settings of a front-end (``scan.sh``)."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,8 +13,8 @@ from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 
 TIMEOUT_S = 120.0
-#: Of files and links in the searched directories.
-MOST_FILES = 200_000
+#: Limit on files and links in the searched directories.
+MAX_FILES = 200_000
 #: How many fields these kinds of records have; the last one is a path, and may hold tabs.
 _FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2}
 _WHOLE = ("target", "secret", "text", "directory")
@@ -22,10 +22,7 @@ _WHOLE = ("target", "secret", "text", "directory")
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A file (``f``), a symbolic link (``l``) or a directory (``d``).
-
-    :param owner: ``user:group``.
-    """
+    """A file (``f``), symbolic link (``l``) or directory (``d``); ``owner`` is ``user:group``."""
 
     path: str
     kind: str
@@ -37,10 +34,7 @@ class Entry:
 
 @dataclass(frozen=True)
 class Scan:
-    """The records of one machine.
-
-    :param address: by which the zone knows it.
-    """
+    """The records of one machine, with its address in the zone."""
 
     address: str
     records: Mapping[str, Sequence[Sequence[str]]]
@@ -50,16 +44,16 @@ class Scan:
         return self.records.get(kind, ())
 
     def names(self, kind: str) -> list[str]:
-        """The first field of each record of a kind, without repetitions."""
+        """The first field of each record of a kind, without duplicates."""
         return list(dict.fromkeys(row[0] for row in self.rows(kind)))
 
     def by_path(self, kind: str) -> dict[str, str]:
-        """For records of a value and a path: the values."""
+        """Index records of a value and a path by the path."""
         return {path: value for value, path in self.rows(kind)}
 
     @property
     def is_own(self) -> bool:
-        """onebaton made it, and the records are only of what is newer than its first boot."""
+        """Whether onebaton created it; then only changes since its first boot are recorded."""
         return bool(self.rows("own"))
 
     @property
@@ -82,22 +76,22 @@ def scan(ssh: Ssh, host: SshTarget) -> Scan:
         "adoption/scan.sh",
         roots="\n".join(debian.SEARCHED),
         pruned="\n".join(debian.MACHINE_STATE),
-        most=MOST_FILES,
+        most=MAX_FILES,
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="taking the inventory")
     found = understand(host.name, lambda: parse(done.stdout, host.address))
-    if len(found.entries) + sum(bool(one.target) for one in found.entries) >= MOST_FILES:
+    if len(found.entries) + sum(bool(file.target) for file in found.entries) >= MAX_FILES:
         raise StepFailedError(
-            f"{host.name} has more than {MOST_FILES} files in {', '.join(debian.SEARCHED)}",
+            f"{host.name} has more than {MAX_FILES} files in {', '.join(debian.SEARCHED)}",
             resolution="Move data out of these directories, or onto a file system of its own.",
         )
     return found
 
 
 def parse(output: str, address: str) -> Scan:
-    """Read the output of ``scan.sh``; ValueError if it is incomplete."""
+    """Parse the output of ``scan.sh``; ValueError if it is truncated."""
     if not output.endswith("end\0"):
-        raise ValueError("its end is missing")
+        raise ValueError("it is truncated")
     records: defaultdict[str, list[list[str]]] = defaultdict(list)
     entries: list[list[str]] = []
     for kind, fields in _split(output):

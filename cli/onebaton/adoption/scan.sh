@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Print what this front-end has, and what its packages brought. Changes nothing, prints no file's
-# content, and does not look into datastores or other mounts.
+# Print this front-end's files, packages and settings. Changes nothing, prints no file contents,
+# and skips datastores and other mounts.
 #
 # A record is its kind and its fields, separated by tabs and ended by a zero byte.
 : "${roots:?}" "${pruned:?}"  # directories to search, and patterns to leave out; a line each
@@ -13,7 +13,7 @@ mapfile -t roots <<< "$roots"
 records() { sed "s/^/$1\t/" | tr '\n' '\0'; }
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-# On a node that onebaton made, only what is newer than this was added by hand.
+# On a node that onebaton created, only what is newer than this was added by hand.
 born=/var/lib/onebaton/first-boot.done
 is_new=(-true)
 if [ -e $born ]; then is_new=(-cnewer "$born"); echo yes | records own; fi
@@ -51,7 +51,7 @@ else
   awk -F '\t' '{ print $3 "\t" $1 }' "$scratch/rpm" | records packaged
 fi
 
-# Files. Only the links directly in the directory of the datastores are looked at.
+# Files. Only the links directly in the directory of the datastores are read.
 prune=(-false)
 while IFS= read -r pattern; do prune+=(-o -path "$pattern"); done <<< "$pruned"
 while IFS= read -r place; do

@@ -12,23 +12,20 @@ from onebaton.adoption.scan import Scan
 from onebaton.image.recipe import debian_packages
 from onebaton.node.listening import is_operators
 
-#: Other packages of OpenNebula need these, or the image always has them.
-BROUGHT_ALONG = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")
+#: Dependencies of other OpenNebula packages, or always in the image.
+IMPLIED_PACKAGES = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")
 
 
 @dataclass(frozen=True)
 class Software:
-    """The packages of one machine, and how they depend on each other.
-
-    :param edited: packages with changed files.
-    """
+    """The packages of one machine and their dependencies; ``edited`` ones have changed files."""
 
     scan: Scan
     edited: frozenset[str]
 
     @cached_property
     def _packages(self) -> Mapping[str, tuple[str, str, str]]:
-        """What each package needs and recommends, and its priority."""
+        """The dependencies, recommendations and priority of each package."""
         return {row[0]: (row[1], row[2], row[4]) for row in self.scan.rows("package")}
 
     @cached_property
@@ -40,11 +37,11 @@ class Software:
         return found
 
     def _needed_by(self, name: str, *, recommended: bool = False) -> Iterator[str]:
-        """What a package brings for certain. Of alternatives, a bake may choose another one."""
+        """A package's certain dependencies. Among alternatives, a bake may choose differently."""
         needs, recommends, _ = self._packages[name]
         for choice in filter(str.strip, f"{needs},{recommends if recommended else ''}".split(",")):
             words = map(_bare, choice.split("|"))
-            installed = {one for word in words for one in self._providers.get(word, ())}
+            installed = {found for word in words for found in self._providers.get(word, ())}
             if len(installed) == 1:
                 yield from installed
 
@@ -62,13 +59,13 @@ class Software:
         """Installed packages that every image has."""
         required = (name for name, (*_, rank) in self._packages.items() if rank == "required")
         base = self._closure((*required, "apt", *debian_packages("podman")))
-        return frozenset(base | set(filter(BROUGHT_ALONG.fullmatch, self._packages)))
+        return frozenset(base | set(filter(IMPLIED_PACKAGES.fullmatch, self._packages)))
 
     @cached_property
     def _units(self) -> Mapping[str, str]:
         """The package of each enabled unit; empty if it has none."""
         paths = self.scan.owners.items()
-        files = {path.rpartition("/")[2]: one for path, one in paths if "/systemd/system/" in path}
+        files = {path.rpartition("/")[2]: pkg for path, pkg in paths if "/systemd/system/" in path}
         enabled = (unit for unit in self.scan.names("unit") if not debian.is_platform_unit(unit))
         return {unit: files.get(re.sub(r"@.*\.", "@.", unit), "") for unit in enabled}
 
@@ -80,7 +77,7 @@ class Software:
 
     @cached_property
     def _ports(self) -> list[tuple[str, ...]]:
-        """On a node of ours, the ports of the image's own units are left out."""
+        """On onebaton's nodes, the ports of the image's own units are left out."""
         return [
             (port, address, unit)
             for port, address, unit in self.scan.rows("port")
@@ -90,7 +87,7 @@ class Software:
 
     @cached_property
     def _chosen(self) -> Mapping[str, Item]:
-        """The item of each package that somebody wanted, and not only another package."""
+        """The item of each package that was installed on purpose, not as a dependency."""
         own = {name for name in self._packages if name.startswith("opennebula")}
         if self.scan.is_like_image:
             names = set(self.scan.names("manual"))
@@ -105,7 +102,7 @@ class Software:
 
     @cached_property
     def _leaves(self) -> frozenset[str]:
-        needed = {one for name in self._packages for one in self._needed_by(name) if one != name}
+        needed = {dep for name in self._packages for dep in self._needed_by(name) if dep != name}
         return frozenset(self._packages.keys() - needed)
 
     def _propose(self, name: str) -> Item:
@@ -135,7 +132,7 @@ class Software:
 
     @cached_property
     def _reasons(self) -> Mapping[str, Item]:
-        """For each package outside of the image, the item of a chosen one that needs it."""
+        """For each package outside the image, the chosen item that needs it."""
         found: dict[str, Item] = {}
         for name, item in sorted(self._chosen.items(), key=lambda pair: pair[1].fate):
             for needed in self._closure([name]) - self._in_image:
@@ -143,7 +140,7 @@ class Software:
         return {**found, **self._chosen}
 
     def package_item(self, name: str) -> Item | None:
-        """The item that brings a package to new nodes, or drops it."""
+        """The item that installs or drops a package."""
         return self._reasons.get(name)
 
     def items(self) -> Iterator[Item]:
@@ -180,7 +177,7 @@ class Software:
         return replace(item, fate="baked" if is_kept else "dropped", package=owner.id)
 
     def _disabled(self) -> Iterator[Item]:
-        """Units that a baked package enables, and that the operator has disabled."""
+        """Units that a baked package enables, but the operator disabled."""
         if self.scan.is_own or not self.scan.is_like_image:
             return
         for unit in set(self.scan.names("preset")) - set(self.scan.names("unit")):

@@ -1,4 +1,4 @@
-"""Reads a running zone that somebody else built, by its API and over ssh. Changes nothing."""
+"""Reads an existing zone through its API and ssh. Changes nothing."""
 
 import contextlib
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ from onebaton.ports import Reporter, ZoneApi
 
 
 def endpoint_of(text: str) -> str:
-    """The URL of the API on a host; a text that is a URL already stays as it is."""
+    """The API's URL on a host; a URL is returned unchanged."""
     if "://" in text:
         return text
     return f"http://{text if ':' in text else f'{text}:2633'}/RPC2"
@@ -26,8 +26,6 @@ def endpoint_of(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Where the zone is, and how to get in."""
-
     endpoint: str
     user: str
     password_file: Path
@@ -38,15 +36,14 @@ class Access:
 
 @dataclass(frozen=True, slots=True)
 class ForeignZone:
-    """A zone that somebody else built.
+    """A zone that onebaton did not build.
 
-    :param leader: ``None`` if no server says that it leads.
+    :param leader: ``None`` if no server reports itself as leader.
     :param machines: by name of the server.
     :param unread: why the others could not be read, by name.
     :param host: the machine that the configuration is taken from: the leader's, if it was read.
     :param facts: of this machine; ``None`` without a MariaDB there.
     :param free: addresses for new nodes, beside those of the servers.
-    :param inventory: what the machines have that a fresh image lacks.
     """
 
     access: Access
@@ -61,9 +58,9 @@ class ForeignZone:
 
     @property
     def hosts(self) -> list[SshTarget]:
-        """The machines that were read; the one that the configuration is taken from comes first."""
+        """The machines that were read, with ``host`` first."""
         hosts = (SshTarget(server.name, server.address) for server in self.zone.servers)
-        return sorted((one for one in hosts if one.name in self.machines), key=self.host.__ne__)
+        return sorted((host for host in hosts if host.name in self.machines), key=self.host.__ne__)
 
     @property
     def machine(self) -> ForeignMachine:
@@ -76,8 +73,7 @@ class ForeignZone:
         return count if count % 2 else count + 1
 
 
-def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
-    """Read everything; UnavailableError if no machine of the zone can be read over ssh."""
+def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
     zone = api.zone(access.endpoint)
     if not zone.servers:
         # A server without Raft is in no list.
@@ -87,30 +83,30 @@ def look(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZ
     reporter.progress("reading the machines")
     hosts = [SshTarget(server.name, server.address) for server in zone.servers]
     answers = ask_each(hosts, lambda host: foreign.read(ssh, host))
-    machines = {name: one for name, one in answers.items() if not isinstance(one, Unknown)}
-    unread = {name: one.reason for name, one in answers.items() if isinstance(one, Unknown)}
+    machines = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}
+    unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     if not machines:
         raise UnavailableError(
             "no machine of the zone can be read over ssh",
             details=[f"{name}: {why}" for name, why in unread.items()],
             resolution="Correct --ssh-user, --ssh-port and --ssh-key; the servers are "
-            f"{', '.join(host.address for host in hosts)}. If these are names that only the "
-            "servers' /etc/hosts has, add them to this machine's too.",
+            f"{', '.join(host.address for host in hosts)}. Add names that only their /etc/hosts "
+            "has to this machine's.",
         )
     read = [host for host in hosts if host.name in machines]
-    host = next((one for one in read if leader and one.name == leader.name), read[0])
+    host = next((host for host in read if leader and host.name == leader.name), read[0])
     machine = machines[host.name]
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = " ".join(str(vip.ip) for _, vip in vips_of(machine)) or "192.0.2.100"
     script = facts_script(vips=vips, database=database)
-    done = ssh.run(host, script, timeout_s=30, what="looking at the machine", check=False)
-    reporter.progress("looking for free addresses")
+    done = ssh.run(host, script, timeout_s=30, what="inspecting the machine", check=False)
+    reporter.progress("searching for free addresses")
     own = own_address(machine, host.address)
-    after = max(_address(one) or own.ip for one in hosts)
+    after = max(_address(other) or own.ip for other in hosts)
     addresses = foreign.candidates(own.network, after)
     taken = set(foreign.find_taken(ssh, host, addresses, database=database))
-    for one in machines.values():
-        taken |= {address.ip for _, address in (*one.addresses, *vips_of(one))}
+    for other in machines.values():
+        taken |= {address.ip for _, address in (*other.addresses, *vips_of(other))}
     taken |= {address for address in map(_address, hosts) if address is not None}
     reporter.progress("taking the inventory of the machines")
     return ForeignZone(
@@ -148,7 +144,7 @@ def vips_of(machine: ForeignMachine) -> list[tuple[str, IPv4Interface]]:
 def own_address(machine: ForeignMachine, address: str) -> IPv4Interface:
     """The address of a machine in the zone's subnet."""
     vips = [vip for _, vip in vips_of(machine)]
-    own = [one for _, one in machine.addresses if one.ip not in {vip.ip for vip in vips}]
-    exact = [one for one in own if str(one.ip) == address]
-    beside_vip = [one for one in own if any(vip.ip in one.network for vip in vips)]
+    own = [cidr for _, cidr in machine.addresses if cidr.ip not in {vip.ip for vip in vips}]
+    exact = [cidr for cidr in own if str(cidr.ip) == address]
+    beside_vip = [cidr for cidr in own if any(vip.ip in cidr.network for vip in vips)]
     return next(iter((*exact, *beside_vip, *own)), IPv4Interface("192.0.2.1/24"))

@@ -5,8 +5,7 @@
 source ../node/sql.sh
 
 for address in $addresses; do
-  # One packet to the port `discard`. Whatever a firewall does with it, who has the address says so to
-  # the kernel's question for it (ARP).
+  # One packet to the port `discard`. The address's owner answers ARP, even behind a firewall.
   { echo > "/dev/udp/$address/9"; } 2>/dev/null || true
 done
 names=$(sql "$database" -e 'SELECT name FROM host_pool' 2>/dev/null || true)

@@ -1,4 +1,4 @@
-"""Proposes the section ``inventory`` for a zone that has a ``cluster.yaml`` already."""
+"""Proposes the section ``inventory`` for a zone that already has a ``cluster.yaml``."""
 
 import os.path
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from onebaton.node.ssh import Ssh
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """The text of the section, how many entries were added, and the files that were copied."""
+    """The section's text, the number of added entries, and the copied files."""
 
     text: str
     added: int
@@ -23,11 +23,11 @@ class Update:
 
 
 def update_section(
-    ssh: Ssh, hosts: Sequence[SshTarget], config: ClusterConfig, folder: Path, *, fetch: bool
+    ssh: Ssh, hosts: Sequence[SshTarget], config: ClusterConfig, base: Path, *, fetch: bool
 ) -> Update:
-    """Add a proposal for each item without a fate to the entries that the configuration has.
+    """Extend the configured entries with a proposal for each item without a fate.
 
-    :param folder: of the configuration file.
+    :param base: the configuration's directory.
     :param fetch: copy the baked files, also the proposed ones.
     """
     found = take(ssh, hosts)
@@ -35,13 +35,13 @@ def update_section(
         raise UnavailableError(
             "not all front-ends could be inventoried",
             details=[f"{name}: {why}" for name, why in found.unread.items()],
-            resolution="Repair that, then run the same command again.",
+            resolution="Fix these errors, then run the same command again.",
         )
     added = proposal.propose(without_fate(found, config))
     entries = [*proposal.keep(config.fates), *added]
-    directory = folder / config.fates.directory
-    baked = [str(one.value) for one in entries if one.key == "baked"]
+    directory = base / config.fates.directory
+    baked = [str(entry.value) for entry in entries if entry.key == "baked"]
     fetched = proposal.fetch_baked(ssh, hosts, found.items, baked, directory) if fetch else []
     is_named = "directory" in config.fates.model_fields_set
-    text = proposal.render(entries, directory=os.path.relpath(directory, folder) * is_named)
+    text = proposal.render(entries, directory=os.path.relpath(directory, base) * is_named)
     return Update(text, len(added), fetched)

@@ -1,4 +1,4 @@
-"""``onebaton adopt``: what it makes of a zone that somebody else built."""
+"""``onebaton adopt``: the draft for an existing zone."""
 
 import base64
 from dataclasses import replace
@@ -81,7 +81,7 @@ FACTS = FrontEndFacts(
 )
 
 
-def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
+def found(directory: Path, *machines: str, servers: int = 3) -> ForeignZone:
     zone = Zone(
         0,
         "OpenNebula Berlin",
@@ -93,7 +93,12 @@ def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
     texts = machines or (printed(),)
     return ForeignZone(
         access=Access(
-            "http://10.0.0.100:2633/RPC2", "oneadmin", folder / "pw", "root", 22, folder / "key"
+            "http://10.0.0.100:2633/RPC2",
+            "oneadmin",
+            directory / "pw",
+            "root",
+            22,
+            directory / "key",
         ),
         zone=zone,
         leader=zone.servers[0],
@@ -106,18 +111,18 @@ def found(folder: Path, *machines: str, servers: int = 3) -> ForeignZone:
     )
 
 
-def written(folder: Path, draft: Draft) -> tuple[str, ClusterConfig]:
+def written(directory: Path, draft: Draft) -> tuple[str, ClusterConfig]:
     """The file, and how it is read."""
     for name in ("pw", "key", "key.pub"):
-        (folder / name).touch()
-    (folder / "opennebula.asc").write_text("-----BEGIN PGP PUBLIC KEY BLOCK-----\n")
+        (directory / name).touch()
+    (directory / "opennebula.asc").write_text("-----BEGIN PGP PUBLIC KEY BLOCK-----\n")
     text = render_short(draft.title, draft.settings, draft.remarks, draft.missing)
-    path = folder / "cluster.yaml"
+    path = directory / "cluster.yaml"
     path.write_text(text)
     return text, load(path)
 
 
-def test_the_file_says_what_the_zone_is_and_marks_what_was_guessed(tmp_path):
+def test_the_file_describes_the_zone_and_marks_guesses(tmp_path):
     text, config = written(tmp_path, describe(found(tmp_path), "podman", tmp_path))
     zone = config.zone
     assert (zone.name, zone.size, zone.hook) == ("opennebula-berlin", 3, ())
@@ -181,13 +186,13 @@ def test_a_hook_of_their_own_is_named(tmp_path):
         (CONF, {"packages": "opennebula opennebula-node-kvm"}, "virtual machines on one0"),
     ],
 )
-def test_what_cannot_be_taken_over_is_told(tmp_path, conf, changes, loss):
+def test_what_cannot_be_carried_over_is_reported(tmp_path, conf, changes, loss):
     draft = describe(found(tmp_path, printed(conf, **changes)), "podman", tmp_path)
-    (told,) = draft.losses
-    assert told.startswith(loss)
+    (reported,) = draft.losses
+    assert reported.startswith(loss)
 
 
-def test_a_single_server_and_a_machine_without_ssh_are_told(tmp_path):
+def test_a_single_server_and_a_machine_without_ssh_are_reported(tmp_path):
     seen = found(tmp_path, servers=1)
     draft = describe(replace(seen, unread={"one9": "no route"}), "podman", tmp_path)
     assert [loss.partition(":")[0] for loss in draft.losses] == [
@@ -240,8 +245,8 @@ def test_an_address_may_be_a_host_alone(given, endpoint):
     ],
 )
 def test_a_database_that_cannot_be_copied_is_named(tmp_path, conf, changes, loss):
-    (told,) = describe(found(tmp_path, printed(conf, **changes)), "podman", tmp_path).losses
-    assert told.startswith(loss)
+    (reported,) = describe(found(tmp_path, printed(conf, **changes)), "podman", tmp_path).losses
+    assert reported.startswith(loss)
 
 
 @pytest.mark.parametrize(
