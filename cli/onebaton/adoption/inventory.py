@@ -64,10 +64,14 @@ def _merge(versions: Mapping[str, Item], count: int) -> Item:
         return item
     if len({version.value for version in versions.values()}) > 1:
         fate: Fate = "carried" if item.fate == "baked" else item.fate
-        return replace(item, fate=fate, doubt="it differs between servers; new nodes get one copy")
+        return replace(
+            item, fate=fate, doubt="it differs between servers; new nodes get one version"
+        )
     # More names or packages do no harm, and only the leader has some of the ports.
     if len(versions) < count and not item.id.startswith(("host:", "package:", "port:")):
-        return replace(item, doubt=f"it is only on {', '.join(versions)}; new nodes would get it")
+        return replace(
+            item, doubt=f"it is only on {', '.join(versions)}; all new nodes would get it"
+        )
     return item
 
 
