@@ -194,7 +194,7 @@ def test_the_module_to_begin_with_passes_its_check(lab: ModuleLab, tmp_path):
     started.check_contract()
     with pytest.raises(Exception, match="terraform apply failed") as caught:
         started.apply([lab.spec(1)])
-    assert any("put yours into it" in line for line in caught.value.details)
+    assert any("creates no machine yet" in line for line in caught.value.details)
 
 
 @pytest.mark.parametrize(

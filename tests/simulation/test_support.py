@@ -127,4 +127,4 @@ def test_it_also_helps_where_nothing_works(zone: Commands) -> None:
     assert "only what looks like a secret is removed" in zone.err
     held = unpack(archive)
     assert held["cluster.yaml"] == "zone: {name: z}\npassword: ***\n"
-    assert "mistakes" in held["status.json.error.txt"]
+    assert " errors" in held["status.json.error.txt"]

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from onebaton.config.load import load, schema
+from onebaton.config.pipeline import System, write_pipeline
 from onebaton.config.schema import ModuleConfig
-from onebaton.config.starter import Choices, System, write_config, write_module, write_pipeline
+from onebaton.config.starter import Choices, write_config, write_module
 from onebaton.config.types import secrets_in
 from onebaton.context import SystemClock
 from onebaton.options import Options

@@ -193,7 +193,7 @@ def test_a_clone_whose_place_is_no_longer_configured_is_refused(tmp_path):
         (
             "    vpc_id: vpc-00000002",
             "    vpc_id: vpc-00000002\n    instance_profile: moves-the-address",
-            "is the zone's own, which may move the zone's address",
+            "is the zone's, which may move its address",
         ),
         ("10.0.1.16/28]", "10.0.1.48/28]", "10.0.1.48/28 is not in platform.clones.subnets"),
         ("[10.0.1.32/28]", "[10.0.0.128/25]", "overlaps network.subnet (10.0.0.0/24)"),

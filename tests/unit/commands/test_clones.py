@@ -75,7 +75,7 @@ def test_words_become_one_call(asked, words, calls, capsys):
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (["clone", "Try"], "must start with a letter"),
+        (["clone", "Try"], "starting with a letter"),
         (["clone", "create", "list"], "no clone can be called list"),
         (["clone", "try", "--size", "2"], "1, 3, 5, 7 or 9"),
         (["clone", "try", "--ttl", "soon"], "--ttl: must be a number of minutes"),

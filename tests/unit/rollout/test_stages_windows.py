@@ -59,10 +59,10 @@ def test_the_next_one_is_reported():
     [
         ("Saturday 02:00-05:00 UTC", "must be days, times and a time zone"),
         ("Sat 02:00-05:00", "must be days, times and a time zone"),
-        ("Sat 25:00-05:00 UTC", "25:00 is no time of the day"),
-        ("Sat 02:00-05:00 Europe/Nowhere", "Europe/Nowhere is no time zone known here"),
+        ("Sat 25:00-05:00 UTC", "25:00 is not a time of day"),
+        ("Sat 02:00-05:00 Europe/Nowhere", "Europe/Nowhere is not a known time zone"),
         ("Sat 02:00-05:00 ../../etc/passwd", "must be days, times and a time zone"),
-        ("Sat 02:00-05:00 /etc/passwd", "/etc/passwd is no time zone known here"),
+        ("Sat 02:00-05:00 /etc/passwd", "/etc/passwd is not a known time zone"),
     ],
 )
 def test_what_is_no_window_is_reported(text, message):

@@ -221,7 +221,7 @@ def test_the_catalogue_by_its_commands(there, capsys):
         (["images", "--state", "x", "show", "i"], "unexpected extra argument"),
         (["images", "revoke", "i"], "give either --reason or --undo"),
         (["images", "revoke", "i", "--undo", "--reason", "x"], "give either --reason or --undo"),
-        (["images", "promote", "i", "../x"], "CHANNEL: must start with a letter"),
+        (["images", "promote", "i", "../x"], "CHANNEL: must be up to 40 lower-case letters"),
     ],
 )
 def test_what_cannot_be_meant_is_told(argv, message, capsys):
