@@ -6,15 +6,15 @@ from pathlib import Path
 import pytest
 from tests.e2e.lab import ROOT
 from tests.e2e.running import run
-from tests.integration.chromium import open_in_chromium
+from tests.integration.chromium import chromium
 
 from onebaton.main import COMMANDS
 
 pytestmark = pytest.mark.integration
 
 
-def test_the_site_is_built_and_needs_no_network():
-    words = ["make", "--directory", str(ROOT), "SETUP=true", "docs"]
+def test_the_site_is_built_and_needs_no_network(tmp_path):
+    words = ["make", "--directory", str(ROOT), "--old-file", "setup", "docs"]
     built = run([*words, f"BIN={Path(sys.executable).parent}"])
     assert built.status == 0, built.err
 
@@ -25,7 +25,8 @@ def test_the_site_is_built_and_needs_no_network():
     assert all(f'id="{key}"' in settings for key in ("zonevip", "platform-of-the-kind-aws"))
     assert "another run holds the lock of this cluster" in (site / "messages.html").read_text()
 
-    with open_in_chromium(site / "index.html") as tab:
-        fetched = tab.requests
-        assert tab.page.evaluate("document.images[0].naturalWidth") > 0
+    with chromium(tmp_path) as browser:
+        browser.open(site / "index.html")
+        fetched = browser.requests()
+        assert browser.run("document.images[0].naturalWidth") > 0
     assert [url for url in fetched if not url.startswith(("file:", "data:"))] == []
