@@ -1,11 +1,11 @@
-# The site: `make docs` builds it. docs/reference.py adds the pages that are made from the code.
+# The site: `make docs` builds it. docs/reference.py adds the pages that are generated from the code.
 site_name: onebaton
-site_description: Replaces an OpenNebula control plane by freshly baked machines
+site_description: Rolling upgrades for high-availability OpenNebula zones
 site_dir: .cache/site
-# So it can be read from a folder too, without a web server.
+# So it can be read from a directory too, without a web server.
 use_directory_urls: false
 exclude_docs: '*.py*'
-hooks: [docs/reference.py]
+hooks: [docs/reference.py, docs/repository.py]
 theme:
   name: material
   font: false  # those of the reader's machine: nothing is fetched from elsewhere
@@ -26,32 +26,40 @@ markdown_extensions:
 validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn}
 nav:
   - Overview: index.md
-  - Begin:
-      - Install: install.md
-      - Adopt a zone: adopt.md
+  - Start:
+      - Installation: install.md
+      - Adopting a zone: adopt.md
       - Demo and new zones: start.md
       - Platforms: platforms.md
       - AWS: aws.md
-  - Use:
-      - The inventory: inventory.md
+  - Upgrade:
+      - Inventory: inventory.md
+      - Rolling upgrades: roll.md
+      - Schema upgrades and rollback: cut-over.md
+      - Stages: stages.md
+      - Cloud checks: verify.md
+  - Operate:
+      - Troubleshooting: troubleshooting.md
       - Doctor and drift: health.md
-      - Checks of the cloud: verify.md
-      - A roll: roll.md
-      - A cut-over: cut-over.md
-      - Day two: day-two.md
-      - Clones: clones.md
-      - Backups: backups.md
-  - In a team:
+      - Maintenance: day-two.md
+      - Staging clones: clones.md
+      - Backup and restore: backups.md
+  - Automate:
       - Reviewed plans: review.md
-      - Pipelines: pipelines.md
+      - CI/CD pipelines: pipelines.md
   - Look up:
       - Commands: commands.md
       - Settings: settings.md
       - Errors: messages.md
-      - Promises and exit statuses: promises.md
-      - Faults that were tried: faults.md
+      - Support: support.md
+      - Figures: figures.md
+      - Guarantees and exit statuses: promises.md
+      - Fault tolerance: faults.md
       - Glossary: glossary.md
-  - How it works:
+      - Release notes: CHANGELOG.md
+  - Develop:
+      - Contributing: CONTRIBUTING.md
+      - Security: SECURITY.md
       - Architecture: architecture.md
-      - Facts about OpenNebula: opennebula.md
-      - Tests on real OpenNebula: real-tests.md
+      - OpenNebula's behaviour: opennebula.md
+      - Acceptance tests: real-tests.md

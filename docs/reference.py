@@ -1,6 +1,6 @@
-"""Hook of mkdocs: the pages of the site that are made from the code, and its first page.
+"""Hook of mkdocs: the pages of the site that are generated from the code, and its first page.
 
-They are made at each build and never committed, so they cannot differ from the program.
+They are generated at each build and never committed, so they cannot differ from the tool.
 """
 
 import ast
@@ -36,7 +36,7 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def _commands() -> Iterator[str]:
-    yield "# Every command\n"
+    yield "# Commands\n"
     yield "`onebaton COMMAND --help` shows the same in the terminal.\n"
     for name, (module, _) in COMMANDS.items():
         group = typer.main.get_command(importlib.import_module(f"onebaton.commands.{module}").app)
@@ -65,7 +65,7 @@ SOURCE = "#/$defs/SecretSource"
 def _settings() -> Iterator[str]:
     """A heading for each section of ``cluster.yaml``, with a table of its settings."""
     whole: Any = schema()
-    yield "# Every setting of cluster.yaml\n"
+    yield "# Settings of cluster.yaml\n"
     yield "`onebaton init --full` writes a file with all of them. `onebaton config schema` prints"
     yield "the JSON Schema, with which editors complete and check them.\n"
     yield from _section(whole, whole["$defs"], "")
@@ -87,7 +87,7 @@ def _section(section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str) 
             default = _default(setting, required=name in section.get("required", ()))
             rows.append(f"| `{name}` | {_type(setting)} | {default} | {about} |")
     if rows:
-        yield "| setting | type | default | what it is for |\n|---|---|---|---|"
+        yield "| setting | type | default | description |\n|---|---|---|---|"
         yield from rows
     for name, one in inner:
         key = f"{prefix}{name}"
@@ -128,12 +128,12 @@ def _type(kind: Mapping[str, Any]) -> str:
 
 
 def _messages() -> Iterator[str]:
-    """The doctor's checks, and each error with a constant text and a way out, by exit status."""
-    yield "# Errors, and what to do\n"
+    """The doctor's checks, and each error with a constant text and a remedy, by exit status."""
+    yield "# Errors and remedies\n"
     yield "Search for a part of the message that holds no name or number: … stands for those.\n"
     yield "## What the doctor checks\n"
-    yield "`onebaton doctor` says what is wrong, where, and what to do.\n"
-    yield "| has to be so | because | or no rollout |\n|---|---|---|"
+    yield "`onebaton doctor` reports each failed check with its remedy.\n"
+    yield "| requirement | reason | blocks a rollout |\n|---|---|---|"
     for check in CHECKS:
         yield f"| {check.is_so} | {check.because} | {'yes' if check.blocks else ''} |"
     kinds = {
@@ -152,7 +152,7 @@ def _messages() -> Iterator[str]:
                 found.setdefault(kinds[ast.unparse(call.func)].status, {})[message] = resolution
     for status, texts in sorted(found.items()):
         yield f"\n## Exit status {status.value}: {status.name.lower().replace('_', ' ')}\n"
-        yield "| message | what to do |\n|---|---|"
+        yield "| message | remedy |\n|---|---|"
         for message in sorted(texts, key=lambda text: text.lstrip("… ").lower()):
             yield f"| {message} | {texts[message]} |"
 
