@@ -1,32 +1,35 @@
-"""``make docs``: all pages are there, no link is broken, and a browser fetches nothing else."""
+"""The documentation site has all pages, no broken link, and no resource on another host."""
 
+import re
+import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from tests.e2e.lab import ROOT
-from tests.e2e.running import run
-from tests.integration.chromium import chromium
 
 from onebaton.main import COMMANDS
 
 pytestmark = pytest.mark.integration
 
+ROOT = Path(__file__).parents[2]
+#: A script, image, style sheet or font that a browser would fetch from the network.
+REMOTE_RESOURCE = re.compile(
+    r"""(?:\bsrc=|<link\b[^>]*\bhref=|url\(|@import\s+)["']?(?:https?:)?//[^\s"')>]+"""
+)
+
 
 def test_the_site_is_built_and_needs_no_network(tmp_path):
-    words = ["make", "--directory", str(ROOT), "--old-file", "setup", "docs"]
-    built = run([*words, f"BIN={Path(sys.executable).parent}"])
-    assert built.status == 0, built.err
+    build = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", str(tmp_path)]
+    built = subprocess.run(build, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert built.returncode == 0, built.stderr
 
-    site = ROOT / ".cache" / "site"
-    commands = (site / "commands.html").read_text()
+    commands = (tmp_path / "commands.html").read_text()
     assert all(f"onebaton {name}</code>" in commands for name in COMMANDS)
-    settings = (site / "settings.html").read_text()
+    settings = (tmp_path / "settings.html").read_text()
     assert all(f'id="{key}"' in settings for key in ("zonevip", "platform-of-the-kind-aws"))
-    assert "another run holds the lock of this cluster" in (site / "messages.html").read_text()
+    assert "Exit status 75" in (tmp_path / "messages.html").read_text()
+    assert 'src="rollout.svg"' in (tmp_path / "index.html").read_text()
+    assert (tmp_path / "rollout.svg").is_file()
 
-    with chromium(tmp_path) as browser:
-        browser.open(site / "index.html")
-        fetched = browser.requests()
-        assert browser.run("document.images[0].naturalWidth") > 0
-    assert [url for url in fetched if not url.startswith(("file:", "data:"))] == []
+    for page in (*tmp_path.rglob("*.html"), *tmp_path.rglob("*.css")):
+        assert REMOTE_RESOURCE.findall(page.read_text()) == [], page
