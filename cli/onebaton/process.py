@@ -39,6 +39,8 @@ class Completed:
     status: int
     stdout: str
     stderr: str
+    #: The failing line of a script; messages show it instead of the command line.
+    location: str = ""
 
 
 #: MariaDB's client quotes the failed statement between two dashed lines, or cuts it short. It may
@@ -50,10 +52,10 @@ class ProgramError(StepFailedError):
     """A program failed; ``completed`` is for callers that know its statuses."""
 
     def __init__(self, completed: Completed, *, what: str | None = None) -> None:
-        said = completed.stderr.strip() or completed.stdout.strip()
+        output = completed.stderr.strip() or completed.stdout.strip()
         super().__init__(
             f"{what or completed.argv[0]} failed with status {completed.status}",
-            details=[*_tail(said), f"run: {shlex.join(completed.argv)}"],
+            details=[*_tail(output), completed.location or f"run: {shlex.join(completed.argv)}"],
             resolution=REMEDY,
         )
         self.completed = completed
@@ -132,6 +134,8 @@ class Pipe:
     process: "subprocess.Popen[bytes]"
     errors: list[str] = field(default_factory=list)
     reader: threading.Thread | None = None
+    #: Splits the error output into the program's own and ``Completed.location``.
+    locate: Callable[[str], tuple[str, str]] = lambda stderr: (stderr, "")
 
     @property
     def stdin(self) -> IO[bytes]:
@@ -157,9 +161,10 @@ class Pipe:
         try:
             status = _wait(self.process, timeout_s)
         except subprocess.TimeoutExpired:
+            stderr, _ = self.locate("".join(self.errors))
             raise DeadlineError(
                 f"{what} did not end within {timeout_s:g} s",
-                details=_tail("".join(self.errors)),
+                details=_tail(stderr),
                 resolution=REMEDY,
             ) from None
         finally:
@@ -167,7 +172,8 @@ class Pipe:
             if self.reader is not None:
                 self.reader.join(5)
         if status != 0:
-            raise ProgramError(Completed(self.argv, status, "", "".join(self.errors)), what=what)
+            stderr, location = self.locate("".join(self.errors))
+            raise ProgramError(Completed(self.argv, status, "", stderr, location), what=what)
 
 
 @contextlib.contextmanager

@@ -22,6 +22,18 @@ _FILES = {
 _NAME_LINE = re.compile(r"^# (\w+/\w+\.sh)$", re.MULTILINE)
 _PARAMETERS_LINE = re.compile(r'^: "\$\{.*', re.MULTILINE)
 
+#: Precedes a script, on one line: writes the number of the line that aborts it to standard error.
+#: The trap is silent unless the main shell is about to exit, and if standard error is redirected to
+#: standard output. It writes from a subshell, so that a broken pipe cannot prevent an EXIT trap.
+#: The number is relative, because versions of bash differ in the first number of ``-c``.
+TRACE = (
+    "set -E; trap '[[ $BASHPID != $$ || $- != *e* || /dev/fd/2 -ef /dev/fd/1 ]] || "
+    """(echo "onebaton-failed-line=$((LINENO - '$LINENO'))" >&2) || :' ERR"""
+)
+_TRACED = re.compile(r"onebaton-failed-line=(-?\d+)\n?")
+#: One command, with the lines that continue it.
+_COMMAND = re.compile(r"(?:.*(?:\\|\||&&)\n)*.*\n")
+
 
 def script(name: str, **parameters: object) -> str:
     """The text of a script, after its name and its parameters.
@@ -40,12 +52,23 @@ def script(name: str, **parameters: object) -> str:
     return f"# {name}\n{''.join(values)}{text}"
 
 
-def shorten(text: str) -> str:
-    """A script as messages show it: only the names of our files, each as a comment."""
-    for name in _NAME_LINE.findall(text):
-        before, line, rest = text.partition(f"# {name}\n")
-        text = before + line + rest.partition(text_of(name))[2]
-    return text.strip()
+def locate_failure(text: str, stderr: str) -> tuple[str, str]:
+    """Return a script's own error output, and its failing line as written, for messages.
+
+    Without a traced line (after ``exit`` or a timeout), the script is only named.
+    """
+    names = _NAME_LINE.findall(text)
+    first, _, rest = text.strip().partition("\n")
+    location = f"script: {', '.join(names) or first + ' …' * bool(rest)}"
+    traced = _TRACED.search(stderr)
+    number = int(traced[1]) if traced else 0
+    for command in _COMMAND.findall(f"{text}\n"):
+        if 0 < number <= command.count("\n"):
+            file = "".join(f" in {name}" for name in names if command in text_of(name))
+            line = " ".join(command.replace("\\\n", " ").split())
+            location = f"failing line{file}: {line}"
+        number -= command.count("\n")
+    return _TRACED.sub("", stderr), location
 
 
 def parameters_of(name: str) -> set[str]:

@@ -9,6 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
+#: Metadata of a field that only the tables use.
+NOT_IN_JSON = {"json": False}
+
 #: How a run ended. stopped: after the stage of ``--until``; waiting: for an approval; unfinished:
 #: it still runs, or was killed.
 Ending = Literal["finished", "stopped", "waiting", "failed", "interrupted", "unfinished"]

@@ -59,12 +59,3 @@ def test_a_value_arrives_as_it_is():
         check=True,
     )
     assert done.stdout == "a b'; $c"
-
-
-def test_messages_name_a_file_and_do_not_repeat_it():
-    whole = shell.script("node/freeze.sh", vips="10.0.0.100", after_s="0.5")
-    assert shell.shorten(whole) == "# node/freeze.sh"
-    assert shell.shorten(f"{shell.script('node/sql.sh')}sql -e 'DO 1'\n") == (
-        "# node/sql.sh\nsql -e 'DO 1'"
-    )
-    assert shell.shorten("echo '# not/ours'") == "echo '# not/ours'"

@@ -6,10 +6,12 @@ it saw, which is shown only if nothing else was found. Checks do no input or out
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 from typing import TypeVar
+
+from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
 from onebaton.model import (
@@ -22,10 +24,10 @@ from onebaton.model import (
 from onebaton.rollout.gates import Finding
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
+from onebaton.views import NOT_IN_JSON
 
 T = TypeVar("T")
-#: In a finding, these words follow the names of the machines that could not be checked.
-UNKNOWN_WHETHER = "it is unknown whether"
+_RESTORE_ACCESS = "Restore ssh and API access to the machine, then check again."
 
 
 class Verdict(StrEnum):
@@ -44,7 +46,7 @@ class Diagnosis:
     :param check: the check's id, which stays the same in later versions.
     :param blocks: a rollout has to wait: this is a blocker, or unknown and may be one.
     :param what: what is true, or what is wrong, in a sentence without a full stop.
-    :param why: why the check exists, in one clause.
+    :param subjects: as in :class:`Result`.
     """
 
     check: str
@@ -54,6 +56,7 @@ class Diagnosis:
     evidence: str
     why: str
     way_out: str
+    subjects: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,15 +106,16 @@ def busy_members(situation: Situation) -> tuple[Member | None, ...]:
 class Result:
     """One result of a check.
 
-    :param what: what is wrong; if unknown, the names of the servers or machines it is unknown of.
+    :param subjects: what could not be checked; for a blocker, what it reports as down.
     :param by_gate: a gate found it, and refuses the rollout by itself if necessary.
     """
 
     verdict: Verdict
     what: str
     evidence: str
-    way_out: str
+    remedy: str
     by_gate: bool = False
+    subjects: tuple[str, ...] = ()
 
 
 blocker = partial(Result, Verdict.BLOCKER)
@@ -123,17 +127,16 @@ def seen(evidence: str) -> Result:
     return Result(Verdict.OK, "", evidence, "")
 
 
-def from_gate(findings: Iterable[Finding]) -> Iterator[Result]:
+def from_gate(findings: Iterable[Finding], *subjects: str) -> Iterator[Result]:
     """Turn what a gate of the rollout found into blockers."""
     for found in findings:
-        yield blocker(found.what, found.evidence, found.way_out, by_gate=True)
+        yield blocker(found.what, found.evidence, found.way_out, by_gate=True, subjects=subjects)
 
 
-def unknown(names: Iterable[str], reason: str) -> Iterator[Result]:
+def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) -> Iterator[Result]:
     """Report servers or machines that could not be checked, if there are any."""
-    if who := ", ".join(names):
-        way_out = "Make the machine answer over ssh and its oned over the API, then look again."
-        yield Result(Verdict.UNKNOWN, who, reason or "no answer", way_out)
+    if subjects := tuple(names):
+        yield Result(Verdict.UNKNOWN, "", reason or "no answer", remedy, subjects=subjects)
 
 
 def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Result]:
@@ -181,7 +184,8 @@ class Check:
                 what=self.sentence(found),
                 evidence=found.evidence,
                 why=self.because,
-                way_out=found.way_out,
+                way_out=found.remedy,
+                subjects=found.subjects,
             )
 
     def waits_for(self, found: Result) -> bool:
@@ -192,7 +196,7 @@ class Check:
     def sentence(self, found: Result) -> str:
         """What is true, wrong or unknown."""
         if found.verdict is Verdict.UNKNOWN:
-            return f"{found.what}: {UNKNOWN_WHETHER} {self.is_so}"
+            return f"{', '.join(found.subjects)}: it is unknown whether {self.is_so}"
         return found.what or self.is_so
 
 

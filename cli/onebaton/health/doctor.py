@@ -75,7 +75,7 @@ def find_blockers(case: DoctorInputs) -> tuple[Finding, ...]:
     others = [node for node in case.situation.world.nodes if node.spec.name not in listed]
     is_begun = bool(others or case.situation.down)
     return tuple(
-        Finding(check.sentence(found), found.evidence, found.way_out)
+        Finding(check.sentence(found), found.evidence, found.remedy)
         for check in CHECKS
         for found in check.look(case)
         if check.waits_for(found) and not found.by_gate

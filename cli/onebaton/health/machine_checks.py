@@ -6,7 +6,6 @@ from onebaton.config.inventory import is_accepted
 from onebaton.health.check import (
     DoctorInputs,
     Result,
-    Verdict,
     blocker,
     check,
     from_gate,
@@ -43,7 +42,10 @@ CLOCK_S = 2.0
 @check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
 def machines(case: DoctorInputs) -> Iterator[Result]:
     """Every machine can be examined over ssh."""
-    yield from from_gate(gates.machines_seen(case.situation))
+    situation = case.situation
+    staying = [m for m in case.members if not situation.desired.replaces(m.node)]
+    down = [m.host.name for m in staying if m.facts is None and situation.counts(m)]
+    yield from from_gate(gates.machines_seen(situation), *down)
     yield from not_examined(case)
     yield seen(f"examined: {', '.join(case.machines)}")
 
@@ -339,13 +341,8 @@ def known_servers(case: DoctorInputs) -> Iterator[Result]:
                 f"{', '.join(missing)} came later: it could not forward writes to them",
                 restart,
             )
-    if silent:
-        yield Result(
-            Verdict.UNKNOWN,
-            ", ".join(silent),
-            "it could not be examined, or onebaton never started its oned",
-            "Nothing has to be done: the first rollout replaces such servers.",
-        )
+    reason = "it could not be examined, or onebaton never started its oned"
+    yield from unknown(silent, reason, "No action is needed: the first rollout replaces them.")
     yield seen(f"every follower knows {', '.join(m.server.name for m in case.members)}")
 
 

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from onebaton.health.check import (
     DoctorInputs,
     Result,
-    Verdict,
     blocker,
     check,
     from_gate,
@@ -39,12 +38,13 @@ ELECTION_MS, BROADCAST_MS = 5000, 500
 LOG_FACTOR = 2
 #: How many operations in flight are listed by name.
 NAMED = 5
+ZONE = "the zone"
 
 
 @check("leader", because="two leaders mean a split zone, and without a leader all writes fail")
 def leader(case: DoctorInputs) -> Iterator[Result]:
     """Exactly one server leads."""
-    yield from from_gate(gates.one_leader(case.situation))
+    yield from from_gate(gates.one_leader(case.situation), ZONE)
     found = case.situation.leader
     if found is None or found.raft is None:
         yield seen("a hand-over by onebaton is under way")
@@ -60,7 +60,7 @@ def quorum(case: DoctorInputs) -> Iterator[Result]:
     """A majority of the listed servers is healthy."""
     yield from from_gate(gates.quorum_holds(case.situation))
     if case.situation.leader is None and case.situation.handing_over is None:
-        yield from unknown(["the zone"], "it has no leader")
+        yield from unknown([ZONE], "it has no leader")
     yield seen(str(case.situation.quorum))
 
 
@@ -70,8 +70,9 @@ def quorum(case: DoctorInputs) -> Iterator[Result]:
 )
 def members(case: DoctorInputs) -> Iterator[Result]:
     """Every server is healthy."""
-    found = gates.unhealthy(case.situation)
-    yield from from_gate(what for member, what in found if member.health is not Health.LAGGING)
+    for member, finding in gates.unhealthy(case.situation):
+        if member.health is not Health.LAGGING:
+            yield from from_gate([finding], member.server.name, member.host.name)
     yield seen(", ".join(f"{m.server.name} {m.health.value}" for m in case.members))
 
 
@@ -362,18 +363,14 @@ def transients(case: DoctorInputs) -> Iterator[Result]:
             "leader.",
         )
     if not listed.complete:
-        yield Result(
-            Verdict.UNKNOWN,
-            "all VMs and images",
-            f"there are more than the {listed.looked_at} looked at",
-            "Look at `onevm list` and `oneimage list` before the leader changes.",
-        )
+        remedy = "Check `onevm list` and `oneimage list` before the leader changes."
+        yield from unknown(["all VMs and images"], f"only {listed.looked_at} were checked", remedy)
     yield seen(f"{listed.looked_at} active VMs and images looked at")
 
 
 def _settings_unseen(case: DoctorInputs) -> Iterator[Result]:
     if case.situation.world.settings is None:
-        yield from unknown(["the zone"], "one.system.config of the leader gave no answer")
+        yield from unknown([ZONE], "one.system.config of the leader gave no answer")
 
 
 @check("zone-state", because="a disabled zone refuses writes, addserver and delserver")

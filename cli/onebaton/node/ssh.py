@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Self
 
@@ -97,24 +98,23 @@ class Ssh:
         Process lists show the script, here and on the host: secrets go through ``stdin`` only.
 
         :param what: what is being done, for messages; the host's name is added.
-        :returns: status and output; its ``argv`` is for messages.
         :raises UnavailableError: if there is no connection.
         :raises RefusedError: if the machine shows another host key than the one known.
         :raises OnebatonError: from :func:`explain_status`, if ``check`` and the script fails.
         :raises DeadlineError: if it runs for more than ``timeout_s`` seconds.
         """
         argv = self._argv(host, script, timeout_s)
-        shown = self._shown(host, script)
         try:
             done = process.run(argv, stdin=stdin or b"", timeout_s=timeout_s, check=False)
         except DeadlineError as error:
-            *said, _ = error.details
+            stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
             raise DeadlineError(
                 f"{what} on {host.name} did not end within {timeout_s:g} s",
-                details=[*said, f"run: {shlex.join(shown)}"],
+                details=[*stderr.splitlines(), location],
                 resolution=f"See what keeps {host.name} busy, then run the same command again.",
             ) from None
-        done = Completed(shown, done.status, done.stdout, done.stderr)
+        stderr, location = shell.locate_failure(script, done.stderr)
+        done = Completed(("ssh", self._target(host)), done.status, done.stdout, stderr, location)
         if done.status == NO_CONNECTION:
             raise self._unreachable(host, done.stderr)
         if check and done.status != 0:
@@ -131,7 +131,8 @@ class Ssh:
         :param timeout_s: the node ends the script :data:`REMOTE_GRACE_S` later.
         """
         with process.pipe(self._argv(host, script, timeout_s), stdin=stdin) as pipe:
-            pipe.argv = self._shown(host, script)
+            pipe.argv = ("ssh", self._target(host))
+            pipe.locate = partial(shell.locate_failure, script)
             yield pipe
 
     def close(self) -> None:
@@ -209,26 +210,23 @@ class Ssh:
         words = [*self._sudo, "nice", "-n", f"{max(0, os.nice(0))}"]
         # timeout(1) ends the script on the node if this machine has given it up.
         words += ["timeout", "-k", "5", f"{timeout_s + REMOTE_GRACE_S:.0f}"]
-        words += ["bash", "--norc", "-euo", "pipefail", "-c", f"{_PRELUDE}\n{script}"]
+        words += [
+            "bash",
+            "--norc",
+            "-euo",
+            "pipefail",
+            "-c",
+            f"{_PRELUDE}; {shell.TRACE}\n{script}",
+        ]
         options = [*self._options(host), "-o", "ControlMaster=no"]
         return ["ssh", *options, self._target(host), shlex.join(words)]
 
-    def _shown(self, host: SshTarget, script: str) -> tuple[str, ...]:
-        """The command as messages show it: without the control socket, and with scripts by name."""
-        words = ("ssh", *self._identity(host), self._target(host), *self._sudo)
-        return (*words, shell.shorten(script))
-
-    def _identity(self, host: SshTarget) -> list[str]:
+    def _options(self, host: SshTarget) -> list[str]:
         settings = {
             "UserKnownHostsFile": _path_word(self._known_hosts),
             "HostKeyAlias": _alias(host),
             "Port": self._config.port,
             "IdentityFile": _path_word(self._config.key.expanduser()),
-        }
-        return [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
-
-    def _options(self, host: SshTarget) -> list[str]:
-        settings = {
             "ControlPath": self._socket(host),
             "BatchMode": "yes",
             "ConnectTimeout": max(1, round(self._config.connect_timeout_s)),
@@ -244,7 +242,7 @@ class Ssh:
             "LogLevel": "ERROR",
         }
         words = [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
-        return ["-T", *self._identity(host), *words]
+        return ["-T", *words]
 
     def _target(self, host: SshTarget) -> str:
         return f"{self._config.user}@{host.address}"

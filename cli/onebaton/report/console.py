@@ -13,8 +13,8 @@ import sys
 import textwrap
 import threading
 import time
-from dataclasses import asdict, is_dataclass
-from typing import TYPE_CHECKING, TextIO
+from dataclasses import fields
+from typing import TYPE_CHECKING, Any, TextIO
 
 from onebaton.errors import OnebatonError, Status, UsageError
 
@@ -160,7 +160,7 @@ def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
     :param verbose: also show what is in order.
     """
     if as_json:
-        show_json(asdict(what) if is_dataclass(what) else [asdict(row) for row in what])
+        show_json(what)
         return
     from onebaton.report import tables
 
@@ -194,8 +194,17 @@ def show_again(look: Callable[[], Shown], *, every_s: float) -> None:
             time.sleep(max(0.0, begin + every_s - time.monotonic()))
 
 
+def to_json(data: object) -> str:
+    """Serialise views or plain values, without the fields marked ``NOT_IN_JSON``."""
+    return json.dumps(data, indent=2, ensure_ascii=False, default=_json_fields)
+
+
+def _json_fields(view: Any) -> dict[str, object]:  # noqa: ANN401 - any dataclass
+    return {f.name: getattr(view, f.name) for f in fields(view) if f.metadata.get("json", True)}
+
+
 def show_json(data: object) -> None:
-    show_line(json.dumps(data, indent=2, ensure_ascii=False))
+    show_line(to_json(data))
 
 
 def show_line(text: str) -> None:

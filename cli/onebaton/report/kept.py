@@ -61,7 +61,7 @@ def render(view: ReportView, form: str) -> str:
 def headline(view: ReportView) -> str:
     """The run in one line, for somebody who was not there: only what was seen and measured.
 
-    E.g. ``6.10.0 → 6.10.5, one election, writes out for 1.1 s, no acknowledged write lost``.
+    E.g. ``6.10.0 → 6.10.5, one election, write downtime 1.1 s, no acknowledged write lost``.
     """
     versions = [sample.version for sample in view.samples if sample.version]
     is_upgrade = view.ending == "finished" and len(set(versions)) > 1
@@ -74,7 +74,7 @@ def headline(view: ReportView) -> str:
         count = terms[-1] - terms[0]
         said.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))
     writes = (gap for gap in view.gaps if (gap.target, gap.kind) == ("VIP", "write"))
-    said += [f"writes out for {gap.longest_s:.1f} s" for gap in writes if gap.requests]
+    said += [f"write downtime {gap.longest_s:.1f} s" for gap in writes if gap.requests]
     said += [step.proved for step in view.steps if step.proved]
     if view.ending != "finished" and view.samples:
         last = view.samples[-1]

@@ -1,8 +1,10 @@
 """What commands show of a zone and its clones, and what an abort would do to its machines."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from types import MappingProxyType
+
+from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
@@ -22,7 +24,7 @@ from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
 from onebaton.templates import moment
-from onebaton.views import PartRow
+from onebaton.views import NOT_IN_JSON, PartRow
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +77,7 @@ class StatusView:
     :param vip: the virtual IP with its prefix.
     :param vip_holders: names of all machines that hold it; there should be exactly one.
     :param problems: of the zone as a whole, a sentence each.
-    :param notes: what is under way, or kept, a sentence each.
+    :param unexamined: machines that ``problems`` reports as unreachable over ssh.
     """
 
     zone_id: int
@@ -89,6 +91,7 @@ class StatusView:
     nodes: tuple[NodeRow, ...]
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    unexamined: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,6 +194,7 @@ def status_view(
         nodes=tuple(nodes),
         problems=tuple(_problems(world, revoked)),
         notes=tuple(notes),
+        unexamined=tuple(member.host.name for member in world.members if member.facts is None),
     )
 
 

@@ -1,6 +1,7 @@
 """Tables and sentences for people, drawn by rich: one function for each thing a command shows."""
 
 import os
+import re
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -13,13 +14,13 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from onebaton.health.check import UNKNOWN_WHETHER, Diagnosis, Verdict
+from onebaton.health.check import Diagnosis, Verdict
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
 from onebaton.health.evidence import amount
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
-from onebaton.planner import PlanView
+from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import wrap
 from onebaton.report.kept import KeptRow, headline
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
@@ -43,8 +44,11 @@ Shown = (
 )
 #: Width of tables where there is no terminal: readers of a log can scroll.
 LOG_WIDTH = 200
+#: Maximum width of a plan, also in a log.
+PLAN_WIDTH = 100
 #: A column of sentences is good to read from this width on.
 READABLE = 40
+_WORD = re.compile(r"[\w.-]+")
 
 #: Green is as it should be, yellow is to be looked at, red is broken or in the way. Headings are
 #: bold, and what matters less is dim.
@@ -129,6 +133,8 @@ def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
     is_screen = stream.isatty() or "COLUMNS" in os.environ
     width = None if is_screen else LOG_WIDTH
     console = Console(file=stream, width=width, markup=False, emoji=False, highlight=False)
+    if isinstance(what, PlanView) and not verbose:
+        console.width, is_screen = min(console.width, PLAN_WIDTH), True
     for drawn in _draw(what, console.width, is_screen=is_screen, verbose=verbose):
         console.print(drawn, soft_wrap=isinstance(drawn, Text))
 
@@ -159,9 +165,9 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911 - one a vie
         case StatusView():
             return _status(what)
         case PlanView():
-            return _plan(what)
+            return _plan(what, verbose=verbose)
         case ReportView():
-            return _report(what)
+            return _report(what, verbose=verbose)
         case DoctorView():
             return _doctor(what, verbose=verbose)
         case DriftView():
@@ -196,9 +202,8 @@ def _status(view: StatusView) -> Parts:
     )
     yield from _lines(view.problems, "red")
     for member in view.members:
-        is_dead = member.state is None and member.holds_vip is None
-        is_told = is_dead and any(member.name in problem for problem in view.problems)
-        if member.problem and not is_told:
+        is_reported = member.state is None and member.name in view.unexamined
+        if member.problem and not is_reported:
             yield Line(f"{member.name}: {member.problem}", "yellow")
     heads = ("id", "server", "address", "state", "health", "lag", "version", "image", "VIP")
     rows = []
@@ -223,22 +228,43 @@ def _status(view: StatusView) -> Parts:
     yield from view.notes
 
 
-def _plan(view: PlanView) -> Parts:
+def _plan(view: PlanView, *, verbose: bool) -> Parts:
     yield Line(view.title, "bold")
     yield Line(
         f"{view.from_version or 'unknown'} → {view.to_version}, {view.strategy}: {view.reason}"
     )
-    if view.steps:
-        rows = [(row.number, row.what, row.why, row.quorum) for row in view.steps]
-        heads = ("#", "what", "why", "quorum meanwhile")
-        yield Columns(heads, rows, right=("#",), less=("quorum meanwhile",))
-    else:
+    if not view.steps:
         yield Line("nothing to do", "green")
+    elif verbose:
+        rows = [(row.number, row.what, row.why, row.quorum) for row in view.steps]
+        yield Columns(("#", "step", "reason", "quorum"), rows, right=("#",))
+    else:
+        shown: set[tuple[str, ...]] = set()
+        rows = [
+            (row.number, row.what, _new_reasons(row, shown), str(max(0, row.healthy - row.needed)))
+            for row in view.steps
+        ]
+        yield Columns(("#", "step", "reason", "spare"), rows, right=("#", "spare"))
+        yield Line("spare: servers that can fail during the step without a loss of quorum", "dim")
     yield from _lines((f"warning: {warning}" for warning in view.warnings), "yellow")
     yield from (f"comes along: {change}" for change in view.carried)
 
 
-def _report(view: ReportView) -> Parts:
+def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
+    """The reasons of a step that are not yet in ``shown``, to which they are added.
+
+    Reasons are equal if they differ only in words that the step's own text has, such as names.
+    """
+    own, new = set(_WORD.findall(row.what)), []
+    for reason in row.why.split("; "):
+        key = tuple(word for word in _WORD.findall(reason) if word not in own)
+        if key not in shown:
+            shown.add(key)
+            new.append(reason)
+    return "; ".join(new) or " "  # an empty cell would be drawn as a dash
+
+
+def _report(view: ReportView, *, verbose: bool) -> Parts:
     yield Line(view.title, "bold")
     yield from _lines(view.problem, "red")
     if view.steps:
@@ -247,7 +273,7 @@ def _report(view: ReportView) -> Parts:
             took = None if row.duration_s is None else f"{row.duration_s:.1f} s"
             rows.append((row.what, _time_of_day(row.started_at), took, row.outcome))
         yield Columns(("step", "began", "took", "outcome"), rows, right=("took",))
-    if view.gaps:
+    if view.gaps and verbose:
         yield _gaps(view.gaps)
     yield from view.notes
     if view.gaps:
@@ -290,7 +316,7 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     found = {verdict: [row for row in view.rows if row.verdict is verdict] for verdict in Verdict}
     blockers, unknown = found[Verdict.BLOCKER], found[Verdict.UNKNOWN]
     passed = found[Verdict.OK]
-    joined = [*_by_machine(unknown, told=" ".join(row.what for row in blockers))]
+    joined = [*_by_machine(unknown, down={name for row in blockers for name in row.subjects})]
     blocking = sum(row.blocks for row in (*blockers, *joined))
     things = {0: "nothing stands", 1: "one thing stands"}
     yield Line(
@@ -313,20 +339,20 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     yield Line(f"{len(passed)} check{'s' * (len(passed) != 1)} passed{left_out}{hint}", "dim")
 
 
-def _by_machine(unknown: Iterable[Diagnosis], *, told: str) -> Iterator[Diagnosis]:
-    """Join all that is not known of the same machines; a machine named in ``told`` is left out."""
-    groups: dict[str, list[Diagnosis]] = {}
+def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Diagnosis]:
+    """Merge the unknown results of the same machines; omit those of machines reported as down."""
+    groups: dict[tuple[str, ...], list[Diagnosis]] = {}
     for row in unknown:
-        groups.setdefault(row.what.partition(f": {UNKNOWN_WHETHER}")[0], []).append(row)
+        groups.setdefault(row.subjects, []).append(row)
     for names, rows in groups.items():
-        if names in told:
+        if names and down.issuperset(names):
             continue
         if len(rows) == 1:
             yield rows[0]
         else:
             yield replace(
                 rows[0],
-                what=f"{names}: {len(rows)} checks could not be made",
+                what=f"{', '.join(names)}: {len(rows)} checks could not be made",
                 evidence="; ".join(dict.fromkeys(row.evidence for row in rows)),
                 blocks=any(row.blocks for row in rows),
             )

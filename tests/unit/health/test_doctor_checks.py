@@ -345,7 +345,7 @@ CASES = [
     ("seeds", hopeless_seed, B, "z-b1 runs on a database"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
-    ("transients", too_many, U, "more than the 5000 looked at"),
+    ("transients", too_many, U, "only 5000 were checked"),
     ("transients", not_listed, U, "did not list"),
     ("zone-state", disabled, B, "STATE of zone 0"),
     ("federation", settings(federation_mode="MASTER"), B, "MASTER"),

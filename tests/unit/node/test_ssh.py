@@ -2,14 +2,17 @@
 
 import os
 import socket
+import subprocess
 import time
 
 import pytest
 
+from onebaton import shell
 from onebaton.config.schema import SshConfig
 from onebaton.errors import DeadlineError
 from onebaton.model import SshTarget
 from onebaton.node import ssh
+from onebaton.process import ProgramError
 
 #: In place of the client: the connection stands, and what is run on the machine does not end.
 SLOW = """\
@@ -17,6 +20,23 @@ SLOW = """\
 case " $* " in *" -N "*) exit 0;; esac
 echo a-secret; echo 'waiting for the disk' >&2; exec sleep 30
 """
+#: Replaces the client: runs the remote command here.
+LOCAL = """\
+#!/bin/bash
+case " $* " in *" -N "*) exit 0;; esac
+exec sh -c "${@: -1}"
+"""
+HOST = SshTarget("n1", "192.0.2.1")
+
+
+@pytest.fixture
+def local(tmp_path, monkeypatch):
+    (tmp_path / "ssh").write_text(LOCAL)
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    config = SshConfig(key=tmp_path / "key", user="root")
+    with ssh.Ssh(config, known_hosts=tmp_path / "known", host_key=str) as client:
+        yield client
 
 
 def test_sockets_folders_of_killed_runs_are_swept_and_nothing_else(tmp_path):
@@ -49,6 +69,70 @@ def test_what_a_machine_said_until_the_deadline_is_told_and_nothing_it_printed(
         pytest.raises(DeadlineError, match="copying on n1 did not end within 1 s") as caught,
     ):
         client.run(SshTarget("n1", "192.0.2.1"), "copy", timeout_s=1, what="copying")
-    said, command = caught.value.details
-    assert said == "waiting for the disk"
-    assert command.startswith("run: ssh ")
+    assert caught.value.details == ("waiting for the disk", "script: copy")
+
+
+@pytest.mark.parametrize(
+    ("script", "line"),
+    [
+        ('true\nls "/no/$(cat)" >/dev/null\necho unreached', 'ls "/no/$(cat)" >/dev/null'),
+        ('read -r key\nf() {\n  test "$key" = 1\n}\nf\ntrue', 'test "$key" = 1'),
+        ("a='two\nlines'\nfalse \\\n  one |\n  cat\ntrue", "false one | cat"),
+        ("false || true\nx=$(false)\ntrue", "x=$(false)"),
+        ("trap 'echo cleaned; false' EXIT\ntest -e /no", "test -e /no"),
+    ],
+)
+def test_a_failure_shows_the_failing_line_unexpanded(local, script, line):
+    with pytest.raises(ProgramError) as caught:
+        local.run(HOST, script, stdin="a-secret\n", timeout_s=10, what="testing")
+    assert caught.value.details[-1] == f"failing line: {line}"
+
+
+def test_a_failure_names_its_file_and_shows_the_error_output(local):
+    script = f"mariadb() {{ echo broken >&2; return 7; }}\n{shell.script('node/sql.sh')}sql"
+    with pytest.raises(ProgramError) as caught:
+        local.run(HOST, script, timeout_s=10, what="testing")
+    output, location = caught.value.details
+    assert (output, caught.value.completed.status) == ("broken", 7)
+    assert location.startswith('failing line in node/sql.sh: HOME=/root "$client" --batch')
+
+
+def test_an_explicit_exit_only_names_the_script(local):
+    with pytest.raises(ProgramError) as caught:
+        local.run(HOST, f"{shell.script('node/sql.sh')}exit 3", timeout_s=10, what="testing")
+    assert caught.value.details == ("script: node/sql.sh",)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "printf out; printf err >&2; sh -c 'exit 7'",
+        "trap 'echo \"status $?\"' EXIT; f() { sh -c 'exit 7'; }; f",
+        "f() { false; echo in; }; x=$(f 2>&1); echo $x; f | cat || echo $?; f & wait $! || echo $?",
+        "set +e; false | true; echo ${PIPESTATUS[*]} $?; false; echo $?",
+        "exec 2>&1; echo out; false",
+        "f() { false; }; f 2>&1",
+        "trap 'echo own' ERR; false",
+        "trap 'echo cleaned' EXIT; exec 2>&-; false",
+    ],
+)
+def test_tracing_changes_neither_status_nor_output(local, script):
+    argv = ["bash", "--norc", "-euo", "pipefail", "-c", script]
+    plain = subprocess.run(argv, capture_output=True, text=True, check=False)
+    done = local.run(HOST, script, timeout_s=10, what="testing", check=False)
+    assert (done.status, done.stdout, done.stderr) == (plain.returncode, plain.stdout, plain.stderr)
+
+
+def test_a_failed_pipe_shows_the_failing_line(local):
+    with local.pipe(HOST, "echo data; echo why >&2\nfalse", stdin=False, timeout_s=10) as pipe:
+        assert pipe.stdout.read() == b"data\n"
+        with pytest.raises(ProgramError) as caught:
+            pipe.finish(timeout_s=10, what="testing")
+    assert caught.value.details == ("why", "failing line: false")
+    assert caught.value.completed.stderr == "why\n"
+
+
+def test_a_timeout_during_the_cleanup_shows_the_failing_line(local):
+    with pytest.raises(DeadlineError) as caught:
+        local.run(HOST, "trap 'sleep 1.5' EXIT\nfalse", timeout_s=1, what="testing")
+    assert caught.value.details == ("failing line: false",)

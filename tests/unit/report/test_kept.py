@@ -165,7 +165,7 @@ def test_the_first_line_says_what_was_seen_and_no_more():
         (writes, GapRow("z-a2", "write", 9.0, T, T + 9, 90, 1)),
         samples=(lead(0, "6.10.0", 4), lead(9, "6.10.5", 5)),
     )
-    first = "6.10.0 → 6.10.5, one election, writes out for 1.1 s, nothing lost"
+    first = "6.10.0 → 6.10.5, one election, write downtime 1.1 s, nothing lost"
     assert headline(rolled) == first
     assert render(rolled, "md").startswith("# 6.10.0 → 6.10.5, one election, ")
     cut = replace(rolled, steps=(step("cut-over"),), gaps=(replace(writes, requests=0),))

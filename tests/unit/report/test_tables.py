@@ -9,14 +9,14 @@ from tests.fakes.planned.zone import zone
 from tests.unit.commands.test_clones import ROW as CLONE
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
-from onebaton.health.check import UNKNOWN_WHETHER, Diagnosis, Verdict
+from onebaton.health.check import Diagnosis, Verdict
 from onebaton.health.doctor import CHECKS, DoctorView
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import Image, Schema
 from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
 from onebaton.report import tables
-from onebaton.report.console import wrap
+from onebaton.report.console import to_json, wrap
 from onebaton.report.kept import FORMATS, KeptRow
 from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
 from onebaton.views import BackupRow, GapRow, ReportView, StepRow
@@ -118,6 +118,9 @@ def test_a_plan_says_what_why_and_with_which_quorum(monkeypatch):
     text = shown(view, monkeypatch)
     assert "6.10.0 → 6.10.5, surge: same schema" in text
     lines = [" ".join(line.split()) for line in text.splitlines()]
+    assert "1 join n4 a new server first 0" in lines
+    assert "2 retire n1 n4 took over 1" in lines
+    lines = [" ".join(line.split()) for line in shown(view, monkeypatch, verbose=True).splitlines()]
     assert "1 join n4 a new server first 3 of 4 needed, 3 healthy" in lines
     assert "2 retire n1 n4 took over 3 of 4 needed, 4 healthy" in lines
     assert "warning: slow disk" in text
@@ -144,7 +147,11 @@ def test_a_report_has_times_outcomes_and_gaps(monkeypatch):
         ),
         ("3 servers",),
     )
-    lines = [" ".join(line.split()) for line in shown(view, monkeypatch).splitlines()]
+    summary = shown(view, monkeypatch)
+    assert summary.endswith("\nrolled lab, write downtime 1.1 s\n")
+    assert "join n4" in summary
+    assert "900" not in summary, "the probes are for --verbose"
+    lines = [" ".join(line.split()) for line in shown(view, monkeypatch, verbose=True).splitlines()]
     assert "seed 3 nodes 01:00:00 2.0 s done" in lines
     assert "join n4 01:00:03 - failed" in lines
     assert "VIP write 1.10 s 01:00:10.500 01:00:11.604 900 11" in lines
@@ -195,10 +202,11 @@ def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
             check=f"c{number}",
             verdict=Verdict.UNKNOWN,
             blocks=number == 0,
-            what=f"n3: {UNKNOWN_WHETHER} it is so",
+            what=f"n3: it is unknown whether it is so",
             evidence="no answer",
             why="",
             way_out="Start it.",
+            subjects=("n3",),
         )
         for number in range(20)
     ]
@@ -213,6 +221,10 @@ def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
     assert text.count("n3") == 1
     assert "0 checks passed, 20 could not be made" in text
     assert shown(view, monkeypatch, verbose=True).count("n3: it is unknown") == 20
+    # The typed subject decides, not the text.
+    other = replace(down, what="server 2 (n30) is down", subjects=("n30",))
+    assert "n3: 20 checks" in shown(replace(view, rows=(other, *rows)), monkeypatch)
+    assert "subjects" not in to_json(view)
 
 
 def test_drift_is_told_by_area_with_the_way_back():
@@ -242,6 +254,37 @@ def plan_of(goal) -> PlanView:
     goal = replace(goal, image=replace(goal.image, name=BAKED))
     world = zone(goal).observe()
     return describe_roll(goal, world, plan_roll(goal, world))
+
+
+@pytest.mark.parametrize("width", [None, 80, 100, 200])
+@pytest.mark.parametrize(
+    "goal", [desired(3), desired(5, "swap"), desired(3, "one-by-one"), next_release(3)]
+)
+def test_a_plan_fits_100_columns_also_in_a_log(goal, width, monkeypatch):
+    plan = plan_of(goal)
+    text = shown(plan, monkeypatch, width)
+    assert max(map(len, text.splitlines())) <= min(width or 100, 100)
+    words = {word.rstrip(";") for word in shown(plan, monkeypatch, 5000, verbose=True).split()}
+    table = text.partition("spare\n")[2].partition("spare:")[0].split()
+    assert table
+    assert [word for word in table if word.rstrip(";") not in words and not word.isdigit()] == []
+
+
+def test_a_plan_gives_each_reason_once(monkeypatch):
+    steps = [
+        ("seed n4 from n1", "n1 is a follower"),
+        ("join n4", "one at a time; it will lead"),
+        ("seed n5 from n2", "n2 is a follower"),
+        ("join n5", "one at a time"),
+        ("join n6", "one at a time; 30 records behind"),
+        ("join n7", "one at a time; 70 records behind"),
+    ]
+    rows = tuple(PlanRow(n, "", *step, "", 3, 3, 2) for n, step in enumerate(steps, start=1))
+    view = PlanView("roll lab", "surge", "same schema", "6.10.0", "6.10.5", rows)
+    text = shown(view, monkeypatch)
+    for part in ("is a follower", "one at a time", "it will lead", "30 records", "70 records"):
+        assert text.count(part) == 1
+    assert shown(view, monkeypatch, verbose=True).count("one at a time") == 4
 
 
 def wide_views():
