@@ -28,7 +28,6 @@ from onebaton.rollout.steps.retire import Swap
 class PlanRow:
     """One planned step, with the quorum at the worst moment while it runs.
 
-    :param quorum: the numbers in words.
     :param healthy: healthy voters; a server that is being added counts as dead.
     """
 
@@ -44,11 +43,7 @@ class PlanRow:
 
 @dataclass(frozen=True, slots=True)
 class PlanView:
-    """What a rollout would do now, and why.
-
-    :param from_version: what the zone runs now; ``None`` if that is unknown.
-    :param carried: what an operator changed in configuration files, which new nodes take over.
-    """
+    """What a rollout would do, and why; ``carried`` lists configuration changes carried over."""
 
     title: str
     strategy: str
@@ -61,12 +56,12 @@ class PlanView:
 
 
 def plan_roll(desired: DesiredState, world: World) -> Plan:
-    """Plan the steps that are left until only the wanted generation runs the zone.
+    """Plan the remaining steps of a rollout.
 
     If the wanted image has another database schema, the plan is a cut-over
     (:mod:`onebaton.cutover.rules`), which keeps the old generation.
 
-    :raises RefusedError: with all gates that are shut, or if a step would lose the quorum.
+    :raises RefusedError: with the findings of all gates, or if a step would lose the quorum.
     """
     situation = Situation(desired, world)
     was_cut = world.last_cutover is not None and world.last_cutover.phase is CutoverPhase.SERVED
@@ -92,33 +87,25 @@ def next_step(situation: Situation) -> Choice | None:
 def describe_roll(
     desired: DesiredState, world: World, plan: Plan, *, dated: bool = False
 ) -> PlanView:
-    """Describe the plan of a roll or a cut-over.
-
-    :param dated: give dates instead of ages, for texts that are read later.
-    """
+    """Describe a plan; ``dated`` gives dates instead of ages, for texts that are read later."""
     situation = Situation(desired, world)
-    way_back = kept_generation(world.last_cutover)
+    rollback = kept_generation(world.last_cutover)
     if situation.cutting or situation.changes_schema:
-        view = _view(
-            desired,
-            world,
-            plan,
-            f"cut zone {desired.zone} over",
-            _cut_reason(situation, dated=dated),
-        )
+        reason = _cut_reason(situation, dated=dated)
+        view = _view(desired, world, plan, f"cut zone {desired.zone} over", reason)
         way = next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
         warnings = () if situation.cutting else tuple(_cut_warnings(situation))
         return replace(
             view,
             strategy=f"cut-over, {WAYS[way]}",
-            warnings=(*warnings, *_driver_warnings(desired, plan), *way_back),
+            warnings=(*warnings, *_driver_warnings(desired, plan), *rollback),
         )
     if len(plan):
         old, new = len(situation.old), len(situation.new)
         reason = (
             f"{old} of {old + new} servers are not on the wanted image"
             if old
-            else f"{new} of {desired.size} servers are on the wanted image, and not all is done"
+            else f"{new} of {desired.size} servers are on the wanted image, and steps remain"
         )
     else:
         reason = "every server is on the wanted image, and nothing else is left"
@@ -126,24 +113,22 @@ def describe_roll(
     return replace(
         view,
         reason=f"{reason}{_rolled_in_clone(situation, dated=dated)}",
-        warnings=(*_swap_warnings(plan), *_driver_warnings(desired, plan), *way_back),
+        warnings=(*_swap_warnings(plan), *_driver_warnings(desired, plan), *rollback),
     )
 
 
 def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:
-    """How long the same roll took in a clone, if it was tried there."""
     cut = situation.desired.cut
     found = cut.rehearsal
     if found is None or found.measured_s is None:
         return ""
     return (
-        f"; carried out in the clone {found.clone} {_when(cut, dated=dated)} ({found.kept_as}): "
-        f"{found.measured_s:.1f} s without writes"
+        f"; rehearsed in the clone {found.clone} {_when(cut, dated=dated)} ({found.kept_as}): "
+        f"write downtime {found.measured_s:.1f} s"
     )
 
 
 def _when(cut: CutoverOptions, *, dated: bool) -> str:
-    """When the rehearsal was, as a date or an age."""
     if dated and cut.rehearsal is not None:
         return f"{datetime.fromtimestamp(cut.rehearsal.began_at, UTC):%Y-%m-%d %H:%M} UTC"
     return f"{duration(cut.rehearsal_age_s)} ago"
@@ -160,16 +145,15 @@ def _swap_warnings(plan: Plan) -> Iterator[str]:
 
 def _driver_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
     if plan.steps and desired.syncs_hypervisors:
-        yield "at its end, the drivers of the hypervisors are updated as well"
+        yield "the drivers of the hypervisors are updated at the end"
 
 
 def _cut_reason(situation: Situation, *, dated: bool) -> str:
-    """Why a cut-over is needed, which migrators run, and the outage that a rehearsal forecasts."""
     last_cutover, image = situation.world.last_cutover, situation.desired.image
     if last_cutover is not None and situation.cutting:
         return (
             f"a cut-over from schema {last_cutover.schema} to {image.schema} was begun on "
-            f"{last_cutover.node}, and goes on or is taken back"
+            f"{last_cutover.node}, and is resumed or rolled back"
         )
     text = f"the database schema changes from {situation.schema} to {image.schema}"
     cut = situation.desired.cut
@@ -183,8 +167,8 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
         out = f"{out}, as measured in the clone {found.clone}"
     when = _when(cut, dated=dated)
     return (
-        f"{text}{ran}; rehearsed {when} ({found.kept_as}): forecast of the "
-        f"time without writes {WAYS[situation.way]}: {out}"
+        f"{text}{ran}; rehearsed {when} ({found.kept_as}): "
+        f"estimated write downtime {WAYS[situation.way]}: {out}"
     )
 
 
@@ -200,7 +184,7 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         yield f"{table} was accepted to lose rows and lost none in the rehearsal"
     if cut.way == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"
-        yield f"the plain way is taken, as the rehearsal did not prove the stand-by: {doubts}"
+        yield f"offline migration is used, as the rehearsal did not prove the stand-by: {doubts}"
     if situation.desired.size > 1:
         yield (
             "after the cut the zone is one server until the second has joined: it survives no "
@@ -210,12 +194,9 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
 
 def _view(desired: DesiredState, world: World, plan: Plan, title: str, reason: str) -> PlanView:
     leader, last_cutover = world.leader, world.last_cutover
-    # During a cut-over no server may answer; its record tells which version the zone ran.
-    recorded = (
-        last_cutover.version
-        if last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
-        else None
-    )
+    # During a cut-over no server may answer; its record shows which version the zone ran.
+    is_cutting = last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
+    recorded = last_cutover.version if last_cutover and is_cutting else None
     return PlanView(
         title=title,
         strategy=desired.strategy,
@@ -236,7 +217,7 @@ def describe_step(number: int, transition: Transition) -> PlanRow:
         what=str(transition.step),
         why=transition.why,
         quorum=(
-            f"the zone stops and starts anew: {during.needed} of {during.voters} needed then"
+            f"the zone restarts: {during.needed} of {during.voters} needed then"
             if transition.step.restarts_zone
             else str(during)
         ),

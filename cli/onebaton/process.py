@@ -1,8 +1,7 @@
-"""The one place where programs are started.
+"""Starts all subprocesses.
 
-A program gets a deadline, and a session of its own so that ^C reaches only onebaton. Secrets go
-through standard input or the environment, never through arguments, which everybody can read. The
-message of a failure has a command line to paste into a shell.
+Each gets a timeout, and its own session so that ^C reaches only onebaton. Secrets go through
+standard input or the environment, never through arguments, which all users can read.
 """
 
 import contextlib
@@ -22,8 +21,8 @@ from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
 
 #: How many of the last lines of a failed program's output a message shows.
 SHOWN_LINES = 12
-#: What to do about a failed program, if the caller has no better advice.
-REMEDY = "Remove what it complains about, then run the same command again: it goes on."
+#: Default remedy for a failed program.
+REMEDY = "Fix the reported error, then run the same command again to resume."
 
 #: Environment variables with secrets, which no program is given.
 _WITHHELD: set[str] = set()
@@ -33,8 +32,6 @@ LineHandler = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class Completed:
-    """A program that ended: its arguments, status and output."""
-
     argv: tuple[str, ...]
     status: int
     stdout: str
@@ -62,18 +59,18 @@ class ProgramError(StepFailedError):
 
 
 def require_program(name: str, *, package: str) -> str:
-    """The path of a program; ``UnavailableError`` says which ``package`` to install for it."""
+    """The path of a program; ``UnavailableError`` names the ``package`` to install."""
     found = shutil.which(name)
     if found is None:
         raise UnavailableError(
-            f"the program {name!r} was not found on PATH",
+            f"the executable {name!r} was not found on PATH",
             resolution=f"Install {package}, then run the same command again.",
         )
     return found
 
 
 def withhold(variable: str) -> None:
-    """Keep an environment variable from all programs that are started from now on."""
+    """Keep an environment variable from all programs started later."""
     _WITHHELD.add(variable)
 
 
@@ -88,22 +85,18 @@ def run(
     what: str | None = None,
     on_line: LineHandler | None = None,
 ) -> Completed:
-    """Run a program to its end.
+    """Run a program to completion.
 
     :param env: added to this process's environment.
     :param on_line: called with each line of standard output as it comes, from another thread.
-    :param what: what is being done, for messages.
     :raises ProgramError: if ``check`` and the status is not 0.
-    :raises DeadlineError: if it is still running after ``timeout_s`` seconds (it is ended).
+    :raises DeadlineError: after ``timeout_s`` seconds; the program is terminated.
     :raises UnavailableError: if it cannot be started.
     """
     process = _start(argv, stdin=stdin is not None, env=env, cwd=cwd)
     lines: list[str] = []
     errors: list[str] = []
-    threads = [
-        _reader(process.stdout, lines, on_line),
-        _reader(process.stderr, errors, None),
-    ]
+    threads = [_reader(process.stdout, lines, on_line), _reader(process.stderr, errors, None)]
     if process.stdin is not None and stdin is not None:
         threads.append(_feeder(process.stdin, stdin))
     try:
@@ -111,7 +104,7 @@ def run(
             status = _wait(process, timeout_s)
         except subprocess.TimeoutExpired:
             raise DeadlineError(
-                f"{what or argv[0]} did not end within {timeout_s:g} s",
+                f"{what or argv[0]} timed out after {timeout_s:g} s",
                 # Without its output, which may be a secret.
                 details=[*_tail("".join(errors)), f"run: {shlex.join(argv)}"],
                 resolution=REMEDY,
@@ -150,11 +143,7 @@ class Pipe:
         return self.process.stdout
 
     def finish(self, *, timeout_s: float, what: str) -> None:
-        """Close its input and wait for its end.
-
-        :raises ProgramError: if the status is not 0.
-        :raises DeadlineError: if it does not end in time.
-        """
+        """Close its input and wait for its exit; raises as :func:`run` does."""
         if self.process.stdin is not None:
             with contextlib.suppress(BrokenPipeError):
                 self.process.stdin.close()
@@ -163,7 +152,7 @@ class Pipe:
         except subprocess.TimeoutExpired:
             stderr, _ = self.locate("".join(self.errors))
             raise DeadlineError(
-                f"{what} did not end within {timeout_s:g} s",
+                f"{what} timed out after {timeout_s:g} s",
                 details=_tail(stderr),
                 resolution=REMEDY,
             ) from None
@@ -180,7 +169,7 @@ class Pipe:
 def pipe(
     argv: Sequence[str], *, stdin: bool | IO[bytes], env: Mapping[str, str] | None = None
 ) -> Iterator[Pipe]:
-    """Start a program for streaming; it is ended after the block. Its output can always be read.
+    """Start a program for streaming; it is terminated after the block.
 
     :param stdin: give it a standard input to write to; or a file that it reads.
     """
@@ -208,7 +197,7 @@ def _start(
         )
     except FileNotFoundError:
         raise UnavailableError(
-            f"the program {argv[0]!r} was not found",
+            f"the executable {argv[0]!r} was not found",
             resolution="Install it, then run the same command again.",
         ) from None
     except OSError as error:
@@ -244,7 +233,7 @@ def _feeder(stream: IO[bytes], text: str | bytes) -> threading.Thread:
     data = text.encode() if isinstance(text, str) else text
 
     def feed() -> None:
-        # A program may end without reading all of its input; its status says whether that is wrong.
+        # A program may exit without reading all input; its status shows whether it failed.
         with contextlib.suppress(BrokenPipeError), stream:
             stream.write(data)
 
@@ -264,15 +253,14 @@ def _wait(process: "subprocess.Popen[bytes]", timeout_s: float) -> int:
 
 
 def _end(process: "subprocess.Popen[bytes]") -> None:
-    """End a program and everything that it started, by SIGTERM first."""
-    for sign, patience_s in ((signal.SIGTERM, 5.0), (signal.SIGKILL, 5.0)):
+    for sign, grace_s in ((signal.SIGTERM, 5.0), (signal.SIGKILL, 5.0)):
         if process.poll() is not None:
             return
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, sign)
         with contextlib.suppress(subprocess.TimeoutExpired):
-            _wait(process, patience_s)
+            _wait(process, grace_s)
 
 
-def _tail(said: str) -> list[str]:
-    return _STATEMENT.sub("", said).splitlines()[-SHOWN_LINES:]
+def _tail(output: str) -> list[str]:
+    return _STATEMENT.sub("", output).splitlines()[-SHOWN_LINES:]

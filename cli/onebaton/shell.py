@@ -12,7 +12,7 @@ from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
 _COMMENT = {".sh": "#", ".sql": "--"}
-#: Read at the start: a run needs them to its end, even if the package is updated meanwhile.
+#: Read at import: a run needs them until it ends, even if the package is updated meanwhile.
 _FILES = {
     path: path.read_text(encoding="utf-8")
     for suffix in _COMMENT
@@ -38,8 +38,7 @@ _COMMAND = re.compile(r"(?:.*(?:\\|\||&&)\n)*.*\n")
 def script(name: str, **parameters: object) -> str:
     """The text of a script, after its name and its parameters.
 
-    Everybody on a machine can read the arguments of its programs, and this text is such an
-    argument. So a secret is never a parameter: it goes through standard input.
+    Process lists show this text, so a secret is never a parameter: it goes through standard input.
 
     :param name: path below the package, e.g. ``node/cut_off.sh``.
     :raises TypeError: if these are not exactly the parameters that the script names.

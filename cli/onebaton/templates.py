@@ -1,6 +1,6 @@
 """Renders the files in ``templates/``, and finds these and other files that are not Python.
 
-A variable that a template was not given is an error with its place, not an empty text.
+An undefined variable is an error with its location, not an empty text.
 """
 
 import json
@@ -13,17 +13,17 @@ from pathlib import Path
 from onebaton.errors import ConfigError
 
 _PACKAGE = Path(__file__).parent
-#: The folder that has them in an installed package, and in a checkout.
+#: Their directory in an installed package, and in a checkout.
 _PLACES = (_PACKAGE / "_parts", _PACKAGE.parents[1])
 
 
 def part(*names: str) -> Path:
-    """Path of a file or folder that is not Python, e.g. ``part("packer", "provision")``."""
+    """Path of a file or directory that is not Python, e.g. ``part("packer", "provision")``."""
     for place in _PLACES:
         path = place.joinpath(*names)
         if path.exists():
             return path
-    raise FileNotFoundError(f"this installation lacks {'/'.join(names)}; install it anew")
+    raise FileNotFoundError(f"this installation lacks {'/'.join(names)}; reinstall onebaton")
 
 
 #: Characters that Markdown takes for markup, anywhere or at the beginning of a line.
@@ -31,20 +31,18 @@ _MARKUP = re.compile(r"[\\`*_{}\[\]<>|#~$&]|^[+-]|^\d+(?=[.)]\s)")
 
 
 def render_template(
-    name: str, variables: Mapping[str, object], *, folder: Path | None = None
+    name: str, variables: Mapping[str, object], *, directory: Path | None = None
 ) -> str:
-    """Render a template.
+    """Render a template below ``directory``, by default ``templates/``.
 
-    :param name: path below the folder, e.g. ``packer/podman.pkr.hcl.j2``.
-    :param folder: by default ``templates/``.
     :raises ConfigError: if a variable is missing, or the template is missing or broken.
     """
     import jinja2  # most commands render nothing
 
-    folder = folder or part("templates")
+    directory = directory or part("templates")
     # Only HTML is escaped. It would break configuration files and HCL, which have filters instead.
     environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(folder),
+        loader=jinja2.FileSystemLoader(directory),
         undefined=jinja2.StrictUndefined,
         autoescape=jinja2.select_autoescape(("html.j2",), default=False),
         keep_trailing_newline=True,
@@ -56,26 +54,26 @@ def render_template(
     try:
         return environment.get_template(name).render(variables)
     except jinja2.UndefinedError as error:
-        # Jinja2 tells the template and its line only in the traceback.
+        # Jinja2 reports the template and its line only in the traceback.
         places = [
             f"{frame.filename}, line {frame.lineno}"
             for frame in traceback.extract_tb(error.__traceback__)
-            if Path(frame.filename).is_relative_to(folder)
+            if Path(frame.filename).is_relative_to(directory)
         ]
         raise ConfigError(
-            f"{places[-1] if places else folder / name}: {error.message}",
+            f"{places[-1] if places else directory / name}: {error.message}",
             details=[f"variables given: {', '.join(sorted(variables)) or 'none'}"],
             resolution="Give the template this variable, or correct its name.",
         ) from error
     except jinja2.TemplateSyntaxError as error:
         raise ConfigError(
-            f"{folder / (error.name or name)}, line {error.lineno}: {error.message}",
+            f"{directory / (error.name or name)}, line {error.lineno}: {error.message}",
             resolution="Correct the template.",
         ) from error
     except jinja2.TemplateNotFound as error:
         raise ConfigError(
-            f"there is no template {folder / (error.name or name)}",
-            resolution="Install onebaton anew.",
+            f"there is no template {directory / (error.name or name)}",
+            resolution="Reinstall onebaton.",
         ) from error
 
 

@@ -1,7 +1,7 @@
-"""Reports of runs and rehearsals: plain values for tables, JSON, and the files that are kept.
+"""Reports of runs and rehearsals: plain values for tables, JSON and stored files.
 
 Programs read that JSON, and its keys are the names of these fields. Times are seconds since the
-epoch, in UTC; ``None`` means that something was not seen.
+epoch, in UTC; ``None`` means that something was not observed.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class StepRow:
     """A step of a run.
 
     :param outcome: ``skipped`` if it had been done before.
-    :param proved: what it found out about the zone, in a few words.
+    :param proved: what it verified about the zone, in a few words.
     """
 
     step_id: str
@@ -38,8 +38,7 @@ class GapRow:
     """The longest time without a successful request of one kind.
 
     :param target: where requests were sent: ``VIP`` or the name of a member.
-    :param began_at: last success before the gap.
-    :param ended_at: first success after it.
+    :param began_at: last success before the gap; ``ended_at`` is the first one after it.
     :param others: begin and end of all gaps that are worth showing, by time.
     """
 
@@ -71,8 +70,6 @@ class SampleRow:
 
 @dataclass(frozen=True, slots=True)
 class StageRow:
-    """An event of a stage; ``text`` says in words what happened."""
-
     at: float
     stage: str
     what: Literal["entered", "over", "soaked", "approved", "waiting"]
@@ -81,10 +78,9 @@ class StageRow:
 
 @dataclass(frozen=True, slots=True)
 class ReportView:
-    """How a run went.
+    """The result of a run.
 
-    :param run: its id; if nothing was done, no report is kept under it.
-    :param problem: why it failed: the message and its details.
+    :param run: its id; if nothing was done, no report is stored.
     :param go_on: the command to run next; empty if there is none.
     :param samples: by time, one for each change.
     """
@@ -119,7 +115,7 @@ class TableRow:
 
 @dataclass(frozen=True, slots=True)
 class PartRow:
-    """How long a part takes; ``source`` says how that is known if it was not measured just now."""
+    """How long a part takes; ``source`` is the origin of a figure that was not just measured."""
 
     what: str
     seconds: float
@@ -128,10 +124,7 @@ class PartRow:
 
 @dataclass(frozen=True, slots=True)
 class BackupRow:
-    """A backup of the zone.
-
-    :param holds_until: it has every write that was acknowledged before.
-    """
+    """A backup, with every write that was acknowledged before ``holds_until``."""
 
     name: str
     holds_until: float
@@ -146,26 +139,23 @@ class RehearsalView:
 
     :param verdict: ``roll`` if the schema is the same, else ``cut-over``.
     :param log_index: last record of the zone's log in the copy.
-    :param source: name of the machine that the database was copied from.
-    :param node: name of the machine that it was copied to.
-    :param files: what changed in ``/var/lib/one/.one``, a line each.
+    :param source: the machine that the database was copied from, to ``node``.
+    :param files: changes in ``/var/lib/one/.one``.
     :param pools: how many objects the next ``oned`` listed, by table.
     :param peak_rss_bytes: of the migrator.
-    :param fsck_errors: found on the migrated copy; ``None`` if fsck did not say.
-    :param forecast: of the time without writes if the whole database is migrated in the cut-over.
-    :param ahead_proven: a copy that was migrated before, and then kept current in batches, was
-        equal to one migrated whole; ``None`` if it was not tried.
+    :param fsck_errors: found on the migrated copy; ``None`` if fsck reported no count.
+    :param forecast: estimated write downtime of an offline migration.
+    :param ahead_proven: a pre-migrated, synced copy equalled a full migration; ``None`` if untried.
     :param doubts: why it was not equal.
     :param stamps: tables and columns left out of that comparison, each with the reason.
     :param brought_over: rows that went through batches in that comparison, by table.
-    :param batch_s: seconds of the last of these batches.
-    :param forecast_ahead: of the time without writes with the held stand-by.
-    :param way: how a rollout will cut over; ``None`` if the schema is the same, or the way that was
-        asked for was not proved.
+    :param batch_s: duration of the last batch.
+    :param forecast_ahead: estimated write downtime with the held stand-by.
+    :param way: how a rollout will cut over; ``None`` without a schema change or a proved method.
     :param clone: where the whole rollout was tried; empty if it was not.
     :param measured: gaps of that rollout.
     :param measured_s: the longest one of writes through the virtual IP.
-    :param refusals: why a rollout must not go on.
+    :param refusals: why a rollout must not continue.
     """
 
     title: str
@@ -215,7 +205,7 @@ class RehearsalView:
         }
 
     def outage_s(self, way: Literal["stand-by", "plain"]) -> float | None:
-        """Seconds without writes if cut over this way: measured in a clone, or else forecast."""
+        """Write downtime of this cut-over method: measured in a clone, or else estimated."""
         if self.measured_s is not None and way == self.way:
             return self.measured_s
         return self.forecast_ahead_s if way == "stand-by" else self.forecast_s

@@ -74,8 +74,8 @@ def test_a_cut_over_with_the_held_stand_by_line_by_line():
     assert view.strategy == "cut-over, with the held stand-by"
     assert view.reason == (
         "the database schema changes from 6.10.0 to 7.0.0 by shared/6.10.0_to_7.0.0.rb, "
-        "local/6.10.0_to_7.0.0.rb; rehearsed 3 hours ago (rehearsals/1.json): forecast of the "
-        "time without writes with the held stand-by: 2.6 s"
+        "local/6.10.0_to_7.0.0.rb; rehearsed 3 hours ago (rehearsals/1.json): "
+        "estimated write downtime with the held stand-by: 2.6 s"
     )
     assert (view.from_version, view.to_version) == ("6.10.0", "7.0.2")
     assert view.warnings == (
@@ -87,12 +87,12 @@ def test_a_cut_over_with_the_held_stand_by_line_by_line():
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
         "4 start the next release on z-b1, held: it cannot win an election "
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
-        "5 cut over to z-b1, which is held (the zone stops and starts anew: 1 of 1 needed then)",
+        "5 cut over to z-b1, which is held (the zone restarts: 1 of 1 needed then)",
         "6 join z-b2 (2 of 2 needed, 1 healthy seen, no quorum)",
     ]
 
 
-def test_a_cut_over_says_why_it_is_the_plain_way_and_what_is_lost():
+def test_a_cut_over_shows_why_it_is_an_offline_migration_and_what_is_lost():
     goal = next_release(
         1,
         "surge",
@@ -112,7 +112,7 @@ def test_a_cut_over_says_why_it_is_the_plain_way_and_what_is_lost():
     assert view.warnings == (
         "rows of document_pool are lost, as accepted: 2099 → 0 in the rehearsal",
         "hook_log was accepted to lose rows and lost none in the rehearsal",
-        "the plain way is taken, as the rehearsal did not prove the stand-by: vm_pool differs",
+        "offline migration is used, as the rehearsal did not prove the stand-by: vm_pool differs",
     )
     assert "cut over to z-b1 by offline migration: migrate during the downtime" in {
         row.what for row in view.steps
@@ -129,7 +129,7 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
     view = view_of(lab)
     assert view.strategy == "cut-over, with the held stand-by"
     assert view.reason == (
-        "a cut-over from schema 6.10.0 to 7.0.0 was begun on z-b1, and goes on or is taken back"
+        "a cut-over from schema 6.10.0 to 7.0.0 was begun on z-b1, and is resumed or rolled back"
     )
     assert view.from_version == "6.10.0"
     while plan := plan_roll(lab.desired, lab.observe()).steps:
@@ -144,7 +144,7 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
     assert describe_step(1, back).what == (
         "restore the old generation: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"
     )
-    assert describe_step(1, back).quorum == "the zone stops and starts anew: 2 of 3 needed then"
+    assert describe_step(1, back).quorum == "the zone restarts: 2 of 3 needed then"
     final = plan_finalize(lab.observe(), 3).transitions[0]
     assert describe_step(1, final).what == (
         "discard the old generation: z-a1 (server 0), z-a2 (server 1), z-a3 (server 2)"

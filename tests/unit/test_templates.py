@@ -19,7 +19,7 @@ from onebaton.templates import hcl, part, render_template
 def test_a_missing_variable_is_named_with_its_place(tmp_path: Path):
     (tmp_path / "a.j2").write_text("one\n{{ given }}\n{% if true %}\n{{ absent }}\n{% endif %}\n")
     with pytest.raises(ConfigError) as raised:
-        render_template("a.j2", {"given": 1}, folder=tmp_path)
+        render_template("a.j2", {"given": 1}, directory=tmp_path)
     assert raised.value.message == f"{tmp_path}/a.j2, line 4: 'absent' is undefined"
     assert "given" in raised.value.details[0]
 
@@ -28,21 +28,21 @@ def test_a_missing_variable_is_found_in_an_included_template_and_in_a_condition(
     (tmp_path / "outer.j2").write_text("\n{% include 'inner.j2' %}\n")
     (tmp_path / "inner.j2").write_text("\n\n{% if absent %}x{% endif %}\n")
     with pytest.raises(ConfigError, match=r"inner\.j2, line 3: 'absent' is undefined"):
-        render_template("outer.j2", {}, folder=tmp_path)
+        render_template("outer.j2", {}, directory=tmp_path)
 
 
 def test_a_missing_attribute_is_named(tmp_path: Path):
     (tmp_path / "a.j2").write_text("{{ zone.size }}")
     with pytest.raises(ConfigError, match=r"line 1: .*has no attribute 'size'"):
-        render_template("a.j2", {"zone": {}}, folder=tmp_path)
+        render_template("a.j2", {"zone": {}}, directory=tmp_path)
 
 
-def test_a_broken_and_a_missing_template_are_told(tmp_path: Path):
+def test_a_broken_and_a_missing_template_are_reported(tmp_path: Path):
     (tmp_path / "a.j2").write_text("\n{% if %}")
     with pytest.raises(ConfigError, match=r"a\.j2, line 2"):
-        render_template("a.j2", {}, folder=tmp_path)
+        render_template("a.j2", {}, directory=tmp_path)
     with pytest.raises(ConfigError, match=r"no template .*b\.j2"):
-        render_template("b.j2", {}, folder=tmp_path)
+        render_template("b.j2", {}, directory=tmp_path)
 
 
 def test_hcl_interpolates_nothing():
@@ -50,7 +50,7 @@ def test_hcl_interpolates_nothing():
     assert hcl(["x", 1, True]) == '["x", 1, true]'
 
 
-def test_a_part_that_is_not_there_is_told():
+def test_a_part_that_is_missing_is_reported():
     with pytest.raises(FileNotFoundError, match="packer/nothing"):
         part("packer", "nothing")
 
@@ -119,7 +119,7 @@ def test_a_platforms_own_parts_come_with_those_of_all():
     assert script_order(aws)[-1] == "provision/90-sealed.sh"
 
 
-def test_the_operators_scripts_run_before_the_image_is_cleaned_and_looked_at():
+def test_the_operators_scripts_run_before_the_image_is_cleaned_and_checked():
     names = [f"provision/{path.name}" for path in part("packer", "provision").iterdir()]
     ordered = script_order(dict.fromkeys([*names, "scripts/01-b", "scripts/00-a", "apt/x"], b""))
     assert ordered[-5:] == [

@@ -1,8 +1,8 @@
-"""What a check of the doctor is.
+"""The framework of the doctor's checks.
 
-A check is a function with ``@check``. Its docstring says what has to be true, and ``because`` says
-why; users see both. It yields a result for each thing that is wrong or unknown, and at the end what
-it saw, which is shown only if nothing else was found. Checks do no input or output.
+A check is a function with ``@check``. Its docstring states the condition and ``because`` the
+reason; users see both. It yields a result for each problem or unknown, and last its evidence, which
+is shown only if the check passes. Checks do no input or output.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -14,13 +14,7 @@ from typing import TypeVar
 from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
-from onebaton.model import (
-    Examination,
-    FrontEndFacts,
-    Member,
-    RaftHook,
-    Unknown,
-)
+from onebaton.model import Examination, FrontEndFacts, Member, RaftHook, Unknown
 from onebaton.rollout.gates import Finding
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
@@ -31,7 +25,7 @@ _RESTORE_ACCESS = "Restore ssh and API access to the machine, then check again."
 
 
 class Verdict(StrEnum):
-    """How bad a finding is. Unknown is not ok."""
+    """Severity of a finding. Unknown is not ok."""
 
     OK = "ok"
     WARNING = "warning"
@@ -43,10 +37,8 @@ class Verdict(StrEnum):
 class Diagnosis:
     """One result of one check, as it is shown.
 
-    :param check: the check's id, which stays the same in later versions.
-    :param blocks: a rollout has to wait: this is a blocker, or unknown and may be one.
-    :param what: what is true, or what is wrong, in a sentence without a full stop.
-    :param subjects: as in :class:`Result`.
+    :param check: its id, which is stable across versions.
+    :param blocks: a blocker, or unknown and possibly one.
     """
 
     check: str
@@ -61,9 +53,9 @@ class Diagnosis:
 
 @dataclass(frozen=True, slots=True)
 class DoctorInputs:
-    """What the checks judge: a zone as it was seen, and what a rollout would make of it.
+    """What the checks judge: the observed zone and the desired state.
 
-    :param monitored_at: where hypervisors are to send their monitoring.
+    :param monitored_at: the hypervisors' monitoring address.
     :param hook: the leader's, as new nodes get it.
     :param baked: the wanted image exists; if not, its schema in ``situation`` is unknown.
     """
@@ -88,12 +80,11 @@ class DoctorInputs:
     def machines(self) -> dict[str, Examination]:
         """Examinations of the members' machines by name, without those that failed."""
         found = {m.host.name: self.checkup.examinations.get(m.host.name) for m in self.members}
-        return {name: one for name, one in found.items() if isinstance(one, Examination)}
+        return {name: exam for name, exam in found.items() if isinstance(exam, Examination)}
 
     def facts(self, read: Callable[[FrontEndFacts], T | None]) -> dict[str, T]:
         """One fact of each member's machine by name, where it is known."""
-        facts = {m.host.name: m.facts for m in self.members if m.facts is not None}
-        values = {name: read(one) for name, one in facts.items()}
+        values = {m.host.name: read(m.facts) for m in self.members if m.facts is not None}
         return {name: value for name, value in values.items() if value is not None}
 
 
@@ -107,7 +98,7 @@ class Result:
     """One result of a check.
 
     :param subjects: what could not be checked; for a blocker, what it reports as down.
-    :param by_gate: a gate found it, and refuses the rollout by itself if necessary.
+    :param by_gate: found by a gate, which refuses the rollout itself.
     """
 
     verdict: Verdict
@@ -123,12 +114,10 @@ warning = partial(Result, Verdict.WARNING)
 
 
 def seen(evidence: str) -> Result:
-    """What a check saw; shown only if nothing is wrong."""
     return Result(Verdict.OK, "", evidence, "")
 
 
 def from_gate(findings: Iterable[Finding], *subjects: str) -> Iterator[Result]:
-    """Turn what a gate of the rollout found into blockers."""
     for found in findings:
         yield blocker(found.what, found.evidence, found.way_out, by_gate=True, subjects=subjects)
 
@@ -140,47 +129,43 @@ def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) ->
 
 
 def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Result]:
-    """Report all members whose machines are not among those known."""
     yield from unknown([m.host.name for m in case.members if m.host.name not in known], reason)
 
 
 def not_examined(case: DoctorInputs) -> Iterator[Result]:
-    """Report members whose machines could not be examined."""
     examinations = case.checkup.examinations
     found = {
         m.host.name: examinations.get(m.host.name, Unknown("was not asked")) for m in case.members
     }
-    reasons = {name: one.reason for name, one in found.items() if isinstance(one, Unknown)}
+    reasons = {name: exam.reason for name, exam in found.items() if isinstance(exam, Unknown)}
     yield from unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 
-Look = Callable[[DoctorInputs], Iterator[Result]]
+CheckFunction = Callable[[DoctorInputs], Iterator[Result]]
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A condition for a rollout, and the function that looks whether it holds.
+    """A condition for a rollout, and the function that evaluates it.
 
-    :param is_so: what has to be true, in a sentence without a full stop.
-    :param because: why, in one clause.
-    :param blocks: it can find blockers, so a rollout also has to wait for what it could not see.
+    :param blocks: it can find blockers, so its unknown results block a rollout too.
     """
 
     id: str
-    is_so: str
+    condition: str
     because: str
     blocks: bool
-    look: Look
+    evaluate: CheckFunction
 
     def diagnose(self, case: DoctorInputs) -> Iterator[Diagnosis]:
-        """Everything that is wrong or unknown; if nothing is, what was seen."""
-        results = list(self.look(case))
-        problems = [one for one in results if one.verdict is not Verdict.OK]
+        """All problems and unknowns, or else the evidence."""
+        results = list(self.evaluate(case))
+        problems = [result for result in results if result.verdict is not Verdict.OK]
         for found in problems or results:
             yield Diagnosis(
                 check=self.id,
                 verdict=found.verdict,
-                blocks=self.waits_for(found),
+                blocks=self.is_blocking(found),
                 what=self.sentence(found),
                 evidence=found.evidence,
                 why=self.because,
@@ -188,23 +173,21 @@ class Check:
                 subjects=found.subjects,
             )
 
-    def waits_for(self, found: Result) -> bool:
-        """Whether a rollout has to wait because of a result."""
+    def is_blocking(self, found: Result) -> bool:
         is_unknown = found.verdict is Verdict.UNKNOWN
         return found.verdict is Verdict.BLOCKER or (is_unknown and self.blocks)
 
     def sentence(self, found: Result) -> str:
-        """What is true, wrong or unknown."""
         if found.verdict is Verdict.UNKNOWN:
-            return f"{', '.join(found.subjects)}: it is unknown whether {self.is_so}"
-        return found.what or self.is_so
+            return f"{', '.join(found.subjects)}: it is unknown whether {self.condition}"
+        return found.what or self.condition
 
 
-def check(id: str, *, because: str, blocks: bool = True) -> Callable[[Look], Check]:  # noqa: A002 - as Check.id
-    """Make a function a :class:`Check`; its docstring becomes ``is_so``."""
+def check(id: str, *, because: str, blocks: bool = True) -> Callable[[CheckFunction], Check]:  # noqa: A002
+    """Turn a function into a :class:`Check`; its docstring becomes ``condition``."""
 
-    def make(look: Look) -> Check:
-        sentence = (look.__doc__ or "").removesuffix(".")
-        return Check(id, sentence[:1].lower() + sentence[1:], because, blocks, look)
+    def decorate(evaluate: CheckFunction) -> Check:
+        sentence = (evaluate.__doc__ or "").removesuffix(".")
+        return Check(id, sentence[:1].lower() + sentence[1:], because, blocks, evaluate)
 
-    return make
+    return decorate

@@ -1,4 +1,4 @@
-"""Collects what the doctor judges, in addition to the observation of the zone."""
+"""Collects what the doctor judges beyond the observed zone."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -17,18 +17,17 @@ from onebaton.model import (
 from onebaton.parallel import meanwhile, on_each
 from onebaton.ports import Clock, ZoneApi
 
-#: Of active VMs and of images, at most this many each are looked at.
+#: Maximum number of active VMs, and of images, that are checked.
 TRANSIENTS_LIMIT = 5000
-#: Examines machines; the result has, by name, what was found or why nothing was.
+#: Examines machines; the result is keyed by name.
 Examine = Callable[[Sequence[SshTarget]], Mapping[str, Examination | Unknown]]
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What a server answered when it was asked a second time.
+    """The second reading of a server.
 
-    :param version: the leader's, asked for through this server; ``None`` if that was refused, as is
-        then every write through it.
+    :param version: the leader's, read through this server; ``None`` if it forwards no requests.
     """
 
     term: int
@@ -41,11 +40,8 @@ class Checkup:
     """What was read in addition to the :class:`~onebaton.model.World`.
 
     :param window_s: seconds between the observation and the second readings.
-    :param examinations: by name of the machine; a text says why there is none.
     :param readings: by server id, without servers that did not answer again.
     :param transients: ``None`` if the zone did not list them.
-    :param changes: what an operator changed in configuration files; a text says why it is unknown
-        whether that fits the wanted image.
     :param undecided: what the machines have and new nodes would lack.
     """
 
@@ -58,15 +54,13 @@ class Checkup:
 
     @property
     def carried(self) -> tuple[str, ...]:
-        """The changes of configuration files that new nodes take over, a line each."""
         if isinstance(self.changes, Unknown):
-            return (f"it is unknown what, because {self.changes.reason}",)
-        return tuple(str(one) for one in self.changes if not one.conflict)
+            return (f"unknown, because {self.changes.reason}",)
+        return tuple(str(change) for change in self.changes if not change.conflict)
 
     @property
     def lost(self) -> tuple[str, ...]:
-        """What the machines have and new nodes would lack, a line each."""
-        return tuple(f"new nodes will lack {one}" for one in self.undecided if not one.problem)
+        return tuple(f"new nodes will lack {item}" for item in self.undecided if not item.problem)
 
 
 def collect_checkup(
@@ -79,10 +73,7 @@ def collect_checkup(
     compare: Callable[[], tuple[ConfigChange, ...] | Unknown] = tuple,
     take_inventory: Callable[[], tuple[Undecided, ...]] = tuple,
 ) -> Checkup:
-    """Examine all members' machines, and ask all servers again ``window_s`` after ``world``.
-
-    :param compare: finds changed configuration files.
-    """
+    """Examine all members' machines, and read all servers again ``window_s`` after ``world``."""
     began = world.read_at if world.read_at is not None else clock.monotonic()
     hosts = tuple(dict.fromkeys(member.host for member in world.members))
     with (
@@ -113,7 +104,7 @@ def _read_again(api: ZoneApi, members: Sequence[Member]) -> dict[int, Reading]:
     endpoints = {member.host: member.server.endpoint for member in members}
     answers = on_each([*endpoints], lambda host: _reading(api, endpoints[host]))
     readings = {member.server.id: answers[member.host] for member in members}
-    return {number: one for number, one in readings.items() if isinstance(one, Reading)}
+    return {number: read for number, read in readings.items() if isinstance(read, Reading)}
 
 
 def _reading(api: ZoneApi, endpoint: str) -> Reading:

@@ -1,27 +1,16 @@
 """Runs all checks of a zone before a rollout.
 
-A rollout has conditions of its own, its gates (:mod:`onebaton.rollout.gates`). A check calls the
-gate instead of repeating its condition, and adds what the gate does not look at. A rollout is also
-refused for any blocker that no gate found (:func:`find_blockers`).
+A check calls the rollout's gate (:mod:`onebaton.rollout.gates`) instead of repeating its condition,
+and adds what the gate does not cover. :func:`find_blockers` makes a rollout refuse those too.
 """
 
 from dataclasses import dataclass, replace
 
 from onebaton.health import machine_checks, zone_checks
-from onebaton.health.check import (
-    Check,
-    Diagnosis,
-    DoctorInputs,
-    Verdict,
-    busy_members,
-)
-from onebaton.model import (
-    World,
-)
+from onebaton.health.check import Check, Diagnosis, DoctorInputs, Verdict, busy_members
+from onebaton.model import World
 from onebaton.rollout.gates import Finding
 from onebaton.rollout.situation import DesiredState, Situation
-
-# The zone and its servers
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,15 +26,14 @@ class DoctorView:
 
 #: In the order in which an operator would ask.
 CHECKS = [
-    one
+    value
     for part in (zone_checks, machine_checks)
-    for one in vars(part).values()
-    if isinstance(one, Check)
+    for value in vars(part).values()
+    if isinstance(value, Check)
 ]
 
 
 def diagnose(case: DoctorInputs) -> tuple[Diagnosis, ...]:
-    """Run all checks: at least one diagnosis of each, in their order."""
     return tuple(found for check in CHECKS for found in check.diagnose(case))
 
 
@@ -64,10 +52,9 @@ def without_busy_members(desired: DesiredState, world: World) -> World | None:
 
 
 def find_blockers(case: DoctorInputs) -> tuple[Finding, ...]:
-    """What a rollout has to wait for and no gate found: a plan asks its gates by itself.
+    """Blockers that no gate found; a plan runs its gates itself.
 
-    What is unknown counts only if nothing was begun: in the middle of a rollout, machines boot and
-    servers are stopped.
+    Unknown results count only before a rollout: during one, machines boot and servers stop.
 
     :param case: with the world that :func:`without_busy_members` returns.
     """
@@ -77,7 +64,7 @@ def find_blockers(case: DoctorInputs) -> tuple[Finding, ...]:
     return tuple(
         Finding(check.sentence(found), found.evidence, found.remedy)
         for check in CHECKS
-        for found in check.look(case)
-        if check.waits_for(found) and not found.by_gate
+        for found in check.evaluate(case)
+        if check.is_blocking(found) and not found.by_gate
         if found.verdict is Verdict.BLOCKER or not is_begun
     )

@@ -2,13 +2,17 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from onebaton.model import (
-    FrontEndFacts,
-)
+from onebaton.model import FrontEndFacts
 
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
-#: What makes a unit start at boot again.
 ENABLE_UNIT = "Run `systemctl unmask opennebula` and `systemctl enable opennebula` there."
+
+
+def bake_remedy(version: str) -> str:
+    return (
+        f"Bake one: `onebaton bake --version {version}`. If image.channel is set, promote one to "
+        "it: `onebaton images promote IMAGE CHANNEL`."
+    )
 
 
 def stays_down(facts: FrontEndFacts | None) -> str:
@@ -27,14 +31,11 @@ def machines_by_value(values: Mapping[str, str | None]) -> list[list[str]]:
 
 
 def differing(machines: Mapping[str, Mapping[str, str]]) -> Iterator[tuple[str, list[list[str]]]]:
-    """Yield what is not the same on all machines, with the names of those that agree.
-
-    :param machines: by name of the machine, a digest of each thing that is compared.
-    """
-    for thing in sorted({thing for digests in machines.values() for thing in digests}):
-        groups = machines_by_value({name: found.get(thing) for name, found in machines.items()})
+    """Yield each key whose digest differs between machines, with the groups that agree."""
+    for key in sorted({key for digests in machines.values() for key in digests}):
+        groups = machines_by_value({name: found.get(key) for name, found in machines.items()})
         if len(groups) > 1:
-            yield thing, groups
+            yield key, groups
 
 
 def against(groups: Iterable[Iterable[str]]) -> str:
@@ -45,7 +46,7 @@ def against(groups: Iterable[Iterable[str]]) -> str:
 def amount(count: int | None) -> str:
     if count is None:
         return "unknown"
-    unit, factor = next((one for one in _UNITS if count >= one[1]), _UNITS[-1])
+    unit, factor = next((pair for pair in _UNITS if count >= pair[1]), _UNITS[-1])
     return f"{count / factor:.1f} {unit}"
 
 

@@ -24,18 +24,12 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
-from onebaton.model import (
-    HOOKS,
-    VENDORS_HOOK,
-    Examination,
-    RaftHook,
-    Unknown,
-)
+from onebaton.model import HOOKS, VENDORS_HOOK, Examination, RaftHook, Unknown
 from onebaton.rollout import gates
 
-#: With less free disk space than this, a database is about to stop.
+#: With less free disk space, a database is about to stop.
 LEAST_FREE_BYTES = 256 << 20
-#: Largest difference between the clocks of two machines that is accepted.
+#: Maximum clock skew between two machines.
 CLOCK_S = 2.0
 
 
@@ -50,17 +44,15 @@ def machines(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"examined: {', '.join(case.machines)}")
 
 
-@check(
-    "hooks", because="a hook that fails for a wrong interface leaves the zone without its address"
-)
+@check("hooks", because="a hook with a wrong interface leaves the zone without its address")
 def hooks(case: DoctorInputs) -> Iterator[Result]:
-    """The Raft hooks are there and move the virtual IP."""
+    """The Raft hooks exist and move the virtual IP."""
     foreign = {member.host.name for member in case.members if member.node is None}
     commands, silent = set(), []
     for name, machine in case.machines.items():
         for hook in machine.hooks:
             yield from _wrong_hook(name, hook, machine)
-            yield from _unlike(name, hook, case.hook, foreign=name in foreign)
+            yield from _hook_mismatch(name, hook, case.hook, foreign=name in foreign)
             if hook.command is not None:
                 commands.add(hook.command)
                 if hook.executable is None:
@@ -68,7 +60,7 @@ def hooks(case: DoctorInputs) -> Iterator[Result]:
         if not machine.has_arping:
             yield warning(
                 f"arping is not installed on {name}",
-                "without it clients go on sending to the old leader's machine",
+                "without it clients keep sending to the old leader's machine",
                 "Install the package arping or iputils-arping.",
             )
     yield from not_examined(case)
@@ -88,7 +80,7 @@ def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Res
     if hook.executable is False:
         yield blocker(
             f"oneadmin on {name} cannot run the hook {hook.command}",
-            f"COMMAND of {statement} is not there or not executable",
+            f"COMMAND of {statement} is missing or not executable",
             "Put it into /var/lib/one/remotes/hooks with the owner oneadmin and mode 0750.",
         )
     for interface in sorted({interface for interface, _ in hook.vips} - machine.interfaces):
@@ -99,11 +91,12 @@ def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Res
         )
 
 
-def _unlike(name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool) -> Iterator[Result]:
+def _hook_mismatch(
+    name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool
+) -> Iterator[Result]:
     """Compare a machine's hook with that of new nodes, which must move the same virtual IPs.
 
-    :param foreign: onebaton did not make the machine: its interfaces and prefixes may be other
-        ones, and its command was not chosen by the configuration.
+    :param foreign: unmanaged: its interfaces, prefixes and command may differ.
     """
     if hook.command is None:
         return
@@ -124,8 +117,7 @@ def _unlike(name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool) -> I
         yield blocker(
             f"the {hook.role}'s hook on {name} does not move the virtual IP",
             f"ARGUMENTS are {arguments}, not {expected}",
-            "Correct ARGUMENTS in its oned.conf, or zone.vip and zone.more_vips in the "
-            "configuration.",
+            "Correct ARGUMENTS in its oned.conf, or the settings zone.vip and zone.more_vips.",
         )
     command = hook.command.removeprefix(f"{HOOKS}/")
     if foreign and command not in (VENDORS_HOOK, desired.command):
@@ -136,11 +128,8 @@ def _unlike(name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool) -> I
         )
 
 
-@check(
-    "hook-rights",
-    because="without `sudo -n ip address` the leader's hook cannot take the virtual IP",
-)
-def hook_rights(case: DoctorInputs) -> Iterator[Result]:
+@check("hook-rights", because="the leader's hook needs `sudo -n ip address` for the virtual IP")
+def hook_permissions(case: DoctorInputs) -> Iterator[Result]:
     """The user oneadmin may change addresses."""
     addresses = ", ".join(address for _, address in case.hook.vips)
     for name, machine in case.machines.items():
@@ -148,7 +137,7 @@ def hook_rights(case: DoctorInputs) -> Iterator[Result]:
             yield blocker(
                 f"oneadmin on {name} may not change addresses",
                 f"`sudo -n -l ip address add` is refused for {addresses}",
-                "Give it back its rules in /etc/sudoers.d (package opennebula): "
+                "Restore its rules in /etc/sudoers.d (package opennebula): "
                 "NOPASSWD for `ip address *` and `arping`.",
             )
     yield from not_examined(case)
@@ -163,28 +152,28 @@ def sudo(case: DoctorInputs) -> Iterator[Result]:
             yield warning(
                 f"oneadmin on {name} cannot use sudo",
                 "`sudo -n -l` is refused",
-                "Look at /etc/sudoers.d for the rules of the package opennebula.",
+                "Check /etc/sudoers.d for the rules of the package opennebula.",
             )
     yield from not_examined(case)
     yield seen("`sudo -n -l` answers oneadmin")
 
 
-@check("disk", because="a leader whose database is gone may go on leading")
+@check("disk", because="a leader whose database is gone may keep leading")
 def disk(case: DoctorInputs) -> Iterator[Result]:
-    """The disks have room for the databases."""
+    """The disks have space for the databases."""
     sizes = {}
     for name, free in case.facts(lambda facts: facts.disk_free_bytes).items():
         machine = case.machines.get(name)
         taken = machine.database_bytes if machine is not None else None
         text = f"{name} {amount(free)} free, database {amount(taken)}"
         if free < LEAST_FREE_BYTES:
-            way_out = "Make room where MariaDB keeps its data."
-            yield blocker(f"the disk of {name} is full", text, way_out)
+            remedy = "Free space in MariaDB's data directory."
+            yield blocker(f"the disk of {name} is full", text, remedy)
         elif taken is None:
             continue
         elif free < taken:
-            way_out = "Make room: a dump or a copy of the database would not fit."
-            yield warning(f"{name} has less room than its database takes", text, way_out)
+            remedy = "Free space: a dump or a copy of the database would not fit."
+            yield warning(f"{name} has less free space than its database uses", text, remedy)
         sizes[name] = text
     reason = "it could not be examined, or its database does not answer"
     yield from others_unknown(case, sizes, reason)
@@ -196,7 +185,7 @@ def datastores(case: DoctorInputs) -> Iterator[Result]:
     """No machine holds images that exist only there."""
     yield from from_gate(gates.nothing_only_there(case.situation))
     yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
-    yield seen("no files on the own disks of machines that go")
+    yield seen("no files on the local disks of machines to be replaced")
 
 
 @check("clock", because="a clock that jumps by more than the election timeout starts an election")
@@ -206,24 +195,24 @@ def clock(case: DoctorInputs) -> Iterator[Result]:
     # if two clocks differ and one of them is synchronised, the other will be set.
     offsets = {name: machine.clock_offset_s for name, machine in case.machines.items()}
     evidence = "compared with ours: " + list_by_name({n: f"{s:+.1f} s" for n, s in offsets.items()})
-    apart_s = max(offsets.values(), default=0.0) - min(offsets.values(), default=0.0)
+    skew_s = max(offsets.values(), default=0.0) - min(offsets.values(), default=0.0)
     synchronised = {name: machine.clock_synchronised for name, machine in case.machines.items()}
     if alone := [name for name, is_set in synchronised.items() if is_set is False]:
         yield warning(
             f"no time server sets the clock of {', '.join(alone)}",
-            "timedatectl says NTPSynchronized=no",
+            "timedatectl reports NTPSynchronized=no",
             "Install chrony or systemd-timesyncd, and let it reach its servers on UDP port 123.",
         )
     election_timeout_s = case.situation.desired.oned.election_timeout_ms / 1000
-    if any(synchronised.values()) and apart_s > election_timeout_s:
+    if any(synchronised.values()) and skew_s > election_timeout_s:
         yield blocker(
-            f"the clock of a machine is about to be set by {apart_s:.1f} s",
+            f"the clock of a machine is about to be set by {skew_s:.1f} s",
             evidence,
             "Stop opennebula where the clock is wrong, set it, and start opennebula again.",
         )
-    elif apart_s > CLOCK_S:
-        way_out = "Let chrony or systemd-timesyncd set them."
-        yield warning("the clocks of the machines differ", evidence, way_out)
+    elif skew_s > CLOCK_S:
+        remedy = "Let chrony or systemd-timesyncd set them."
+        yield warning("the clocks of the machines differ", evidence, remedy)
     yield from not_examined(case)
     yield seen(evidence)
 
@@ -238,7 +227,7 @@ def monitor_address(case: DoctorInputs) -> Iterator[Result]:
     for name, machine in case.machines.items():
         if machine.monitor_address != case.monitored_at:
             yield warning(
-                f"the hosts are told another address than {case.monitored_at} by {name}",
+                f"{name} gives the hosts a monitoring address other than {case.monitored_at}",
                 f"MONITOR_ADDRESS is {machine.monitor_address or 'not set'} in its monitord.conf",
                 "Set it there and restart opennebula.service, or correct zone.monitor_address.",
             )
@@ -246,11 +235,7 @@ def monitor_address(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"MONITOR_ADDRESS is {case.monitored_at}")
 
 
-@check(
-    "config-drift",
-    because="a change that was made on one machine only is lost with it",
-    blocks=False,
-)
+@check("config-drift", because="a change on a single machine is lost with it", blocks=False)
 def config_drift(case: DoctorInputs) -> Iterator[Result]:
     """The file oned.conf is the same on all machines."""
     digests = {name: dict(machine.config_digests) for name, machine in case.machines.items()}
@@ -272,9 +257,9 @@ def own_configuration(case: DoctorInputs) -> Iterator[Result]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
     if isinstance(changes, Unknown):
-        way_out = "Repair that, then look again: such a change could be lost."
+        remedy = "Fix that, then check again: such a change could be lost."
         yield warning(
-            "it is unknown whether changed files fit the new image", changes.reason, way_out
+            "it is unknown whether changed files fit the new image", changes.reason, remedy
         )
         return
     accepted = case.situation.desired.cut.accepted
@@ -283,7 +268,7 @@ def own_configuration(case: DoctorInputs) -> Iterator[Result]:
             yield blocker(
                 f"a change of {change.path} does not fit the new image",
                 f"{change.what}: {change.conflict}",
-                "Make it in a script of image.scripts and bake again; or let it be lost: "
+                "Make it in a script of image.scripts and bake again; or accept its loss: "
                 f"`onebaton rollout --accept-loss {change.path}`",
             )
     yield seen("; ".join(map(str, changes)) or "nothing was changed")
@@ -291,24 +276,24 @@ def own_configuration(case: DoctorInputs) -> Iterator[Result]:
 
 @check("inventory", because="a new node has only what its image and the section inventory give it")
 def inventory(case: DoctorInputs) -> Iterator[Result]:
-    """Everything that was added to the machines has a fate."""
+    """Everything that was added to the machines is in the inventory."""
     foreign = {member.host.name for member in case.members if member.node is None}
     accepted = case.situation.desired.cut.accepted
-    for one in case.checkup.undecided:
+    for added in case.checkup.undecided:
         # On its own nodes onebaton only warns: their operator knows that they are replaced.
-        blocks = one.is_lost and not foreign.isdisjoint(one.servers)
-        found = blocker if blocks and not is_accepted(one.item, accepted) else warning
-        if one.problem:
-            way_out = "Correct that. `onebaton inventory --fetch` copies the baked files again."
-            yield found(f"{one.item}: {one.problem}", str(one), way_out)
+        blocks = added.is_lost and not foreign.isdisjoint(added.servers)
+        found = blocker if blocks and not is_accepted(added.item, accepted) else warning
+        if added.problem:
+            remedy = "Correct that. `onebaton inventory --fetch` copies the baked files again."
+            yield found(f"{added.item}: {added.problem}", str(added), remedy)
         else:
             yield found(
-                f"{one.item} has no fate, and new nodes would lack it",
-                f"{one.what} on {', '.join(one.servers)}",
-                f"Put it into inventory.{one.proposed} or another list: `onebaton inventory` "
+                f"{added.item} is not in the inventory, and new nodes would lack it",
+                f"{added.what} on {', '.join(added.servers)}",
+                f"Put it into inventory.{added.proposed} or another list: `onebaton inventory` "
                 "prints the section with all proposals.",
             )
-    yield seen("nothing without a fate")
+    yield seen("the inventory is complete")
 
 
 @check(
@@ -359,7 +344,7 @@ def leftovers(case: DoctorInputs) -> Iterator[Result]:
     for member in case.members:
         if state := stays_down(member.facts):
             yield warning(
-                f"oned on {member.host.name} would not come back after a reboot",
+                f"oned on {member.host.name} would not start after a reboot",
                 f"opennebula.service is {state}",
                 ENABLE_UNIT,
             )

@@ -17,22 +17,17 @@ from onebaton.health.check import (
 from onebaton.health.evidence import (
     against,
     amount,
+    bake_remedy,
     differing,
     list_by_name,
     list_timeouts,
     list_values,
     machines_by_value,
 )
-from onebaton.model import (
-    Health,
-    NodeState,
-    is_same_charset,
-    speaks_grpc,
-)
+from onebaton.model import Health, NodeState, is_same_charset, speaks_grpc
 from onebaton.rollout import gates
 
-#: ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS where nothing is set (docs/opennebula.md,
-#: "Elections").
+#: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
 ELECTION_MS, BROADCAST_MS = 5000, 500
 #: A log grows past LOG_RETENTION between purges; at this many times of it, purging does not work.
 LOG_FACTOR = 2
@@ -52,10 +47,7 @@ def leader(case: DoctorInputs) -> Iterator[Result]:
         yield seen(f"{found.server.name} leads in term {found.raft.term}")
 
 
-@check(
-    "quorum",
-    because="every listed server counts for the majority, and a new one counts as dead at first",
-)
+@check("quorum", because="every listed server is a voter, and a new one counts as dead at first")
 def quorum(case: DoctorInputs) -> Iterator[Result]:
     """A majority of the listed servers is healthy."""
     yield from from_gate(gates.quorum_holds(case.situation))
@@ -64,10 +56,7 @@ def quorum(case: DoctorInputs) -> Iterator[Result]:
     yield seen(str(case.situation.quorum))
 
 
-@check(
-    "members",
-    because="a roll that began with one server in error has cost a zone its quorum for good",
-)
+@check("members", because="a roll with one failed server can lose the quorum permanently")
 def members(case: DoctorInputs) -> Iterator[Result]:
     """Every server is healthy."""
     for member, finding in gates.unhealthy(case.situation):
@@ -76,12 +65,9 @@ def members(case: DoctorInputs) -> Iterator[Result]:
     yield seen(", ".join(f"{m.server.name} {m.health.value}" for m in case.members))
 
 
-@check(
-    "lag",
-    because="a follower that lacks purged records of the log looks healthy and never catches up",
-)
+@check("lag", because="a follower that lacks purged records looks healthy and never catches up")
 def lag(case: DoctorInputs) -> Iterator[Result]:
-    """Every follower is level with the leader."""
+    """Every follower is in sync with the leader."""
     found = gates.unhealthy(case.situation)
     yield from from_gate(what for member, what in found if member.health is Health.LAGGING)
     silent = [m.server.name for m in case.answering if m.lag is None]
@@ -91,10 +77,7 @@ def lag(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"records behind: {lags or 'there is no follower'}")
 
 
-@check(
-    "term",
-    because="a removed server or a copy that still runs can ask for votes and depose the leader",
-)
+@check("term", because="a removed server or a copy that is running can depose the leader")
 def term(case: DoctorInputs) -> Iterator[Result]:
     """The term does not change and is the same on all servers."""
     yield from from_gate(gates.same_term(case.situation))
@@ -142,7 +125,7 @@ def views(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"all list the servers {list_values(right)}")
 
 
-@check("strays", because="a removed server that still runs deposes the leader again and again")
+@check("strays", because="a removed server that still runs deposes the leader repeatedly")
 def strays(case: DoctorInputs) -> Iterator[Result]:
     """No oned runs outside of the zone."""
     yield from from_gate(gates.no_strays(case.situation))
@@ -153,9 +136,9 @@ def strays(case: DoctorInputs) -> Iterator[Result]:
         yield warning(
             f"{', '.join(silent)} was not seen since the cut-over",
             "it does not answer over ssh",
-            "Leave it off, or see that opennebula.service stays stopped and masked there.",
+            "Leave it off, or ensure that opennebula.service stays stopped and masked there.",
         )
-    yield seen(f"{len(case.situation.world.node_facts)} further nodes looked at")
+    yield seen(f"{len(case.situation.world.node_facts)} other nodes checked")
 
 
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
@@ -180,17 +163,14 @@ def vip(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{', '.join(a for _, a in case.hook.vips)} on {', '.join(world.vip_holders)}")
 
 
-@check(
-    "secrets",
-    because="a server with another one_auth answers with term 4294967295 and deposes the leader",
-)
+@check("secrets", because="a wrong one_auth yields term 4294967295, which deposes the leader")
 def secrets(case: DoctorInputs) -> Iterator[Result]:
     """All servers have the same secrets."""
     yield from from_gate(gates.secrets_seen(case.situation))
     digests = case.facts(lambda facts: facts.secret_digest)
     groups = machines_by_value(digests)
     if len(groups) > 1:
-        files = differing({name: one.secret_files for name, one in case.machines.items()})
+        files = differing({name: exam.secret_files for name, exam in case.machines.items()})
         yield blocker(
             "the secrets of the servers differ",
             "; ".join(f"{file}: {against(names)}" for file, names in files) or against(groups),
@@ -234,11 +214,7 @@ def encoding(case: DoctorInputs) -> Iterator[Result]:
     yield seen("DB/ENCODING is not set, or is the database's")
 
 
-@check(
-    "versions",
-    because="different versions should run together only for the time of a roll",
-    blocks=False,
-)
+@check("versions", because="versions should be mixed only during a roll", blocks=False)
 def versions(case: DoctorInputs) -> Iterator[Result]:
     """All servers run the version that is installed."""
     installed = {m.server.name: m.version for m in case.members if m.version is not None}
@@ -262,9 +238,7 @@ def versions(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"all run {list_values(sorted(set(installed.values())))}")
 
 
-@check(
-    "grpc", because="followers refuse gRPC calls for a leader without ENDPOINT_GRPC", blocks=False
-)
+@check("grpc", because="followers refuse gRPC if the leader has no ENDPOINT_GRPC", blocks=False)
 def grpc(case: DoctorInputs) -> Iterator[Result]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
     speaking = [member for member in case.members if speaks_grpc(member.version or "")]
@@ -273,14 +247,12 @@ def grpc(case: DoctorInputs) -> Iterator[Result]:
             yield warning(
                 f"{member.server.name} is listed without its gRPC endpoint",
                 f"server {member.server.id} has no ENDPOINT_GRPC",
-                "The next rollout lists it anew.",
+                "The next rollout adds the endpoint.",
             )
     yield seen(f"{len(speaking)} servers speak gRPC")
 
 
-@check(
-    "target", because="a roll cannot change the database schema, and OpenNebula has no downgrade"
-)
+@check("target", because="a roll cannot change the schema, and OpenNebula has no downgrade")
 def target(case: DoctorInputs) -> Iterator[Result]:
     """The zone can be rolled to the wanted image."""
     image = case.situation.desired.image
@@ -288,8 +260,7 @@ def target(case: DoctorInputs) -> Iterator[Result]:
         yield warning(
             f"there is no image of OpenNebula {image.version} to roll to",
             "whether the zone can be rolled to it is unknown",
-            f"Bake one: `onebaton bake --version {image.version}`. If image.channel is set, put "
-            "one into it: `onebaton images promote IMAGE CHANNEL`.",
+            bake_remedy(image.version),
         )
         return
     for gate in (gates.same_schema, gates.not_older, gates.not_revoked):
@@ -319,34 +290,26 @@ def size(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{listed} servers")
 
 
-@check(
-    "under-way", because="a rollout would mistake a machine that is being replaced for a new one"
-)
+@check("under-way", because="a rollout would treat a machine that is being replaced as new")
 def under_way(case: DoctorInputs) -> Iterator[Result]:
     """No other change has to be finished first."""
     world, change = case.situation.world, case.under_way
     if change.run:
-        way_out = "Wait for its end: there is one run at a time."
-        yield blocker("a run is under way", change.run, way_out)
+        remedy = "Wait until it ends: only one run is allowed at a time."
+        yield blocker("a run is under way", change.run, remedy)
     for found in change.against_rollout(case.situation.desired, world):
         yield blocker(found.what, found.evidence, found.way_out)
     yield seen(change.describe(world) or "nothing is half-done")
 
 
-@check(
-    "seeds", because="the leader keeps only LOG_RETENTION records, and never sends a whole database"
-)
+@check("seeds", because="the leader keeps only LOG_RETENTION records, and sends no snapshot")
 def seeds(case: DoctorInputs) -> Iterator[Result]:
     """No server runs on a database that cannot catch up."""
     yield from from_gate(gates.seeds_replaceable(case.situation))
     yield seen("no database has to be copied again")
 
 
-@check(
-    "transients",
-    because="operations in flight at a change of leader are lost by design",
-    blocks=False,
-)
+@check("transients", because="a failover aborts operations in flight, by design", blocks=False)
 def transients(case: DoctorInputs) -> Iterator[Result]:
     """No operation on a VM or an image is in flight."""
     listed = case.checkup.transients
@@ -359,13 +322,12 @@ def transients(case: DoctorInputs) -> Iterator[Result]:
         yield warning(
             f"{len(listed.found)} operations on VMs and images are in flight",
             f"{named} and {more} more" if more > 0 else named,
-            "Wait for their end (`onevm list`, `oneimage list`); look again after the change of "
-            "leader.",
+            "Wait until they end (`onevm list`, `oneimage list`); check again after the failover.",
         )
     if not listed.complete:
         remedy = "Check `onevm list` and `oneimage list` before the leader changes."
         yield from unknown(["all VMs and images"], f"only {listed.looked_at} were checked", remedy)
-    yield seen(f"{listed.looked_at} active VMs and images looked at")
+    yield seen(f"{listed.looked_at} active VMs and images checked")
 
 
 def _settings_unseen(case: DoctorInputs) -> Iterator[Result]:
@@ -389,12 +351,9 @@ def federation(case: DoctorInputs) -> Iterator[Result]:
         yield seen(f"FEDERATION/MODE is {settings.federation_mode}")
 
 
-@check(
-    "xmlrpc-timeout",
-    because="with XMLRPC_TIMEOUT_MS 0 one dead server keeps all others from an election",
-)
+@check("xmlrpc-timeout", because="with XMLRPC_TIMEOUT_MS 0 one dead server blocks all elections")
 def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
-    """Calls between servers have a deadline."""
+    """Calls between servers have a timeout."""
     yield from from_gate(gates.settings_seen(case.situation))
     timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
     for name, timeout_ms in timeouts.items():
@@ -410,7 +369,7 @@ def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
 
 @check(
     "election-timeout",
-    because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts elections without need",
+    because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts needless elections",
 )
 def election_timeout(case: DoctorInputs) -> Iterator[Result]:
     """No server starts an election while the leader is healthy."""
@@ -441,10 +400,7 @@ def election_timeout(case: DoctorInputs) -> Iterator[Result]:
     )
 
 
-@check(
-    "log-window",
-    because="a database copy that lags by more than LOG_RETENTION records never catches up",
-)
+@check("log-window", because="a copy more than LOG_RETENTION records behind never catches up")
 def log_window(case: DoctorInputs) -> Iterator[Result]:
     """A new server can catch up after the database was copied to it."""
     yield from from_gate(gates.log_window(case.situation))
@@ -471,7 +427,7 @@ def logdb(case: DoctorInputs) -> Iterator[Result]:
             yield warning(
                 f"the log on {name} is not purged",
                 f"{records} records, and LOG_RETENTION is {settings.log_retention}",
-                "Look at LOG_PURGE_TIMEOUT and LIMIT_PURGE in oned.conf, and at oned.log: a "
+                "Check LOG_PURGE_TIMEOUT and LIMIT_PURGE in oned.conf, and oned.log: a "
                 "follower that lags keeps the leader from purging.",
             )
     yield from not_examined(case)

@@ -4,8 +4,8 @@ The first use of a host opens a master connection (ssh_config(5), ControlMaster)
 share: that takes milliseconds. Host keys are remembered by machine, not by address, because a
 replaced machine keeps the address and has a new key. Another key on the *same* machine is refused.
 
-For a machine that onebaton made, the platform gives the key before the first login, if it can know
-it. Any other machine is trusted with the key that it shows first.
+The platform supplies the key of a machine that onebaton created, if it can. Any other machine is
+trusted on first use.
 """
 
 import contextlib
@@ -41,10 +41,10 @@ NO_CONNECTION = 255
 ONED_RUNS = 97
 #: An unused master connection ends by itself after this long, also if onebaton was killed.
 PERSIST_S = 120
-#: Each run has a folder of control sockets here, whose name begins with this prefix.
-SOCKETS = Path("/tmp")  # noqa: S108 - each is made by mkdtemp, for us alone
+#: Each run has a directory of control sockets here, with this prefix.
+SOCKETS = Path("/tmp")  # noqa: S108 - mkdtemp creates private directories
 SOCKETS_PREFIX = "ob-"
-#: Folders left by killed runs are removed after a day.
+#: Directories left by killed runs are removed after a day.
 LEFTOVER_S = 86400
 #: A dead connection is noticed after three of these.
 ALIVE_INTERVAL_S = 5
@@ -58,10 +58,7 @@ _PRELUDE = "export PATH=/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:
 class Ssh:
     """Runs shell scripts on hosts, as root.
 
-    :param known_hosts: the file in which host keys are remembered.
-    :param host_key: gives the public host key of a machine that onebaton made, by its identity;
-        empty if the platform cannot know it.
-    :raises UnavailableError: if the program ``ssh`` is missing here.
+    :param host_key: returns a machine's public host key by its identity; empty if unknown.
     """
 
     def __init__(
@@ -72,7 +69,7 @@ class Ssh:
         self._known_hosts = known_hosts.absolute()
         self._host_key = host_key
         self._sudo = [] if config.user == "root" else ["sudo", "-n"]
-        # A short folder, because a socket's path may have 107 bytes at most.
+        # A short directory, because a socket's path may have 107 bytes at most.
         _sweep(SOCKETS)
         self._sockets = Path(tempfile.mkdtemp(prefix=SOCKETS_PREFIX, dir=SOCKETS))
         self._locks: dict[Path, threading.Lock] = {}
@@ -97,9 +94,8 @@ class Ssh:
 
         Process lists show the script, here and on the host: secrets go through ``stdin`` only.
 
-        :param what: what is being done, for messages; the host's name is added.
         :raises UnavailableError: if there is no connection.
-        :raises RefusedError: if the machine shows another host key than the one known.
+        :raises RefusedError: if the machine presents a changed host key.
         :raises OnebatonError: from :func:`explain_status`, if ``check`` and the script fails.
         :raises DeadlineError: if it runs for more than ``timeout_s`` seconds.
         """
@@ -109,9 +105,9 @@ class Ssh:
         except DeadlineError as error:
             stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
             raise DeadlineError(
-                f"{what} on {host.name} did not end within {timeout_s:g} s",
+                f"{what} on {host.name} timed out after {timeout_s:g} s",
                 details=[*stderr.splitlines(), location],
-                resolution=f"See what keeps {host.name} busy, then run the same command again.",
+                resolution=f"Check what keeps {host.name} busy, then run the same command again.",
             ) from None
         stderr, location = shell.locate_failure(script, done.stderr)
         done = Completed(("ssh", self._target(host)), done.status, done.stdout, stderr, location)
@@ -125,28 +121,22 @@ class Ssh:
     def pipe(
         self, host: SshTarget, script: str, *, stdin: bool, timeout_s: float
     ) -> Iterator[Pipe]:
-        """Start a bash script on a host for streaming; it is ended when the block is left.
-
-        :param stdin: give it a standard input.
-        :param timeout_s: the node ends the script :data:`REMOTE_GRACE_S` later.
-        """
+        """Start a bash script on a host for streaming; it is terminated after the block."""
         with process.pipe(self._argv(host, script, timeout_s), stdin=stdin) as pipe:
             pipe.argv = ("ssh", self._target(host))
             pipe.locate = partial(shell.locate_failure, script)
             yield pipe
 
     def close(self) -> None:
-        """End all master connections and remove their sockets."""
         for socket in self._sockets.glob("*"):
             if socket.is_socket():
-                # ssh wants the name of a host here, and does not use it.
+                # ssh requires a host name here, and ignores it.
                 argv = ["ssh", "-S", str(socket), "-O", "exit", "master"]
                 with contextlib.suppress(OnebatonError):
                     process.run(argv, timeout_s=5, check=False)
         shutil.rmtree(self._sockets, ignore_errors=True)
 
     def _connect(self, host: SshTarget) -> None:
-        """Open the host's master connection, unless there is one."""
         socket = self._socket(host)
         with self._locks.setdefault(socket, threading.Lock()):
             if socket.exists():
@@ -181,7 +171,7 @@ class Ssh:
         reasons = [line.strip() for line in stderr.splitlines() if line.strip()]
         if "HOST IDENTIFICATION HAS CHANGED" in stderr or "Host key verification" in stderr:
             return RefusedError(
-                f"{host.name} ({host.address}) shows another ssh host key than the one known",
+                f"{host.name} ({host.address}) presents a changed ssh host key",
                 details=[
                     f"its known key is in {self._known_hosts} under {_alias(host)}",
                     *(line for line in reasons if "SHA256:" in line),
@@ -199,16 +189,14 @@ class Ssh:
         return UnavailableError(
             f"{host.name} ({host.address}) does not answer over ssh",
             details=reasons[-3:],
-            resolution="Check that the machine runs and the network reaches it, then run the "
-            "same command again.",
+            resolution="Check that the machine is running and reachable, then retry.",
         )
 
     def _argv(self, host: SshTarget, script: str, timeout_s: float) -> list[str]:
-        """The command that runs a script, through the host's master connection."""
         self._connect(host)
         # The script runs with the same low priority as this process, if that has one.
         words = [*self._sudo, "nice", "-n", f"{max(0, os.nice(0))}"]
-        # timeout(1) ends the script on the node if this machine has given it up.
+        # timeout(1) ends the script on the node after the local timeout.
         words += ["timeout", "-k", "5", f"{timeout_s + REMOTE_GRACE_S:.0f}"]
         words += [
             "bash",
@@ -234,7 +222,7 @@ class Ssh:
             "ServerAliveCountMax": 3,
             "IdentitiesOnly": "yes",
             "StrictHostKeyChecking": "accept-new",  # never another key than a known one
-            "HashKnownHosts": "no",  # a message names the line to look at
+            "HashKnownHosts": "no",  # messages name the line
             "GlobalKnownHostsFile": "/dev/null",
             "UpdateHostKeys": "no",
             "ForwardAgent": "no",
@@ -252,14 +240,14 @@ class Ssh:
         return self._sockets / hashlib.sha256(named).hexdigest()[:12]
 
 
-def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError:  # noqa: PLR0911 - one for each status
+def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError:  # noqa: PLR0911
     match done.status:
         case 94:  # of write_conf.sh
             return StepFailedError(
                 f"{host.name} could not take the virtual IP if its server led",
                 details=done.stderr.strip().splitlines()[-1:],
-                resolution="Correct `interface` in zone.vip and zone.more_vips, or have the image "
-                "bring the hook: bake it anew, with a script of image.scripts for your own.",
+                resolution="Correct `interface` in zone.vip and zone.more_vips, or add the hook "
+                "to the image with a script in image.scripts and bake again.",
             )
         case 95:  # of start_waiting.sh
             return StepFailedError(
@@ -281,9 +269,9 @@ def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError
             )
         case 98:  # of require_gone in unit.sh
             return StepFailedError(
-                f"{what} on {host.name} did not come to its end",
+                f"{what} on {host.name} did not complete",
                 details=done.stderr.strip().splitlines()[-2:],
-                resolution=f"Log in to {host.name}, end oned there, take the virtual IP off, "
+                resolution=f"Log in to {host.name}, stop oned, remove the virtual IP, "
                 "then run the same command again.",
             )
         case 99:  # of admit.sh
@@ -296,9 +284,9 @@ def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError
     return ProgramError(done, what=f"{what} on {host.name}")
 
 
-def _sweep(folder: Path) -> None:
-    """Remove old folders of killed runs, whose master connections have ended."""
-    for left in folder.glob(f"{SOCKETS_PREFIX}*"):
+def _sweep(directory: Path) -> None:
+    """Remove old directories of killed runs, whose master connections have ended."""
+    for left in directory.glob(f"{SOCKETS_PREFIX}*"):
         with contextlib.suppress(OSError):
             seen = left.lstat()
             idle = time.time() - seen.st_mtime > LEFTOVER_S
@@ -308,7 +296,6 @@ def _sweep(folder: Path) -> None:
 
 
 def _alias(host: SshTarget) -> str:
-    """The name under which a host's key is remembered."""
     name = f"{host.name}-{host.identity}" if host.identity else host.name
     # Names come from the zone and may hold any character.
     return re.sub(r"[^A-Za-z0-9._-]", "_", name)

@@ -31,10 +31,7 @@ PROGRESS_INTERVAL_S = 5.0
 
 
 class PlainReporter:
-    """Writes log lines ``HH:MM:SS  text`` in local time, from any thread.
-
-    :param verbose: write every change of progress.
-    """
+    """Writes lines ``HH:MM:SS  text`` from any thread; ``verbose`` logs all progress."""
 
     def __init__(self, stream: TextIO, *, verbose: bool = False) -> None:
         self._stream = stream
@@ -59,7 +56,7 @@ class PlainReporter:
             self._write(text)
 
     def expect(self, seconds: float | None) -> None:
-        """Not written: a log tells when each step began and ended."""
+        """Ignored: a log shows when each step began and ended."""
 
     def _write(self, text: str) -> None:
         self._stream.write(f"{time.strftime('%H:%M:%S')}  {text}\n")
@@ -69,8 +66,7 @@ class PlainReporter:
 class LiveReporter:
     """Writes notes above one live line that shows progress, from any thread.
 
-    The line counts seconds: of the whole run where it is known how long that should take, and
-    otherwise since the last note.
+    The line counts seconds: of the whole run if there is an estimate, else since the last note.
     """
 
     def __init__(self, display: Progress, *, verbose: bool) -> None:
@@ -81,7 +77,7 @@ class LiveReporter:
         self._line = display.add_task("", visible=False, of="")
 
     def note(self, text: str) -> None:
-        """Write a line that stays; what was waited for before is over."""
+        """Write a permanent line, which ends the previous wait."""
         if not self._is_expected:
             self._display.reset(self._line)
         self._display.update(self._line, description="")
@@ -144,7 +140,6 @@ def is_live(environ: Mapping[str, str], *streams: TextIO) -> bool:
 
 @contextlib.contextmanager
 def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterator[Reporter]:
-    """A reporter with a live line on a terminal, and with log lines elsewhere or if ``plain``."""
     if plain is None:
         plain = not is_live(os.environ, sys.stdout, sys.stderr)
     if plain:
@@ -155,10 +150,6 @@ def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterat
 
 
 def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
-    """Print a command's result: tables for people, or JSON for programs and nothing else.
-
-    :param verbose: also show what is in order.
-    """
     if as_json:
         show_json(what)
         return
@@ -167,13 +158,10 @@ def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
     tables.print_tables(what, sys.stdout, verbose=verbose)
 
 
-def show_again(look: Callable[[], Shown], *, every_s: float) -> None:
-    """Show a result on the terminal, and in its place what is seen later, until ^C.
-
-    :raises UsageError: if there is no terminal.
-    """
+def show_again(read: Callable[[], Shown], *, every_s: float) -> None:
+    """Refresh a result in place until ^C; this needs a terminal."""
     if not is_live({**os.environ, "CI": ""}, sys.stdout):
-        raise UsageError("--watch needs a terminal", resolution="Leave it out.")
+        raise UsageError("--watch needs a terminal", resolution="Omit --watch.")
     from rich.console import Console
     from rich.live import Live
     from rich.text import Text
@@ -186,7 +174,7 @@ def show_again(look: Callable[[], Shown], *, every_s: float) -> None:
         while True:
             begin = time.monotonic()
             try:
-                shown = tables.as_one(look(), console.width)
+                shown = tables.as_one(read(), console.width)
             except OnebatonError as error:
                 # Keep watching: the zone may answer next time.
                 shown = Text(error_block(error))
@@ -217,11 +205,7 @@ _COMMAND = re.compile(r"`[^`]+`|(?<=: )onebaton .+$")
 
 
 def wrap(text: str, width: int | None, *, first: str = "", further: str = "") -> str:
-    """Break lines between words, where they are longer than the screen is wide.
-
-    :param width: ``None`` for a log, whose lines may be long.
-    :param first: begins the first line; ``further`` begins all others.
-    """
+    """Wrap between words, unless ``width`` is ``None``; ``first`` and ``further`` indent."""
     lines: list[str] = []
     for line in text.splitlines() or [""]:
         indent = further if lines else first
@@ -241,14 +225,7 @@ def wrap(text: str, width: int | None, *, first: str = "", further: str = "") ->
 
 
 def error_block(error: OnebatonError, width: int | None = None) -> str:
-    """Lines for standard error::
-
-    error: what happened
-      - a detail
-    → what to do next
-
-    A run that the operator stopped is not called an error.
-    """
+    """Message, details and remedy of an error. An interrupted run is not called an error."""
     head = "" if error.status is Status.INTERRUPTED else "error: "
     lines = [wrap(f"{head}{error.message}", width, further="  ")]
     lines += [wrap(detail, width, first="  - ", further="    ") for detail in error.details]
@@ -258,7 +235,6 @@ def error_block(error: OnebatonError, width: int | None = None) -> str:
 
 
 def show_error(error: OnebatonError) -> None:
-    """Write an error to standard error."""
     if not sys.stderr.isatty():
         sys.stderr.write(error_block(error))
         return

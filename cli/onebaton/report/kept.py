@@ -1,7 +1,6 @@
-"""Reports of runs: kept with the state as JSON, Markdown, and HTML with a picture of the run.
+"""Run reports, stored with the state as JSON, Markdown, and HTML with a timeline.
 
-Each run has one report when it ends. Before that, or if it was killed, there is only its journal,
-which is shown in the same form.
+A run that has not ended, or was killed, has only its journal, which is shown in the same form.
 """
 
 import json
@@ -21,10 +20,9 @@ from onebaton.views import Ending, GapRow, ReportView, StepRow
 
 PREFIX = "reports/"
 FORMATS = ("html", "md", "json")
-#: How long before and after the step that restarts it a server may be silent, in seconds: the
-#: probe writes through each server only now and then.
+#: Margin around a restart in which a server may be silent: the probe only samples each server.
 RESTART_S = 2.0
-#: How many of the last runs are read to estimate how long steps take.
+#: Number of recent runs that step durations are estimated from.
 LAST_RUNS = 10
 _RUN = re.compile(r"\d{8}T\d{6}-[a-z]+(-[a-z]+)*")
 
@@ -42,7 +40,6 @@ class KeptRow:
 
 
 def key_of(run: str, form: str) -> str:
-    """Where a report is kept in the store."""
     return f"{PREFIX}{run}.{form}"
 
 
@@ -59,27 +56,27 @@ def render(view: ReportView, form: str) -> str:
 
 
 def headline(view: ReportView) -> str:
-    """The run in one line, for somebody who was not there: only what was seen and measured.
+    """The run in one line, with observed and measured facts only.
 
     E.g. ``6.10.0 → 6.10.5, one election, write downtime 1.1 s, no acknowledged write lost``.
     """
     versions = [sample.version for sample in view.samples if sample.version]
     is_upgrade = view.ending == "finished" and len(set(versions)) > 1
-    said = [f"{versions[0]} → {versions[-1]}" if is_upgrade else view.title]
+    parts = [f"{versions[0]} → {versions[-1]}" if is_upgrade else view.title]
     kinds = {step.step_id.partition(":")[0] for step in view.steps}
     terms = [sample.term for sample in view.samples if sample.term is not None]
     # Across a bootstrap, cut-over, rollback or recovery, terms do not count elections.
     if terms and not {"found", "cut-over", "reinstate", "recover"} & kinds:
         # Each election begins a new term.
         count = terms[-1] - terms[0]
-        said.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))
+        parts.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))
     writes = (gap for gap in view.gaps if (gap.target, gap.kind) == ("VIP", "write"))
-    said += [f"write downtime {gap.longest_s:.1f} s" for gap in writes if gap.requests]
-    said += [step.proved for step in view.steps if step.proved]
+    parts += [f"write downtime {gap.longest_s:.1f} s" for gap in writes if gap.requests]
+    parts += [step.proved for step in view.steps if step.proved]
     if view.ending != "finished" and view.samples:
         last = view.samples[-1]
-        said.append(f"{last.healthy} of {last.voters} servers healthy at the end")
-    return ", ".join(said)
+        parts.append(f"{last.healthy} of {last.voters} servers healthy at the end")
+    return ", ".join(parts)
 
 
 def is_restart(view: ReportView, server: str, first: float | None, last: float | None) -> bool:
@@ -95,16 +92,13 @@ def is_restart(view: ReportView, server: str, first: float | None, last: float |
 
 
 def keep(store: Store, view: ReportView) -> None:
-    """Keep a report in all formats. JSON comes last: if it is there, the others are too."""
+    """Store a report in all formats. JSON is last: if it exists, the others do too."""
     for form in FORMATS:
         store.write(key_of(view.run, form), render(view, form).encode())
 
 
 def list_reports(store: Store) -> tuple[KeptRow, ...]:
-    """All reports, and unfinished runs that have only a journal; oldest first.
-
-    :raises UnreadableError: if one of them cannot be read.
-    """
+    """All reports, and unfinished runs that have only a journal; oldest first."""
     rows = []
     for run in _list_runs(store):
         view = load(store, run)
@@ -115,12 +109,11 @@ def list_reports(store: Store) -> tuple[KeptRow, ...]:
 
 
 def _list_runs(store: Store) -> list[str]:
-    """Ids of all runs that :func:`load` finds, the oldest first."""
     journals = runs(store)
     found = set()
     for key in store.keys(PREFIX):
         run, _, form = key.removeprefix(PREFIX).rpartition(".")
-        # A report without its JSON is made from the journal.
+        # A report without its JSON is built from the journal.
         if _RUN.fullmatch(run) and (form == "json" or run in journals):
             found.add(run)
     for run in journals:
@@ -131,32 +124,24 @@ def _list_runs(store: Store) -> list[str]:
 
 
 def newest_run(store: Store) -> str:
-    """The run that began last.
-
-    :raises UsageError: if there was none.
-    """
     found = _list_runs(store)
     if not found:
         raise UsageError(
-            "no report is kept yet",
-            resolution="Each run keeps one when it ends, e.g. `onebaton rollout`.",
+            "there is no report yet",
+            resolution="Each run, e.g. `onebaton rollout`, saves one when it ends.",
         )
     return found[-1]
 
 
 def load(store: Store, run: str) -> ReportView:
-    """A report; made from the journal if the run has none.
-
-    :raises UsageError: if there is neither.
-    :raises UnreadableError: if it cannot be read.
-    """
+    """A run's report, built from its journal if necessary; ``UsageError`` if it has neither."""
     content = store.read(key_of(run, "json")) if _RUN.fullmatch(run) else None
     if content is None and run in runs(store):
         return from_journal(run, list(read(store, run)))
     if content is None:
         raise UsageError(
             f"there is no report of a run {run!r}",
-            resolution="`onebaton report list` shows those that are kept.",
+            resolution="Run `onebaton report list` to see the reports.",
         )
     return read_json(
         content,
@@ -167,9 +152,9 @@ def load(store: Store, run: str) -> ReportView:
 
 
 def step_times(store: Store) -> dict[str, float]:
-    """How many seconds each kind of step (``join``) took in the last runs that had it.
+    """Recent durations in seconds, by kind of step (``join``).
 
-    Each counts until the next one began, because the zone is looked at in between.
+    Each counts until the next one began, because the zone is observed in between.
     """
     times: dict[str, float] = {}
     for run in _list_runs(store)[-LAST_RUNS:]:
@@ -184,17 +169,12 @@ def step_times(store: Store) -> dict[str, float]:
 
 
 def load_text(store: Store, run: str, form: str) -> bytes:
-    """The content of a report's file; rendered now if it was not kept in this format.
-
-    :raises UsageError: if there is no such run.
-    :raises UnreadableError: if it cannot be read.
-    """
+    """The content of a report's file; rendered if it was not stored in this format."""
     view = load(store, run)
     return store.read(key_of(run, form)) or render(view, form).encode()
 
 
 def from_journal(run: str, entries: Sequence[Entry]) -> ReportView:
-    """Make a report from the journal of a run that has none."""
     steps: dict[str, StepRow] = {}
     for entry in entries:
         if entry.event == "started":
@@ -210,9 +190,9 @@ def from_journal(run: str, entries: Sequence[Entry]) -> ReportView:
     moment, _, command = run.partition("-")
     began_at = datetime.strptime(f"{moment}+0000", "%Y%m%dT%H%M%S%z").timestamp()
     return ReportView(
-        title=f"{command}: it goes on, or was killed",
+        title=f"{command}: still running, or killed",
         steps=tuple(steps.values()),
-        notes=("it goes on, or was killed: this is what its journal holds",),
+        notes=("still running, or killed: this report is built from its journal",),
         run=run,
         ending="unfinished",
         began_at=entries[0].at if entries else began_at,
@@ -221,7 +201,7 @@ def from_journal(run: str, entries: Sequence[Entry]) -> ReportView:
     )
 
 
-# The picture of a run, with one time axis for everything. The template makes SVG of these numbers.
+# The timeline of a run. The template turns these numbers into SVG.
 
 WIDTH = 1200.0
 #: Where the time axis begins; names are to its left.
@@ -233,11 +213,10 @@ CHART = 90.0
 #: The time axis has at most this many marks, at one of these distances.
 MARKS = 8
 _DISTANCES_S = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400)
-#: Width of a character.
-CHARACTER = 7.2
+CHAR_WIDTH = 7.2
 #: Number of colours for leaders.
 HUES = 6
-#: Least width of a bar.
+#: Minimum width of a bar.
 _THIN = 2.5
 #: How a step is drawn by its outcome; ``done`` for all others.
 _TONES = {"failed": "failed", "interrupted": "interrupted", "skipped": "skipped"}
@@ -245,14 +224,11 @@ _TONES = {"failed": "failed", "interrupted": "interrupted", "skipped": "skipped"
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """A period of time.
+    """A period of time; ``tone`` and ``hue`` select its style.
 
-    :param tone: names its style in the template: done, skipped, interrupted, failed, gap,
-        planned, leader, none.
-    :param label: what it is, in a sentence, for tooltips and screen readers.
+    :param label: a sentence for tooltips and screen readers.
     :param text: shown in a leader's bar if there is room, and beside any other bar.
     :param anchor: ``end`` if the text is to the left of the bar.
-    :param hue: number of a leader's colour.
     """
 
     x: float
@@ -266,8 +242,6 @@ class Bar:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A line of the picture."""
-
     y: float
     name: str
     label: str
@@ -286,10 +260,7 @@ class Mark:
 
 @dataclass(frozen=True, slots=True)
 class Voters:
-    """The chart of voters, each line as points of a polyline.
-
-    :param levels: height and number of each horizontal line.
-    """
+    """The chart of voters as polylines; ``levels`` has height and number of each grid line."""
 
     voters: str
     healthy: str
@@ -299,7 +270,6 @@ class Voters:
 
 
 def draw(view: ReportView) -> "Picture | None":
-    """The picture of a report; ``None`` if the report has no times."""
     if view.began_at is None or view.ended_at is None:
         return None
     return Picture(view, view.began_at, max(view.ended_at, view.began_at + 1.0))
@@ -308,8 +278,6 @@ def draw(view: ReportView) -> "Picture | None":
 class Picture:
     """What the template draws, from top to bottom.
 
-    :ivar clock: marks along the time axis.
-    :ivar heads: headings of the parts.
     :ivar leaders: names of all leaders, in the order of their colours.
     :ivar leader: who led when; ``None``, like ``voters``, if the zone was not observed.
     """
@@ -385,11 +353,11 @@ class Picture:
             name, (x, width) = sample.leader, self._span(sample.at, end)
             who = name or "no server"
             label = f"{who} leads from {of_day(sample.at)} to {of_day(end)}"
-            text = who if width > len(who) * CHARACTER else ""
+            text = who if width > len(who) * CHAR_WIDTH else ""
             hue = self.leaders.index(name) % HUES if name is not None else 0
             tone = "leader" if name is not None else "none"
             bars.append(Bar(x, width, tone, label, text, hue=hue))
-        return Row(self._next(), "who leads", "; ".join(bar.label for bar in bars), tuple(bars))
+        return Row(self._next(), "leader", "; ".join(bar.label for bar in bars), tuple(bars))
 
     def _voters(self) -> Voters:
         samples = self._view.samples
@@ -419,10 +387,12 @@ class Picture:
         )
 
     def _gap_rows(self) -> Iterator[Row]:
-        """Rows for the virtual IP, and for each server that did not answer for a while."""
         clients = [gap for gap in self._view.gaps if gap.target == "VIP"]
         servers = [gap for gap in self._view.gaps if gap.target != "VIP" and gap.others]
-        for head, gaps in (("Clients wait", clients), ("Single servers do not answer", servers)):
+        for head, gaps in (
+            ("Downtime at the virtual IP", clients),
+            ("Downtime of single servers", servers),
+        ):
             if gaps:
                 self._head(head)
             for gap in gaps:
@@ -444,6 +414,5 @@ class Picture:
 
 
 def _with_text_beside(bar: Bar) -> Bar:
-    """Put the text to the left of the bar if there is no room to its right."""
-    end = bar.x + bar.width + len(bar.text) * CHARACTER
+    end = bar.x + bar.width + len(bar.text) * CHAR_WIDTH
     return bar if end <= RIGHT else replace(bar, anchor="end")

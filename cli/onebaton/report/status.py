@@ -1,4 +1,4 @@
-"""What commands show of a zone and its clones, and what an abort would do to its machines."""
+"""Views of a zone and its clones, and the effect of an abort on its machines."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
@@ -31,9 +31,8 @@ from onebaton.views import NOT_IN_JSON, PartRow
 class MemberRow:
     """A server of the zone.
 
-    :param state: of Raft: leader, follower, candidate, solo.
     :param lag: records behind the leader.
-    :param node: name of the node at its address; ``None`` if onebaton did not make the machine.
+    :param node: ``None`` if onebaton did not create the machine.
     """
 
     id: int
@@ -55,11 +54,7 @@ class MemberRow:
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """A node of the platform.
-
-    :param server_id: ``None`` if no server of the zone runs on it.
-    :param role: what it is for in a rollout, in words; empty if nothing.
-    """
+    """A node of the platform; ``server_id`` is ``None`` if no server runs on it."""
 
     name: str
     address: str
@@ -74,9 +69,7 @@ class NodeRow:
 class StatusView:
     """The zone and its nodes at one moment.
 
-    :param vip: the virtual IP with its prefix.
     :param vip_holders: names of all machines that hold it; there should be exactly one.
-    :param problems: of the zone as a whole, a sentence each.
     :param unexamined: machines that ``problems`` reports as unreachable over ssh.
     """
 
@@ -96,8 +89,6 @@ class StatusView:
 
 @dataclass(frozen=True, slots=True)
 class CloneRow:
-    """A clone in a list; see :class:`~onebaton.clone.clone.Clone`."""
-
     name: str
     zone: str
     of: str
@@ -118,11 +109,10 @@ class ClonesView:
 
 @dataclass(frozen=True, slots=True)
 class CloneView:
-    """A clone that was made or proved.
+    """A clone that was created or verified.
 
     :param user: may log in at ``endpoint`` with the password in ``password_file``.
-    :param fence: what keeps its network apart: ``platform`` or ``own``.
-    :param parts: what was done, and how long it took.
+    :param fence: what isolates its network: ``platform`` or ``own``.
     :param changed: rows of the copy that were changed, by table.
     """
 
@@ -148,7 +138,7 @@ def status_view(
     waiting: Waiting | None = None,
     backup: LatestBackup | None = None,
 ) -> StatusView:
-    """Describe the zone and its nodes as observed.
+    """Describe the observed zone.
 
     :param revoked: why images were revoked, by digest.
     :param itself: the zone's own record as a clone, if it is one.
@@ -173,7 +163,7 @@ def status_view(
     if waiting is not None:
         notes.append(
             f"the rollout waits for an approval before the stage {waiting.stage}, with "
-            f"{len(waiting.steps)} steps left: `{waiting.again}` approves them and goes on"
+            f"{len(waiting.steps)} steps left: `{waiting.again}` approves them and resumes"
         )
     if expired := [clone.name for clone in clones if clone.expires_at <= observed_at]:
         notes.append(
@@ -199,10 +189,9 @@ def status_view(
 
 
 def restorable(backup: LatestBackup) -> str:
-    """Say up to when the zone can be restored, and whether that was tried."""
     text = f"restorable as of {moment(backup.holds_until)} UTC"
     if not backup.drill:
-        return f"{text}, which was never tried: `onebaton drill` does it"
+        return f"{text}, untested: run `onebaton drill`"
     return f"{text}; the drill of {moment(backup.drilled_at)} UTC {backup.drill}"
 
 
@@ -228,8 +217,7 @@ def _member_row(member: Member) -> MemberRow:
     )
 
 
-#: Roles of nodes with a copy of the zone that is migrated before the cut-over.
-_AHEAD = {
+_PREMIGRATION_ROLES = {
     PremigrationStage.WARM: "being migrated ahead",
     PremigrationStage.MIGRATED: "migrated ahead",
     PremigrationStage.HELD: "held stand-by",
@@ -250,7 +238,11 @@ def _role(node: Node, world: World) -> str:
     facts = world.node_facts.get(node.spec.name)
     if facts is not None and facts.oned_active and facts.waiting is not None:
         return "waiting to be listed"
-    return _AHEAD[facts.ahead.stage] if facts is not None and facts.ahead is not None else ""
+    return (
+        _PREMIGRATION_ROLES[facts.ahead.stage]
+        if facts is not None and facts.ahead is not None
+        else ""
+    )
 
 
 def _leader_problems(world: World) -> Iterator[str]:
@@ -261,7 +253,7 @@ def _leader_problems(world: World) -> Iterator[str]:
             if len(world.members) == 2
             else "start the servers that are down"
         )
-        yield f"{stalled.server.name} leads without a quorum, and takes no writes: {remedy}"
+        yield f"{stalled.server.name} leads without a quorum, and accepts no writes: {remedy}"
     elif not leaders:
         yield "no server leads"
     elif len(leaders) > 1:
@@ -281,10 +273,10 @@ def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:
     elif world.missing_vips:
         yield f"the leader lacks the virtual IP {', '.join(world.missing_vips)}"
     elif world.vip_problem:
-        yield f"nobody answers at the virtual IP: {world.vip_problem}"
+        yield f"the virtual IP is unreachable: {world.vip_problem}"
     for host in unseen:
         why = world.why_unseen(host)
-        yield f"{host.name} may hold the virtual IP and cannot be looked into: {why}"
+        yield f"{host.name} may hold the virtual IP and cannot be examined: {why}"
     for name, found in not_at_rest(world):
         yield f"{name} should be stopped and masked until the cut-over is final: {found}"
     if not world.quorum.holds:
@@ -302,11 +294,11 @@ def clone_row(clone: Clone, now: float) -> CloneRow:
 
 
 def label(clone: Clone, now: float) -> str:
-    """Say that this zone is a clone, so that it is not mistaken for the original."""
+    """Identify this zone as a clone, so that it is not mistaken for the original."""
     verb = "expired" if clone.expires_at <= now else "expires"
     return (
-        f"this is the clone {clone.name} of the zone {clone.of}, made at {moment(clone.made_at)} "
-        f"UTC of {clone.source or 'nothing yet'}; it {verb} at {moment(clone.expires_at)} UTC"
+        f"this is the clone {clone.name} of the zone {clone.of}, created {moment(clone.made_at)} "
+        f"UTC from {clone.source or 'nothing yet'}; it {verb} at {moment(clone.expires_at)} UTC"
     )
 
 
@@ -314,11 +306,11 @@ def describe_abort(plan: Plan) -> str:
     """What an abort would do to machines, in words; empty if nothing."""
     swaps = [step.node.name for step in plan.steps if isinstance(step, Swap)]
     if swaps:
-        return f"make {', '.join(swaps)} anew from the image they had, one at a time"
+        return f"re-create {', '.join(swaps)} from their previous image, one at a time"
     retires = [step.server.name for step in plan.steps if isinstance(step, Retire | Fence)]
     destroys = [step.node for step in plan.steps if isinstance(step, Fence)]
     destroys += [name for step in plan.steps if isinstance(step, Destroy) for name in step.names]
     if not destroys:
         return ""
-    out = f"take {', '.join(retires)} out of the zone and " if retires else ""
+    out = f"remove {', '.join(retires)} from the zone and " if retires else ""
     return f"{out}destroy {', '.join(destroys)}"

@@ -1,4 +1,4 @@
-"""Tables and sentences for people, drawn by rich: one function for each thing a command shows."""
+"""Terminal output, drawn by rich: one function for each view."""
 
 import os
 import re
@@ -26,7 +26,6 @@ from onebaton.report.kept import KeptRow, headline
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView
 
-#: What commands show.
 Shown = (
     StatusView
     | PlanView
@@ -46,12 +45,11 @@ Shown = (
 LOG_WIDTH = 200
 #: Maximum width of a plan, also in a log.
 PLAN_WIDTH = 100
-#: A column of sentences is good to read from this width on.
+#: Minimum readable width of a text column.
 READABLE = 40
 _WORD = re.compile(r"[\w.-]+")
 
-#: Green is as it should be, yellow is to be looked at, red is broken or in the way. Headings are
-#: bold, and what matters less is dim.
+#: Green is normal, yellow needs attention, red is broken or blocking.
 _STYLES = {
     Health.HEALTHY.value: "green",
     Health.LAGGING.value: "yellow",
@@ -87,8 +85,8 @@ class Columns(NamedTuple):
 
     A column whose cells are all ``""`` is not shown; other empty cells become a dash.
 
-    :param right: heads of the columns that are aligned to the right.
-    :param less: heads of the columns that are left out on a narrow screen, in this order.
+    :param right: right-aligned columns.
+    :param less: columns to drop on a narrow screen, in this order.
     """
 
     heads: Sequence[str]
@@ -97,7 +95,6 @@ class Columns(NamedTuple):
     less: Sequence[str] = ()
 
     def draw(self, width: int) -> Table:
-        """The table with the columns that there is room for."""
         cells = {
             head: ["-" if row[number] in (None, "") else str(row[number]) for row in self.rows]
             for number, head in enumerate(self.heads)
@@ -105,7 +102,7 @@ class Columns(NamedTuple):
         }
         widths = {head: max(map(cell_len, (head, *texts))) for head, texts in cells.items()}
         for head in self.less:
-            if sum(min(one, READABLE) + 2 for one in widths.values()) - 2 <= width:
+            if sum(min(cell, READABLE) + 2 for cell in widths.values()) - 2 <= width:
                 break
             widths.pop(head, None)
         table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
@@ -121,15 +118,11 @@ class Columns(NamedTuple):
         return table
 
 
-#: What a view is shown as.
 Parts = Iterator[str | Line | Columns]
 
 
 def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
-    """Print a view as tables and lines of text.
-
-    :param verbose: also show what is in order.
-    """
+    """Print a view; ``verbose`` adds passed checks, every probe, and every reason of a plan."""
     is_screen = stream.isatty() or "COLUMNS" in os.environ
     width = None if is_screen else LOG_WIDTH
     console = Console(file=stream, width=width, markup=False, emoji=False, highlight=False)
@@ -140,7 +133,7 @@ def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
 
 
 def as_one(what: Shown, width: int) -> RenderableType:
-    """A view as one thing that can be drawn again in its place."""
+    """A view as one renderable, for redrawing in place."""
     return Group(*_draw(what, width, is_screen=True))
 
 
@@ -193,11 +186,11 @@ def _status(view: StatusView) -> Parts:
     healthy = [row for row in view.members if row.health == Health.HEALTHY.value]
     is_whole = len(healthy) == len(view.members) and not view.problems
     # A machine that could not be examined may hold it.
-    nobody = "nobody" if all(row.holds_vip is False for row in view.members) else "nobody seen"
+    is_unheld = all(row.holds_vip is False for row in view.members)
     yield Line(
         f"zone {view.zone_name}: {len(healthy)} of {len(view.members)} servers healthy, "
         f"{view.leader or 'no server'} leads, VIP {view.vip.partition('/')[0]} on "
-        f"{', '.join(view.vip_holders) or nobody}",
+        f"{', '.join(view.vip_holders) or ('no machine' if is_unheld else 'no reachable machine')}",
         "bold green" if is_whole else "bold",
     )
     yield from _lines(view.problems, "red")
@@ -247,7 +240,7 @@ def _plan(view: PlanView, *, verbose: bool) -> Parts:
         yield Columns(("#", "step", "reason", "spare"), rows, right=("#", "spare"))
         yield Line("spare: servers that can fail during the step without a loss of quorum", "dim")
     yield from _lines((f"warning: {warning}" for warning in view.warnings), "yellow")
-    yield from (f"comes along: {change}" for change in view.carried)
+    yield from (f"carried over: {change}" for change in view.carried)
 
 
 def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
@@ -280,7 +273,7 @@ def _report(view: ReportView, *, verbose: bool) -> Parts:
         # Last, as a terminal shows the end.
         yield Line(headline(view), "bold green" if view.ending == "finished" else "bold")
     if view.go_on:
-        yield Line(f"to go on: {view.go_on}", "bold")
+        yield Line(f"to resume: {view.go_on}", "bold")
 
 
 def _gaps(gaps: Sequence[GapRow]) -> Columns:
@@ -306,22 +299,21 @@ def _kept(reports: Sequence[KeptRow]) -> Parts:
 
 
 def _backups(backups: Sequence[BackupRow]) -> Parts:
-    heads = ("backup", "has all until", "log index", "version", "schema")
+    heads = ("backup", "complete until", "log index", "version", "schema")
     rows = [(r.name, _date(r.holds_until), r.log_index, r.version, r.schema) for r in backups]
     yield Columns(heads, rows, right=("log index",))
 
 
 def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
-    """What is in the way, then what should be looked at; the rest is only counted."""
     found = {verdict: [row for row in view.rows if row.verdict is verdict] for verdict in Verdict}
     blockers, unknown = found[Verdict.BLOCKER], found[Verdict.UNKNOWN]
     passed = found[Verdict.OK]
     joined = [*_by_machine(unknown, down={name for row in blockers for name in row.subjects})]
     blocking = sum(row.blocks for row in (*blockers, *joined))
-    things = {0: "nothing stands", 1: "one thing stands"}
+    problems = {0: "nothing blocks", 1: "one problem blocks"}
     yield Line(
-        f"zone {view.zone_name}: {things.get(blocking, f'{blocking} things stand')} in the way "
-        f"of a rollout to OpenNebula {view.to_version}",
+        f"zone {view.zone_name}: {problems.get(blocking, f'{blocking} problems block')} "
+        f"a rollout to OpenNebula {view.to_version}",
         "bold red" if view.blocked else "bold green",
     )
     for row in (*blockers, *(unknown if verbose else joined), *found[Verdict.WARNING]):
@@ -332,9 +324,9 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
         yield Line(row.way_out, "", "  → ", "    ")
     if verbose and passed:
         rows = [(row.check, row.what, row.evidence) for row in passed]
-        yield Columns(("check", "what is so", "seen"), rows)
+        yield Columns(("check", "condition", "evidence"), rows)
     yield ""
-    left_out = f", {len(unknown)} could not be made" if unknown else ""
+    left_out = f", {len(unknown)} could not run" if unknown else ""
     hint = "" if verbose else "; --verbose shows them"
     yield Line(f"{len(passed)} check{'s' * (len(passed) != 1)} passed{left_out}{hint}", "dim")
 
@@ -352,7 +344,7 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
         else:
             yield replace(
                 rows[0],
-                what=f"{', '.join(names)}: {len(rows)} checks could not be made",
+                what=f"{', '.join(names)}: {len(rows)} checks could not run",
                 evidence="; ".join(dict.fromkeys(row.evidence for row in rows)),
                 blocks=any(row.blocks for row in rows),
             )
@@ -361,10 +353,10 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
 def _drift(view: DriftView) -> Parts:
     count = len(view.rows)
     if count:
-        things = "one thing is" if count == 1 else f"{count} things are"
-        yield Line(f"zone {view.zone_name}: {things} not as configured", "bold yellow")
+        differences = "one difference" if count == 1 else f"{count} differences"
+        yield Line(f"zone {view.zone_name}: {differences} from the configuration", "bold yellow")
     else:
-        yield Line(f"zone {view.zone_name}: no drift, all is as configured", "bold green")
+        yield Line(f"zone {view.zone_name}: no drift", "bold green")
     yield from (f"{note[0].upper()}{note[1:]}." for note in view.notes)
     for area, rows in groupby(view.rows, key=lambda row: row.area):
         yield Line(f"\n{area}", "bold")
@@ -378,13 +370,13 @@ def _images(images: Sequence[Image]) -> Parts:
     if not images:
         yield "no image was baked yet: `onebaton bake` bakes one"
         return
-    heads = ("image", "version", "standing", "built", "platform", "schema", "base", "packer")
+    heads = ("image", "version", "status", "built", "platform", "schema", "base", "packer")
     rows = []
     for image in images:
-        standing = ""
+        status = ""
         if isinstance(image, ImageRow):
-            standing = "revoked" if image.revoked is not None else ", ".join(image.channels)
-        cells = (image.short, image.version, standing, image.built_at, image.platform)
+            status = "revoked" if image.revoked is not None else ", ".join(image.channels)
+        cells = (image.short, image.version, status, image.built_at, image.platform)
         rows.append((*cells, image.schema, image.base, image.packer_version, image.name))
     less = ("full name", "packer", "base", "schema", "platform", "version")
     yield Columns((*heads, "full name"), rows, less=less)
@@ -397,35 +389,32 @@ def _image(view: ImageView) -> Parts:
         yield Line(f"revoked: {image.revoked}", "red")
     yield f"channels: {', '.join(image.channels) or 'none'}"
     yield f"run by: {', '.join(view.nodes) or 'no node'}"
-    yield f"on {image.platform}: {'there' if view.present else 'not there'}"
+    yield f"on {image.platform}: {'present' if view.present else 'missing'}"
     yield f"built {image.built_at} from {image.base} by Packer {image.packer_version}"
-    for head, text in (
-        ("full name", image.name),
-        ("digest", image.digest),
-        ("recipe", image.recipe_digest),
-    ):
-        yield f"{head} {text}"
+    yield f"full name {image.name}"
+    yield f"digest {image.digest}"
+    yield f"recipe {image.recipe_digest}"
 
 
 def _clones(clones: Sequence[CloneRow]) -> Parts:
     if not clones:
         yield "there is no clone"
         return
-    heads = ("clone", "zone", "servers", "version", "subnet", "made", "of", "expires", "standing")
+    heads = ("clone", "zone", "servers", "version", "subnet", "created", "of", "expires", "status")
     rows = []
     for row in clones:
         cells = (row.name, row.zone, row.size, row.version, row.subnet, _date(row.made_at))
-        rows.append((*cells, row.source, _date(row.expires_at), _clone_standing(row)))
-    yield Columns(heads, rows, less=("subnet", "of", "zone", "made"))
+        rows.append((*cells, row.source, _date(row.expires_at), _clone_status(row)))
+    yield Columns(heads, rows, less=("subnet", "of", "zone", "created"))
 
 
 def _clone(view: CloneView) -> Parts:
     row = view.clone
-    yield Line(f"clone {row.name} of the zone {row.of}: {_clone_standing(row)}", "bold")
+    yield Line(f"clone {row.name} of the zone {row.of}: {_clone_status(row)}", "bold")
     yield (
         f"zone {row.zone}, {row.size} {'server' if row.size == 1 else 'servers'} of OpenNebula "
-        f"{row.version} in {row.subnet}, of {row.source}, made {_date(row.made_at)}, expires "
-        f"{_date(row.expires_at)}"
+        f"{row.version} in {row.subnet}, from {row.source}, created {_date(row.made_at)}, "
+        f"expires {_date(row.expires_at)}"
     )
     yield f"{view.user} at {view.endpoint}, password in {view.password_file}"
     if view.changed:
@@ -435,9 +424,9 @@ def _clone(view: CloneView) -> Parts:
     yield from view.notes
 
 
-def _clone_standing(row: CloneRow) -> str:
+def _clone_status(row: CloneRow) -> str:
     if row.phase is not ClonePhase.READY:
-        return "not made to its end"
+        return "incomplete"
     return "expired" if row.expired else "serves"
 
 
@@ -455,17 +444,17 @@ def _rehearsal(view: RehearsalView) -> Parts:
         yield from _migrated_ahead(view)
     yield _seconds("rehearsed", view.parts)
     if view.forecast:
-        yield _seconds("forecast of the time without writes, the plain way", view.forecast)
-        yield Line(f"forecast: {view.forecast_s:.1f} s without writes", "bold")
+        yield _seconds("estimated write downtime, offline migration", view.forecast)
+        yield Line(f"estimated write downtime: {view.forecast_s:.1f} s", "bold")
     if view.forecast_ahead:
-        yield _seconds("forecast with the held stand-by", view.forecast_ahead)
-        yield Line(f"forecast: {view.forecast_ahead_s:.1f} s without writes", "bold")
+        yield _seconds("estimated write downtime, held stand-by", view.forecast_ahead)
+        yield Line(f"estimated write downtime: {view.forecast_ahead_s:.1f} s", "bold")
     if view.why_this_way:
         verb = "will take" if view.way is not None else "will be refused"
         yield Line(f"a rollout {verb}: {view.why_this_way}", "bold" if view.way else "red")
     if view.clone:
-        out = "nothing" if view.measured_s is None else f"{view.measured_s:.2f} s without writes"
-        yield Line(f"the whole rollout in the clone {view.clone}: {out}", "bold")
+        out = "unknown" if view.measured_s is None else f"{view.measured_s:.2f} s"
+        yield Line(f"write downtime of the rollout in the clone {view.clone}: {out}", "bold")
         if view.measured:
             yield _gaps(view.measured)
     yield from _lines(view.notes, "yellow")
@@ -482,8 +471,7 @@ def _migrated(view: RehearsalView) -> Parts:
     ]
     heads = ("table", "rows before", "after", "the migration", "loss")
     yield Columns(heads, rows, right=("rows before", "after"))
-    alone = len(view.tables) - len(touched)
-    yield f"{alone} of {len(view.tables)} tables are left alone"
+    yield f"{len(view.tables) - len(touched)} of {len(view.tables)} tables are unchanged"
     yield f"files in /var/lib/one/.one: {'; '.join(view.files) or 'none changed'}"
     yield f"pools read through the next oned: {_counts(view.pools)}"
     yield (
@@ -493,9 +481,8 @@ def _migrated(view: RehearsalView) -> Parts:
 
 
 def _migrated_ahead(view: RehearsalView) -> Parts:
-    """Results for a copy that is migrated before the cut-over and then kept current in batches."""
     if rows := _counts([(name, count) for name, count in view.brought_over if count]):
-        yield f"migrated ahead, then brought over in batches: {rows}"
+        yield f"migrated ahead, then synced in batches: {rows}"
     if view.batch_s is not None:
         yield (
             f"compared with those migrated whole: all {len(view.tables)} tables; the last batch "
@@ -522,12 +509,10 @@ def _counts(rows: Sequence[tuple[str, int]]) -> str:
 
 
 def _date(at: float) -> str:
-    """Local time."""
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
 
 
 def _time_of_day(at: float | None, *, ms: bool = False) -> str | None:
-    """Local time, as in the log lines."""
     if at is None:
         return None
     text = time.strftime("%H:%M:%S", time.localtime(at))

@@ -1,4 +1,4 @@
-"""What a written plan holds: the steps, and everything that they were decided on.
+"""What a written plan holds: the steps, and all their inputs.
 
 The file has the same field names, so changing one changes the format. It holds no secret: only
 digests of the configuration, and nothing that Terraform calls sensitive. Times are seconds since
@@ -13,10 +13,7 @@ from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
 from onebaton.health.check import Verdict
-from onebaton.model import (
-    RecordedChange,
-    StateIdentity,
-)
+from onebaton.model import RecordedChange, StateIdentity
 from onebaton.rollout.situation import CutWay
 from onebaton.state.store import digest_of
 
@@ -25,8 +22,6 @@ _STRICT = ConfigDict(strict=True, extra="forbid")
 
 @dataclass(frozen=True, slots=True)
 class Votes:
-    """Numbers of servers, as in :class:`~onebaton.model.Quorum`."""
-
     voters: int
     healthy: int
     needed: int
@@ -43,11 +38,7 @@ class ListedServer:
 
 @dataclass(frozen=True, slots=True)
 class Waypoint:
-    """How the zone must look at one moment of a rollout.
-
-    :param leader: name of the server that leads; ``None`` if none does.
-    :param members: ordered by endpoint.
-    """
+    """The expected zone at one moment of a rollout; ``members`` are ordered by endpoint."""
 
     leader: str | None
     members: tuple[ListedServer, ...]
@@ -56,12 +47,7 @@ class Waypoint:
 
 @dataclass(frozen=True, slots=True)
 class PlannedStep:
-    """One step, with the quorum around it.
-
-    :param kind: first word of the id, e.g. ``join``.
-    :param during: the quorum at the worst moment of the step.
-    :param zone: how the zone must look afterwards.
-    """
+    """One step: the quorum before, at its worst moment and after, and the expected zone after."""
 
     id: str
     kind: str
@@ -88,7 +74,7 @@ class PlannedImage:
 
 @dataclass(frozen=True, slots=True)
 class PlannedPlatform:
-    """What the platform would do in the first step that makes or destroys machines.
+    """What the platform would do in the first step that creates or destroys machines.
 
     Later ones cannot be previewed, because they start from what this one leaves.
 
@@ -125,7 +111,7 @@ class PlannedLoss:
 
 @dataclass(frozen=True, slots=True)
 class PlannedGap:
-    """An expected time without writes; ``seconds`` is ``None`` if it is not known."""
+    """An expected write downtime; ``seconds`` is ``None`` if it is not known."""
 
     step: str
     seconds: float | None
@@ -134,8 +120,6 @@ class PlannedGap:
 
 @dataclass(frozen=True, slots=True)
 class PlannedFinding:
-    """What the doctor found that is not ok."""
-
     check: str
     verdict: Verdict
     what: str
@@ -154,9 +138,9 @@ class PlanOptions:
 
 @strict_dataclass(frozen=True, slots=True, config=_STRICT)
 class Artefact:
-    """A plan, and what it was decided on.
+    """A plan and its inputs.
 
-    :param onebaton: version of the program that made it.
+    :param onebaton: the version that wrote it.
     :param settings: digests of the configuration's values by dotted key.
     :param start: the zone when it was made.
     """
@@ -186,7 +170,7 @@ class Artefact:
 
     @property
     def waypoints(self) -> tuple[Waypoint, ...]:
-        """How the zone must look before the first step, and after each."""
+        """The expected zone before the first step, and after each."""
         return (self.start, *(step.zone for step in self.steps))
 
 

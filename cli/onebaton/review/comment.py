@@ -7,34 +7,27 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from onebaton.errors import (
-    OnebatonError,
-)
+from onebaton.errors import OnebatonError
 from onebaton.health.check import Verdict
-from onebaton.review.artefact import (
-    Artefact,
-    PlannedFinding,
-    essence,
-)
+from onebaton.review.artefact import Artefact, PlannedFinding, essence
 from onebaton.templates import render_template
 
 #: GitHub takes 65,536 characters in a comment; GitLab a million.
 MAX_LENGTH = 60_000
-#: How many entries of each list are shown: the first number with which the comment is short enough.
+#: Entries shown per list: the first limit with which the comment fits.
 LIMITS = (400, 200, 100, 50, 25, 10, 5)
 #: Longest text of one entry.
 MAX_TEXT = 600
 STRATEGIES = {
-    "surge": "all new nodes are made and seeded at once; the zone never has fewer healthy voters",
-    "one-by-one": "at most one extra node; takes longer, and needs less room",
-    "swap": "each machine is made anew under its name, address and server id; meanwhile there "
-    "is one voter fewer",
+    "surge": "all new nodes are created and seeded at once; healthy voters never decrease",
+    "one-by-one": "at most one extra node; takes longer, and needs less capacity",
+    "swap": "each machine is re-created under its name, address and server id, with one voter "
+    "fewer meanwhile",
 }
 _WORST_FIRST = (Verdict.BLOCKER, Verdict.UNKNOWN, Verdict.WARNING)
 
 
 def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) -> str:
-    """The comment on a plan, with the command that carries it out and the ways back."""
     findings = sorted(
         artefact.findings, key=lambda f: (_WORST_FIRST.index(f.verdict), f.check, f.what)
     )
@@ -44,7 +37,7 @@ def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) 
         plan=artefact,
         essence=essence(artefact).removeprefix("sha256:")[:12],
         about_strategy=STRATEGIES.get(artefact.strategy, "") if artefact.cut_way is None else "",
-        outage=_outage(artefact),
+        downtime=_downtime(artefact),
         findings=findings,
         doctor=_count(findings),
         command=command,
@@ -54,7 +47,6 @@ def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) 
 
 
 def refusal_comment(zone: str, error: OnebatonError) -> str:
-    """The comment that says why there is no plan."""
     return _render("comments/refused.md.j2", zone, error=error)
 
 
@@ -69,23 +61,23 @@ def _render(template: str, zone: str, **variables: object) -> str:
 
 
 def fence(text: str) -> str:
-    """What to put around a block of code: more backticks than it has itself."""
+    """A code fence with more backticks than the text has."""
     return "`" * max(3, 1 + max(map(len, re.findall(r"`+", text)), default=0))
 
 
 def _count(found: Sequence[PlannedFinding]) -> str:
-    counts = Counter(one.verdict for one in found)
+    counts = Counter(finding.verdict for finding in found)
     return ", ".join(f"{count} {verdict}" for verdict, count in counts.items()) or "all is well"
 
 
-def _outage(artefact: Artefact) -> str:
+def _downtime(artefact: Artefact) -> str:
     known = [gap.seconds for gap in artefact.gaps if gap.seconds is not None]
     if not artefact.gaps:
-        return "none is to be expected"
+        return "none expected"
     if len(known) < len(artefact.gaps):
         return "unknown"
     times = "once" if len(known) == 1 else f"{len(known)} times"
-    return f"{times}, about {max(known):.1f} s without writes"
+    return f"{times}, about {max(known):.1f} s"
 
 
 def _cut(text: str) -> str:

@@ -5,14 +5,7 @@ from dataclasses import asdict, replace
 
 from onebaton.cutover.cut import CutOver
 from onebaton.health.check import Diagnosis, Verdict
-from onebaton.model import (
-    NodeSpec,
-    Preview,
-    Quorum,
-    Schema,
-    StateIdentity,
-    World,
-)
+from onebaton.model import NodeSpec, Preview, Quorum, Schema, StateIdentity, World
 from onebaton.planner import describe_roll
 from onebaton.review.artefact import (
     Artefact,
@@ -58,7 +51,7 @@ def compose(
     created_at: float,
     expires_at: float,
 ) -> Artefact:
-    """Put together a plan and what it was decided on; ``preview`` is for :func:`first_nodes`."""
+    """Combine a plan and its inputs; ``preview`` is for :func:`first_nodes`."""
     situation = Situation(desired, world)
     view = describe_roll(desired, world, plan, dated=True)
     cuts = situation.cutting or situation.changes_schema
@@ -109,9 +102,9 @@ def compose(
         losses=tuple(PlannedLoss(*loss) for loss in sorted(found.losses.items())) if found else (),
         gaps=tuple(_gaps(desired, plan)),
         findings=tuple(
-            PlannedFinding(one.check, one.verdict, one.what, one.evidence, one.way_out)
-            for one in findings
-            if one.verdict is not Verdict.OK
+            PlannedFinding(row.check, row.verdict, row.what, row.evidence, row.way_out)
+            for row in findings
+            if row.verdict is not Verdict.OK
         ),
         warnings=view.warnings,
         carried=carried,
@@ -137,10 +130,10 @@ def _steps(situation: Situation, plan: Plan) -> Iterator[PlannedStep]:
         step = transition.step
         world = step.world_after(situation)
         zone = waypoint_of(world)
-        # New servers have made-up ids in the forecast: the leader will choose the real ones.
+        # New servers have placeholder ids: the leader will choose the real ones.
         members = (
-            one if known.get(one.endpoint) == one.id else replace(one, id=None)
-            for one in zone.members
+            server if known.get(server.endpoint) == server.id else replace(server, id=None)
+            for server in zone.members
         )
         yield PlannedStep(
             id=step.id,
@@ -179,10 +172,7 @@ def _gaps(desired: DesiredState, plan: Plan) -> Iterator[PlannedGap]:
 
 
 def first_nodes(world: World, plan: Plan) -> tuple[NodeSpec, ...] | None:
-    """All nodes after the first step that makes or destroys some, ordered by name.
-
-    :returns: ``None`` if there is no such step.
-    """
+    """All nodes after the first step that creates or destroys some, by name; ``None`` if none."""
     for step in plan.steps:
         match step:
             case Provision(nodes=nodes):

@@ -1,14 +1,13 @@
-"""Guards a rollout that carries out a reviewed plan: it does what was reviewed, and nothing else.
+"""Guards a rollout that applies a reviewed plan: it does what was reviewed, and nothing else.
 
-Everything that the plan was decided on is compared again before the first step and before every
-stage, and the zone before every step. If anything changed, the rollout is refused, and the message
-says what changed. But while no server leads, or a cut-over is under way, that is finished first: a
-zone must not be left without a leader because a file was edited.
+The plan's inputs are compared again before the first step and every stage, and the zone before
+every step. Any change refuses the rollout. But a failover or cut-over is finished first: a zone
+must not be left without a leader because a file was edited.
 
-Changes made by the plan itself are expected. So the zone is compared with how it must look before
+Changes made by the plan itself are expected. So the zone is compared with its expected state before
 and after each step, and the remaining steps with the end of the plan.
 
-A plan is used by one rollout only. That is noted with the state, under the plan's digest.
+A plan is used by one rollout only. That is recorded with the state, under the plan's digest.
 """
 
 import json
@@ -44,8 +43,6 @@ OFF_PLATFORM = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Deviation:
-    """One thing that changed, by its name, e.g. ``leader``."""
-
     what: str
     planned: str
     now: str
@@ -56,12 +53,12 @@ class Deviation:
 
 @dataclass(frozen=True, slots=True)
 class PlanInputs:
-    """What a plan was decided on besides the zone, as it is now.
+    """The current values of a plan's inputs other than the zone.
 
     :param known: the plan's image is in the catalogue.
-    :param revoked: why that image must not be used any more; empty if it may.
-    :param channel_digest: of the image that the plan's channel holds; ``None`` if none.
-    :param rehearsal: digest of the newest rehearsal of the plan's image; empty if there is none.
+    :param revoked: why that image was revoked, if it was.
+    :param channel_digest: of the image in the plan's channel, if any.
+    :param rehearsal: digest of that image's newest rehearsal, if any.
     """
 
     onebaton: str
@@ -73,16 +70,13 @@ class PlanInputs:
     state: StateIdentity | None
 
 
-# What changed
-
-
 def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Deviation]:
     """Compare the zone with each moment of the plan, and return the fewest differences.
 
     A missing leader is no difference: either a step of the plan is the reason, or the gates refuse
     the rollout.
 
-    :param fresh: nothing of the plan was carried out yet.
+    :param fresh: nothing of the plan was applied yet.
     """
     foreseen = artefact.waypoints[:1] if fresh else artefact.waypoints
     return min((list(_between(zone, seen)) for zone in foreseen), key=len)
@@ -91,10 +85,10 @@ def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Dev
 def _between(planned: Waypoint, seen: Waypoint) -> Iterator[Deviation]:
     if seen.leader is not None and seen.leader != planned.leader:
         yield Deviation("leader", planned.leader or "none", seen.leader)
-    expected = {one.endpoint: one for one in planned.members}
-    there = {one.endpoint: one for one in seen.members}
-    for endpoint in sorted({*expected, *there}):
-        before, now = expected.get(endpoint), there.get(endpoint)
+    expected = {server.endpoint: server for server in planned.members}
+    actual = {server.endpoint: server for server in seen.members}
+    for endpoint in sorted({*expected, *actual}):
+        before, now = expected.get(endpoint), actual.get(endpoint)
         if before is not None and now is not None and before.id is None:
             # This plan added it, and the leader chose its id.
             before = replace(before, id=now.id)
@@ -139,8 +133,7 @@ def changed_inputs(
 def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviation]:
     """Return a difference if the remaining steps are not the end of the reviewed plan.
 
-    :param plan: the remaining steps.
-    :param fresh: nothing was carried out yet, so they must be the whole plan.
+    :param fresh: nothing was applied yet, so they must be the whole plan.
     """
     planned = [step.id for step in artefact.steps]
     needed = [step.id for step in plan.steps]
@@ -152,9 +145,9 @@ def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviat
         is_planned = needed == planned[len(planned) - len(needed) :]
     if is_planned:
         return []
-    said = {step.id: step.what for step in artefact.steps}
-    said |= {step.id: str(step) for step in plan.steps}
-    was, now = ("; ".join(said[step] for step in steps) for steps in (planned, needed))
+    texts = {step.id: step.what for step in artefact.steps}
+    texts |= {step.id: str(step) for step in plan.steps}
+    was, now = ("; ".join(texts[step] for step in steps) for steps in (planned, needed))
     return [Deviation("steps", was or "nothing", f"needed are {now or 'none'}")]
 
 
@@ -179,15 +172,12 @@ def _parts(step: str) -> tuple[str, set[str]]:
     return kind, set(names.split(","))
 
 
-# Which rollout uses a plan
-
-
 @strict_dataclass(frozen=True, slots=True, config=ConfigDict(strict=True, extra="forbid"))
 class Use:
     """The rollout that uses a plan, as it is stored.
 
     :param run: id of its first run.
-    :param ended_at: ``None`` until the rollout is complete; until then, the same plan may go on.
+    :param ended_at: ``None`` until the rollout is complete; until then, the same plan may resume.
     :param state: lineage and serial of Terraform's state as the rollout left it: if they differ
         later, something else changed it.
     :param changing: a step that changes Terraform's state was under way.
@@ -211,104 +201,89 @@ def _to_json(use: Use) -> bytes:
 
 
 class PlanGuard:
-    """Guards one run that carries a plan out.
-
-    :param look: reads everything besides the zone.
-    :param again: the command that makes a new plan, for messages.
-    """
+    """Guards one run; ``again`` is the command that creates a new plan, for messages."""
 
     def __init__(
-        self, file: PlanFile, store: Store, look: Callable[[], PlanInputs], clock: Clock, again: str
+        self, file: PlanFile, store: Store, read: Callable[[], PlanInputs], clock: Clock, again: str
     ) -> None:
         self._artefact = file.artefact
         self._digest = file.digest
         self._store = store
         self._key = f"plans/{file.digest.removeprefix('sha256:')}.json"
-        self._look = look
+        self._read_inputs = read
         self._clock = clock
         self._again = again
         self._use: Use | None = None
-        self._around: PlanInputs | None = None
+        self._inputs: PlanInputs | None = None
         self._stage = ""
-        self._just_looked = False
+        self._just_compared = False
 
     def begin(self, world: World) -> None:
-        """Check, before anything else, that the plan may still be carried out.
+        """Check, before anything else, that the plan may still be applied.
 
-        :raises RefusedError: if it was carried out already, has expired, or is stale.
-        :raises UnreadableError: if it cannot be read whether it was carried out.
+        :raises RefusedError: if it was already applied, has expired, or is stale.
+        :raises UnreadableError: if the record of its use cannot be read.
         """
         content, use = self._store.read(self._key), None
         if content is not None:
             use = self._use = read_json(
                 content,
                 Use,
-                what=f"the mark of a plan's use ({self._key} under `state`)",
-                resolution="Restore it from a copy, or make a new plan.",
+                what=f"the record of a plan's use ({self._key} under `state`)",
+                resolution="Restore it from a copy, or create a new plan.",
             )
         if use is not None and use.ended_at is not None:
             raise RefusedError(
-                "the plan is used: it was carried out already",
-                details=[f"by the run {use.run}, to its end at {moment(use.ended_at)} UTC"],
-                resolution=f"Make a new plan: {self._again}",
+                "the plan was already applied",
+                details=[f"by the run {use.run}, which ended at {moment(use.ended_at)} UTC"],
+                resolution=f"Create a new plan: {self._again}",
             )
         expired = []
         if use is None and self._clock.now() >= self._artefact.expires_at:
             until = f"to begin before {moment(self._artefact.expires_at)} UTC"
             expired.append(Deviation("time", until, "the plan is expired"))
         self._compare(world, expired, everything=not _busy(world))
-        self._just_looked = True
+        self._just_compared = True
 
     def decided(self, world: World, plan: Plan) -> Plan:
-        """Check that the remaining steps end the plan; before a new stage, check everything.
-
-        :raises RefusedError: if anything changed.
-        """
+        """Check that the remaining steps end the plan; before a new stage, check everything."""
         is_boundary = bool(plan.steps) and _kind(plan.steps[0]) != self._stage
-        if is_boundary and not self._just_looked and not _busy(world):
+        if is_boundary and not self._just_compared and not _busy(world):
             self._compare(world, everything=True)
-        self._just_looked = False
+        self._just_compared = False
         self._refuse(changed_steps(self._artefact, plan, fresh=self._use is None))
         return plan
 
     def take(self, run: str) -> None:
-        """Note that this rollout uses the plan, unless an earlier run of it did.
-
-        :raises RefusedError: if another run was faster.
-        """
+        """Record that this rollout uses the plan, unless it resumes; refuse if another does."""
         if self._use is not None:
             return
-        now, state = self._clock.now(), (self._around or self._look()).state
+        now, state = self._clock.now(), (self._inputs or self._read_inputs()).state
         use = Use(1, self._digest, run, now, None, _pair(state), changing=False)
         if not self._store.create(self._key, _to_json(use)):
             raise RefusedError(
-                "another run has just begun to carry this plan out",
-                resolution="Let that one end; `onebaton status` shows the zone.",
+                "another run has just begun to apply this plan",
+                resolution="Wait until it ends; `onebaton status` shows the zone.",
             )
         self._use = use
 
     def seen(self, world: World) -> None:
-        """Compare a new observation with the plan, before the next step is chosen.
-
-        :raises RefusedError: if the zone is not as the plan foresees.
-        """
+        """Compare a new observation with the plan, before the next step is chosen."""
         if self._use is not None and self._use.changing:
-            state = _pair(self._look().state)
-            self._note(replace(self._use, changing=False, state=state))
+            state = _pair(self._read_inputs().state)
+            self._save(replace(self._use, changing=False, state=state))
         self._compare(world, everything=False)
 
     def before(self, step: Step) -> None:
-        """Note that a step is about to be taken."""
         self._stage = _kind(step)
         if self._use is not None and self._stage not in OFF_PLATFORM:
-            self._note(replace(self._use, changing=True))
+            self._save(replace(self._use, changing=True))
 
     def finished(self) -> None:
-        """Note that the rollout is complete."""
         if self._use is not None:
-            self._note(replace(self._use, changing=False, ended_at=self._clock.now()))
+            self._save(replace(self._use, changing=False, ended_at=self._clock.now()))
 
-    def _note(self, use: Use) -> None:
+    def _save(self, use: Use) -> None:
         self._use = use
         self._store.write(self._key, _to_json(use))
 
@@ -318,13 +293,12 @@ class PlanGuard:
         zone = changed_zone(self._artefact, waypoint_of(world), fresh=self._use is None)
         if zone or everything:
             # If the zone changed, the message lists everything else that changed as well.
-            self._around = now = self._look()
+            self._inputs = now = self._read_inputs()
             state = self._expected_state(now)
             found = [*found, *zone, *changed_inputs(self._artefact, now, state=state)]
         self._refuse([*found])
 
     def _expected_state(self, now: PlanInputs) -> StateIdentity | None:
-        """Terraform's state when the plan was made, or as its last step left it."""
         if self._use is None:
             return self._artefact.platform.state
         if self._use.changing:
@@ -334,17 +308,17 @@ class PlanGuard:
     def _refuse(self, found: Sequence[Deviation]) -> None:
         if not found:
             return
-        things = "one thing" if len(found) == 1 else f"{len(found)} things"
-        resolution = f"Nothing was changed. Make a new plan and have it reviewed: {self._again}"
+        inputs = "one input" if len(found) == 1 else f"{len(found)} inputs"
+        resolution = f"Nothing was changed. Create a new plan and have it reviewed: {self._again}"
         if self._use is not None:
             resolution = (
-                "Every step before this one is complete, and nothing more was done. Look at the "
-                "zone (`onebaton status`); then plan the rest anew and have that reviewed "
-                f"({self._again}), or go back (`onebaton abort`)."
+                "Every step before this one is complete, and nothing more was done. Check the "
+                "zone (`onebaton status`); then plan the rest again and have that reviewed "
+                f"({self._again}), or roll back (`onebaton abort`)."
             )
         raise RefusedError(
-            f"the plan is stale: {things} that it was decided on changed",
-            details=[str(one) for one in found],
+            f"the plan is stale: {inputs} changed",
+            details=[str(deviation) for deviation in found],
             resolution=resolution,
         )
 

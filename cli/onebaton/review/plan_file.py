@@ -22,21 +22,9 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_public_key,
 )
 
-from onebaton.errors import (
-    ConfigError,
-    RefusedError,
-    UnreadableError,
-    UsageError,
-)
-from onebaton.model import (
-    Secret,
-)
-from onebaton.review.artefact import (
-    Artefact,
-    Envelope,
-    Signature,
-    plain,
-)
+from onebaton.errors import ConfigError, RefusedError, UnreadableError, UsageError
+from onebaton.model import Secret
+from onebaton.review.artefact import Artefact, Envelope, Signature, plain
 from onebaton.state.store import canonical, digest_of, read_json
 
 #: Larger files are not read: a plan of nine servers takes about 40 kB.
@@ -46,10 +34,7 @@ CONTEXT = b"onebaton plan 1\n"
 
 
 def write(path: Path, artefact: Artefact, key: Secret | None) -> str:
-    """Write the file, completely or not at all, and sign it if there is a key; return its digest.
-
-    :raises UsageError: if it cannot be written.
-    """
+    """Write the file atomically, signed if there is a key; return its digest."""
     plan = plain(artefact)
     signatures = (sign(canonical(plan), key),) if key is not None else ()
     digest = digest_of(plan)
@@ -59,10 +44,7 @@ def write(path: Path, artefact: Artefact, key: Secret | None) -> str:
 
 
 def write_text(path: Path, text: str) -> None:
-    """Write a file that all users may read, completely or not at all.
-
-    :raises UsageError: if it cannot be written.
-    """
+    """Write a world-readable file atomically; ``UsageError`` if that fails."""
     try:
         handle, name = tempfile.mkstemp(prefix=".onebaton-", dir=path.parent)
         temporary = Path(name)
@@ -93,7 +75,7 @@ def read(path: Path) -> "PlanFile":
             content = opened.read(LARGEST_BYTES + 1)
         if len(content) > LARGEST_BYTES:
             raise OSError(errno.EFBIG, f"it is larger than {LARGEST_BYTES} bytes")
-        data = canonical(json.loads(content, object_pairs_hook=_without_twins))
+        data = canonical(json.loads(content, object_pairs_hook=_refuse_duplicates))
     except (OSError, ValueError, RecursionError) as error:
         reason = error.strerror if isinstance(error, OSError) else "this is not JSON"
         raise UnreadableError(
@@ -104,15 +86,15 @@ def read(path: Path) -> "PlanFile":
     if file.digest != digest:
         raise RefusedError(
             f"the plan in {path} was tampered with: its digest does not match",
-            details=[f"the file says {file.digest}", f"its plan has {digest}"],
-            resolution="Take the file as `onebaton plan` wrote it, or make a new plan.",
+            details=[f"the file has {file.digest}", f"its plan has {digest}"],
+            resolution="Use the file as `onebaton plan` wrote it, or create a new plan.",
         )
     body = canonical(file.plan)
     artefact = read_json(body, Artefact, what=what, resolution=resolution)
     return PlanFile(artefact, digest, body, file.signatures)
 
 
-def _without_twins(pairs: list[tuple[str, object]]) -> dict[str, object]:
+def _refuse_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
     """Refuse a key that occurs twice: a reviewer's program might show the other value."""
     if len({key for key, _ in pairs}) != len(pairs):
         raise ValueError("a key appears twice")
@@ -123,9 +105,9 @@ def _without_twins(pairs: list[tuple[str, object]]) -> dict[str, object]:
 class PlanFile:
     """A plan as it was read; its digest is right, its signatures are not checked yet.
 
-    :param body: the plan as it is in the file, for checking signatures. ``artefact`` written anew
-        would not do: it turns 3 into 3.0, so that a used plan with such a change, and so another
-        digest, could be carried out again with the same signature.
+    :param body: the plan as it is in the file, for checking signatures. Serialising ``artefact``
+        would turn 3 into 3.0: a used plan with such a change, and so another digest, could be
+        applied again with the same signature.
     """
 
     artefact: Artefact
@@ -134,38 +116,32 @@ class PlanFile:
     signatures: tuple[Signature, ...]
 
     def require_trusted(self, keys: tuple[Path, ...], *, required: bool) -> str | None:
-        """Check that the plan was signed with one of these public keys.
+        """Return the fingerprint of the signing key; ``None`` without a signature or keys.
 
-        :param required: a plan without a signature is refused.
-        :returns: fingerprint of the key that signed it; ``None`` if it is not signed, or no keys
-            are given.
-        :raises RefusedError: if it is not signed and has to be, or no signature is right.
+        :raises RefusedError: if a required signature is missing, or no signature is valid.
         """
         known = _public_keys(keys)
         if not self.signatures or not known:
             if required:
                 raise RefusedError(
                     "the plan is unsigned, and plans.require_signature is set",
-                    resolution="Make it anew and sign it: onebaton plan --out FILE --sign-key KEY",
+                    resolution="Create a signed plan: onebaton plan --out FILE --sign-key KEY",
                 )
             return None
-        for one in self.signatures:
-            if one.key in known and _fits(self.body, one.signature, known[one.key]):
-                return one.key
-        names = ", ".join(one.key for one in self.signatures)
+        for signed in self.signatures:
+            if signed.key in known and _is_valid(self.body, signed.signature, known[signed.key]):
+                return signed.key
+        names = ", ".join(signed.key for signed in self.signatures)
         raise RefusedError(
             "the plan's signature is wrong",
             details=[f"signed by {names}; plans.public_keys are {', '.join(known)}"],
-            resolution="Take plans only from people who may sign them. Make a new one, and sign it "
+            resolution="Accept plans only from authorised signers. Create a new one, and sign it "
             "with a key whose public half is in plans.public_keys.",
         )
 
 
 def sign(body: bytes, key: Secret) -> Signature:
-    """Sign a plan with a private key in PEM (PKCS #8) that is not encrypted.
-
-    :raises ConfigError: if the key is not one.
-    """
+    """Sign a plan with an unencrypted PEM key (PKCS #8); ``ConfigError`` for any other."""
     try:
         private = load_pem_private_key(key.reveal().encode(), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm):
@@ -178,10 +154,6 @@ def sign(body: bytes, key: Secret) -> Signature:
 
 
 def _public_keys(files: tuple[Path, ...]) -> dict[str, Ed25519PublicKey]:
-    """Public keys by their fingerprints.
-
-    :raises ConfigError: if a file does not hold one.
-    """
     found = {}
     for file in files:
         try:
@@ -194,8 +166,7 @@ def _public_keys(files: tuple[Path, ...]) -> dict[str, Ed25519PublicKey]:
     return found
 
 
-def _fits(body: bytes, signature: str, key: Ed25519PublicKey) -> bool:
-    """Whether this key made the signature for this plan."""
+def _is_valid(body: bytes, signature: str, key: Ed25519PublicKey) -> bool:
     try:
         decoded = base64.b64decode(signature, validate=True)
         # The last character has unused bits: only one spelling of a signature is accepted.
@@ -216,6 +187,6 @@ def _fingerprint(key: Ed25519PublicKey) -> str:
 def _no_key(what: str) -> ConfigError:
     return ConfigError(
         f"{what} is no Ed25519 key in PEM, or it is encrypted",
-        resolution="Make one: openssl genpkey -algorithm ed25519 -out plan.key; its public half: "
+        resolution="Create one: openssl genpkey -algorithm ed25519 -out plan.key; its public half: "
         "openssl pkey -in plan.key -pubout -out plan.pub",
     )

@@ -11,16 +11,14 @@ from onebaton.state.store import digest_of
 _USER_AND_PASSWORD = re.compile(r"(?<=://)[^/@\s]*@")
 
 
-def settings_of(config: ClusterConfig, folder: Path) -> dict[str, str]:
+def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
     """A digest of each value of the configuration by its dotted key, defaults included.
 
-    Comments, order, layout and the folder of the file make no difference. Secrets are not read:
-    only the places that they come from count.
-
-    :param folder: of the file, absolute.
+    Comments, order, layout and the directory of the file make no difference. Secrets are not read:
+    only their sources count. ``directory`` is the file's, absolute.
     """
     return {
-        key: _digest(_portable(value, folder))
+        key: _digest(_portable(value, directory))
         for key, value in sorted(_values(config.model_dump(mode="json")))
     }
 
@@ -50,10 +48,9 @@ def _values(data: object, prefix: str = "") -> Iterator[tuple[str, object]]:
         yield prefix, data
 
 
-def _portable(value: object, folder: Path) -> object:
-    """The value without the configuration's folder, and without passwords."""
+def _portable(value: object, directory: Path) -> object:
     if isinstance(value, list):
-        return [_portable(item, folder) for item in value]
+        return [_portable(item, directory) for item in value]
     if isinstance(value, str):
-        return _USER_AND_PASSWORD.sub("", value.removeprefix(f"{folder}/"))
+        return _USER_AND_PASSWORD.sub("", value.removeprefix(f"{directory}/"))
     return value

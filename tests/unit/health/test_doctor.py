@@ -40,7 +40,7 @@ def test_a_sound_zone_is_rolled_and_cut_over(goal):
     assert found(lab, looked_at(lab)) == ()
 
 
-def test_what_no_gate_asks_stands_in_the_way():
+def test_what_no_gate_asks_blocks():
     lab = zone(desired(3))
     hookless = replace(sound(), may_change_addresses=False)
     (finding,) = found(lab, looked_at(lab, **{"z-a2": hookless}))
@@ -48,14 +48,14 @@ def test_what_no_gate_asks_stands_in_the_way():
     assert finding.way_out
 
 
-def test_a_term_that_rises_stands_in_the_way():
+def test_a_term_that_rises_blocks():
     lab = zone(desired(3))
     checkup = looked_at(lab)
     readings = {i: Reading(lab.term + 4, r.servers, "6.10.0") for i, r in checkup.readings.items()}
     assert "the term changed" in found(lab, replace(checkup, readings=readings))[0].what
 
 
-def test_a_warning_does_not_and_what_cannot_be_told_does():
+def test_a_warning_does_not_and_what_is_unknown_does():
     lab = zone(desired(3))
     assert found(lab, looked_at(lab, **{"z-a2": replace(sound(), has_arping=False)})) == ()
     told = found(lab, looked_at(lab, **{"z-a3": "no answer"}))

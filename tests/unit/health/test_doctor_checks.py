@@ -1,4 +1,4 @@
-"""Every check of the doctor: what is well, what is wrong, and what cannot be told."""
+"""Every check of the doctor: passing, failing and unknown."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -58,7 +58,7 @@ class Patient(SeenZone):
         self.machine(name, hooks=(replace(leader, **changes), follower))
 
     def settings(self, **changes: object) -> None:
-        """Change the settings that the leader tells."""
+        """Change the settings that the leader reports."""
         self.lab.settings = replace(self.lab.settings, **changes)
 
     def diagnose(self) -> tuple[Diagnosis, ...]:
@@ -81,7 +81,7 @@ def healthy() -> Patient:
     )
 
 
-def test_a_healthy_zone_is_ok_in_every_check_and_says_what_was_seen():
+def test_a_healthy_zone_is_ok_in_every_check_and_shows_what_was_seen():
     found = healthy().diagnose()
     assert [one for one in found if one.verdict is not Verdict.OK] == []
     assert [one.check for one in found] == [check.id for check in CHECKS]
@@ -396,8 +396,8 @@ CASES = [
     ("config-drift", on_a2(config_digests=(("DB", "d1"), ("LOG", "d2"))), W, "RAFT of oned.conf"),
     ("config-drift", on_a2(config_digests=()), U, "no oned.conf"),
     ("own-configuration", changed("the image has no such file"), B, "the image has no such file"),
-    ("inventory", added(), W, "/etc/cron.d/purge has no fate"),
-    ("inventory", added(foreign=True), B, "/etc/cron.d/purge has no fate"),
+    ("inventory", added(), W, "/etc/cron.d/purge is not in the inventory"),
+    ("inventory", added(foreign=True), B, "/etc/cron.d/purge is not in the inventory"),
     ("inventory", added(foreign=True, problem="other content", is_lost=False), W, "other content"),
     ("encoding", on_a2(encoding="latin1", database_charset="utf8mb4"), B, "DB/ENCODING is latin1"),
     ("secrets", other_secret, B, "onegate_auth: z-a1, z-a3 against z-a2"),
@@ -416,7 +416,7 @@ CASES = [
     CASES,
     ids=[f"{check}-{verdict.value}-{text}" for check, _, verdict, text in CASES],
 )
-def test_what_is_wrong_is_found_with_its_evidence_and_the_way_out(check, break_it, verdict, text):
+def test_what_is_wrong_is_found_with_its_evidence_and_the_remedy(check, break_it, verdict, text):
     patient = healthy()
     break_it(patient)
     found = [d for d in patient.diagnose() if d.check == check]
@@ -443,7 +443,7 @@ def test_what_is_unknown_blocks_where_a_blocker_could_hide():
 
 
 @pytest.mark.parametrize("break_it", [on_a2(monitor_address="auto"), busy, no_image])
-def test_warnings_stand_in_nobodys_way(break_it):
+def test_warnings_do_not_block(break_it):
     patient = healthy()
     break_it(patient)
     found = patient.diagnose()

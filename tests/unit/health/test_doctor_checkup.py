@@ -50,7 +50,7 @@ def parse(**changes: str | None):
     return facts.understand("n1", lambda: facts.parse_examination(output, now=1000.0))
 
 
-def test_what_is_made_of_an_answer():
+def test_an_answer_is_parsed():
     found = parse()
     assert (found.clock_offset_s, found.clock_synchronised) == (0.5, False)
     assert (found.logdb_records, found.logdb_bytes, found.database_bytes) == (17, 49152, 868352)
@@ -161,7 +161,7 @@ def test_anything_else_is(old, new, name, tmp_path):
     assert {key for key in one if one[key] != other[key]} == {name}
 
 
-def test_the_digest_of_a_password_is_not_told(tmp_path):
+def test_the_digest_of_a_password_is_not_reported(tmp_path):
     told = statements('DB = [ PASSWD = "s3" ]\n', tmp_path)
     for guess in ('DB = [ PASSWD = "s3" ]\n', "s3", '"s3"'):
         assert hashlib.sha256(guess.encode()).hexdigest()[:16] not in told.values()

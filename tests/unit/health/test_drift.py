@@ -54,7 +54,7 @@ class Place(SeenZone):
         self.files(name, settings=tuple(settings.items()))
 
     def drift(self) -> tuple[Drift, ...]:
-        """What is told."""
+        """The reported drift."""
         world = self.world
         sight = DriftInputs(
             desired=self.goal,
@@ -198,7 +198,7 @@ def unread(p: Place) -> None:
 
 
 def secrets(p: Place) -> None:
-    p.part("facts", 1, secret_digest="another")
+    p.part("facts", 1, secret_digest="other content")
 
 
 def in_place(p: Place) -> None:
@@ -221,7 +221,7 @@ KINDS = [
     (disabled, "members", "zone z", "enabled", "disabled"),
     (no_leader, "members", "zone z", "one server that leads", "none"),
     (too_few, "members", "zone z", "5 servers", "3: z-a1, z-a2, z-a3"),
-    (somebody_elses, "members", "server 1 (z-a2)", "a node of this cluster", "somebody else"),
+    (somebody_elses, "members", "server 1 (z-a2)", "a node of this cluster", "unmanaged"),
     (other_name, "members", "server 1 (one-2)", "z-a2", "one-2"),
     (other_port, "members", "server 1 (z-a2)", "http://10.0.0.12:2633/RPC2", "2634"),
     (down, "members", "server 1 (z-a2)", "healthy", "does not answer"),
@@ -232,7 +232,7 @@ KINDS = [
     (masked, "nodes", "z-a2", "opennebula.service enabled", "masked"),
     (would_not_come_back, "nodes", "z-a2", "opennebula.service enabled", "disabled"),
     (left_over, "nodes", "z-b1", "generation a serves", "running, outside of the zone"),
-    (stranger, "nodes", "10.0.0.22", "nobody", "an oned (follower)"),
+    (stranger, "nodes", "10.0.0.22", "unused", "an oned (follower)"),
     (unbaked, "images", "catalogue", "an image of OpenNebula 6.10.0", "no image"),
     (revoked, "images", "z-a1", "may be used", "which was revoked: a hole"),
     (newer_image, "images", "z-a3", "onebaton/z:6.10.5, the newest of 6.10.5", "onebaton/z:6.10.0"),
@@ -244,7 +244,7 @@ KINDS = [
     (added, "configuration", "z-a2:/etc/one/oned.conf", "API_LIST_ORDER", "added by hand"),
     (changed, "configuration", "z-a2:/etc/one/oned.conf", "LOG", "changed by hand"),
     (removed, "configuration", "z-a2:/etc/one/oned.conf", "VM_MAD", "removed by hand"),
-    (remotes, "configuration", "z-a2:/var/lib/one/remotes/hooks", "on z-a1, z-a3", "another"),
+    (remotes, "configuration", "z-a2:/var/lib/one/remotes/hooks", "on z-a1, z-a3", "other content"),
     (unread, "configuration", "z-a2", "files that can be read", "does not answer"),
     (secrets, "configuration", "z-a2:/var/lib/one/.one", "the leader's secrets", "others"),
     (in_place, "versions", "z-a2", "OpenNebula 6.10.0", "6.10.5 installed"),
@@ -257,7 +257,7 @@ KINDS = [
 @pytest.mark.parametrize(
     ("disturb", "area", "place", "expected", "found"), KINDS, ids=[k[0].__name__ for k in KINDS]
 )
-def test_each_kind_is_told_with_its_place_and_the_way_back(disturb, area, place, expected, found):
+def test_each_kind_is_reported_with_its_place_and_the_remedy(disturb, area, place, expected, found):
     ctx = at_rest()
     disturb(ctx)
     told = ctx.drift()
@@ -275,7 +275,7 @@ def test_each_kind_is_told_with_its_place_and_the_way_back(disturb, area, place,
         if k[0] not in {revoked, newer_image, promoted, no_leader, vanished, too_few}
     ],
 )
-def test_one_thing_is_told_once(disturb):
+def test_one_thing_is_reported_once(disturb):
     ctx = at_rest()
     disturb(ctx)
     assert len(ctx.drift()) == 1
@@ -305,7 +305,7 @@ def test_a_parked_server_comes_back_by_unpark():
     assert "onebaton unpark z-a2" in ctx.drift()[0].way_back
 
 
-def test_a_zone_of_somebody_else_is_told_of_its_servers_alone():
+def test_a_foreign_zone_reports_only_its_servers():
     goal = desired(3, of=OLD)
     lab = zone(goal, slot=None)
     ctx = Place(lab, goal, {})
@@ -324,7 +324,7 @@ def test_files_without_the_images_own_are_compared_between_machines():
     assert (one.place, one.expected) == ("z-a2:/etc/one/oned.conf", "the same LOG as on z-a1, z-a3")
 
 
-def test_where_nobody_can_say_who_is_right_all_are_named():
+def test_without_a_majority_all_are_named():
     ctx = at_rest()
     remotes(ctx)
     del ctx.machines["z-a3"]
@@ -447,7 +447,7 @@ def test_a_machine_that_answers_at_a_free_address_is_a_stranger():
     assert [(row.place, row.found) for row in told.rows] == [("10.0.0.22", "an oned (leader)")]
 
 
-def test_a_platform_that_could_not_do_it_says_so():
+def test_a_platform_that_could_not_do_it_is_reported():
     ctx = at_rest()
 
     class Refuses(FakePlatform):

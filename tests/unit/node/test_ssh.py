@@ -1,4 +1,4 @@
-"""What is left of killed runs, and what is told of a machine that takes too long."""
+"""Leftovers of killed runs, and the messages of scripts that fail or time out."""
 
 import os
 import socket
@@ -39,7 +39,7 @@ def local(tmp_path, monkeypatch):
         yield client
 
 
-def test_sockets_folders_of_killed_runs_are_swept_and_nothing_else(tmp_path):
+def test_socket_directories_of_killed_runs_are_swept_and_nothing_else(tmp_path):
     long_ago = time.time() - ssh.LEFTOVER_S - 1
     for name in ("ob-left", "ob-living", "ob-fresh", "other"):
         (tmp_path / name).mkdir()
@@ -57,16 +57,14 @@ def test_sockets_folders_of_killed_runs_are_swept_and_nothing_else(tmp_path):
     assert (tmp_path / "other" / "a.log").exists()
 
 
-def test_what_a_machine_said_until_the_deadline_is_told_and_nothing_it_printed(
-    tmp_path, monkeypatch
-):
+def test_a_timeout_shows_the_error_output_and_never_standard_output(tmp_path, monkeypatch):
     (tmp_path / "ssh").write_text(SLOW)
     (tmp_path / "ssh").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     config = SshConfig(key=tmp_path / "key")
     with (
         ssh.Ssh(config, known_hosts=tmp_path / "known", host_key=str) as client,
-        pytest.raises(DeadlineError, match="copying on n1 did not end within 1 s") as caught,
+        pytest.raises(DeadlineError, match="copying on n1 timed out after 1 s") as caught,
     ):
         client.run(SshTarget("n1", "192.0.2.1"), "copy", timeout_s=1, what="copying")
     assert caught.value.details == ("waiting for the disk", "script: copy")

@@ -86,7 +86,7 @@ def test_threads_write_whole_lines(log):
         ((Terminal(), Terminal()), {}, False),
     ],
 )
-def test_live_only_where_somebody_watches(streams, environ, live):
+def test_live_only_on_a_terminal(streams, environ, live):
     assert is_live(environ, *streams) is live
 
 

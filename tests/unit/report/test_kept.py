@@ -151,7 +151,7 @@ def test_a_planned_restart_is_no_outage():
         assert ("z-a2, restarted" in render(view, "md")) == (tone == "planned")
 
 
-def test_the_first_line_says_what_was_seen_and_no_more():
+def test_the_first_line_shows_what_was_seen_and_no_more():
     def lead(at: float, version: str, term: int) -> SampleRow:
         return SampleRow(T + at, "z", term, 4, 3, 3, version)
 

@@ -27,7 +27,7 @@ def test_a_whole_zone_has_no_problems():
     assert problems(zone(desired(3)).observe()) == ()
 
 
-def test_nobody_holds_the_vip_only_where_everybody_was_looked_into():
+def test_the_vip_is_unheld_only_if_all_machines_were_examined():
     world = zone(desired(3)).observe()
     bare = replace(
         world,
@@ -37,12 +37,12 @@ def test_nobody_holds_the_vip_only_where_everybody_was_looked_into():
 
     found = problems(unseen(bare, "z-a1", "z-a2", "z-a3"))
     assert found[0] == (
-        "z-a1 may hold the virtual IP and cannot be looked into: no answer over ssh at 10.0.0.11"
+        "z-a1 may hold the virtual IP and cannot be examined: no answer over ssh at 10.0.0.11"
     )
     assert len(found) == 3
 
 
-def test_a_machine_that_was_not_looked_into_may_be_a_second_holder():
+def test_a_machine_that_was_not_examined_may_be_a_second_holder():
     (only,) = problems(unseen(zone(desired(3)).observe(), "z-a3"))
     assert "z-a3 may hold the virtual IP" in only
 
@@ -60,7 +60,7 @@ def roles(world: World) -> dict[str, str]:
     return {row.name: row.role for row in status_view(world, VIP, 0.0).nodes if row.role}
 
 
-def test_a_generation_that_is_kept_says_so():
+def test_a_generation_that_is_kept_is_reported():
     world = cut_over(PRIOR)
     assert roles(world) == dict.fromkeys(("z-a1", "z-a2", "z-a3"), "kept for rollback")
     (note,) = status_view(world, VIP, 0.0).notes
@@ -79,13 +79,13 @@ def test_a_kept_server_that_runs_or_is_not_seen_is_a_problem():
     assert "cannot be inspected" in second
 
 
-def test_a_virtual_ip_where_nobody_answers_is_a_problem():
+def test_a_virtual_ip_that_is_unreachable_is_a_problem():
     world = replace(zone(desired(3)).observe(), vip_problem="no route to host")
-    assert problems(world) == ("nobody answers at the virtual IP: no route to host",)
+    assert problems(world) == ("the virtual IP is unreachable: no route to host",)
 
 
 @pytest.mark.parametrize("last_cutover", [None, replace(PRIOR, phase=CutoverPhase.FINAL)])
-def test_without_a_way_back_nothing_is_kept(last_cutover):
+def test_without_a_rollback_nothing_is_kept(last_cutover):
     world = cut_over(last_cutover)
     assert roles(world) == {}
     assert status_view(world, VIP, 0.0).notes == ()
@@ -118,7 +118,7 @@ def test_in_the_middle_of_a_cut_over_both_sides_are_named():
         (PremigrationStage.HELD, "held stand-by"),
     ],
 )
-def test_a_node_on_the_way_to_a_cut_over_says_how_far_it_is(stage, role):
+def test_a_node_on_the_way_to_a_cut_over_shows_how_far_it_is(stage, role):
     facts = OLD.members[0].facts
     assert facts is not None
     node = cut_over(None).nodes[3]

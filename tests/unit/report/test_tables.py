@@ -102,14 +102,14 @@ def test_what_was_not_seen_is_no_fact(monkeypatch):
     assert line.split()[3:] == ["-", "unknown", "-", "-", "-", "?", "-", "-", "-", "-"]
 
 
-def test_nobody_holds_the_vip_only_where_everybody_was_looked_into(monkeypatch):
+def test_the_vip_is_unheld_only_if_all_machines_were_examined(monkeypatch):
     nobody = replace(STATUS, vip_holders=(), members=(replace(LEADER, holds_vip=False),))
-    assert "10.0.0.100 on nobody\n" in shown(nobody, monkeypatch)
+    assert "10.0.0.100 on no machine\n" in shown(nobody, monkeypatch)
     unseen = replace(nobody, members=(*nobody.members, SILENT))
-    assert "10.0.0.100 on nobody seen\n" in shown(unseen, monkeypatch)
+    assert "10.0.0.100 on no reachable machine\n" in shown(unseen, monkeypatch)
 
 
-def test_a_plan_says_what_why_and_with_which_quorum(monkeypatch):
+def test_a_plan_shows_what_why_and_with_which_quorum(monkeypatch):
     rows = (
         PlanRow(1, "join-n4", "join n4", "a new server first", "3 of 4 needed, 3 healthy", 3, 4, 3),
         PlanRow(2, "retire-n1", "retire n1", "n4 took over", "3 of 4 needed, 4 healthy", 4, 4, 3),
@@ -126,7 +126,7 @@ def test_a_plan_says_what_why_and_with_which_quorum(monkeypatch):
     assert "warning: slow disk" in text
 
 
-def test_an_empty_plan_says_so(monkeypatch):
+def test_an_empty_plan_is_reported(monkeypatch):
     view = PlanView("roll lab", "surge", "all is done", None, "6.10.5", ())
     text = shown(view, monkeypatch)
     assert "unknown → 6.10.5" in text
@@ -170,7 +170,7 @@ def test_images(there, monkeypatch):
     assert ("lab:1" in text) == there
 
 
-def test_the_doctor_tells_what_is_in_the_way_and_counts_what_is_not(monkeypatch):
+def test_the_doctor_lists_problems_and_counts_passed_checks(monkeypatch):
     def row(check: str, verdict: str, blocks: bool) -> Diagnosis:
         way_out = "" if verdict == "ok" else f"mend {check}"
         said = (f"{check} is so", "[seen]", "a trap", way_out)
@@ -183,7 +183,7 @@ def test_the_doctor_tells_what_is_in_the_way_and_counts_what_is_not(monkeypatch)
     )
     view = DoctorView("cloud", "6.10.5", 0.0, True, rows)
     text = shown(view, monkeypatch)
-    assert text.startswith("zone cloud: one thing stands in the way of a rollout to")
+    assert text.startswith("zone cloud: one problem blocks a rollout to")
     assert text.index("mend term") < text.index("mend clock")
     assert "vip is so" not in text
     assert "a trap" not in text
@@ -193,7 +193,7 @@ def test_the_doctor_tells_what_is_in_the_way_and_counts_what_is_not(monkeypatch)
     assert text.count("[seen]") == 3
     assert text.count("a trap") == 2
     view = replace(view, blocked=False, rows=rows[:2])
-    assert "cloud: nothing stands in the way of a rollout" in shown(view, monkeypatch)
+    assert "cloud: nothing blocks a rollout" in shown(view, monkeypatch)
 
 
 def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
@@ -212,14 +212,14 @@ def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
     ]
     view = DoctorView("cloud", "6.10.5", 0.0, True, tuple(rows))
     text = shown(view, monkeypatch)
-    assert "one thing stands in the way" in text
+    assert "one problem blocks" in text
     assert text.count("n3") == 1
-    assert "n3: 20 checks could not be made: no answer\n  → Start it.\n" in text
-    # If it is told already that it is down, that is all.
+    assert "n3: 20 checks could not run: no answer\n  → Start it.\n" in text
+    # A machine that is reported as down needs no second finding.
     down = replace(rows[0], verdict=Verdict.BLOCKER, what="server 2 (n3) is down")
     text = shown(replace(view, rows=(down, *rows)), monkeypatch)
     assert text.count("n3") == 1
-    assert "0 checks passed, 20 could not be made" in text
+    assert "0 checks passed, 20 could not run" in text
     assert shown(view, monkeypatch, verbose=True).count("n3: it is unknown") == 20
     # The typed subject decides, not the text.
     other = replace(down, what="server 2 (n30) is down", subjects=("n30",))
@@ -227,7 +227,7 @@ def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
     assert "subjects" not in to_json(view)
 
 
-def test_drift_is_told_by_area_with_the_way_back():
+def test_drift_is_reported_by_area_with_the_remedy():
     rows = (
         Drift("nodes", "z-a2", "running", "stopped [off]", "Start it."),
         Drift("nodes", "z-a3", "running", "stopped", "Start it too."),
@@ -240,7 +240,7 @@ def test_drift_is_told_by_area_with_the_way_back():
     places = [text.index(word) for word in ("nodes", "z-a2", "stopped [off]", "Start it.", "vip")]
     assert places == sorted(places)
     assert "A rollout is half-done." in text
-    assert text.startswith("zone cloud: 3 things are not as configured\n")
+    assert text.startswith("zone cloud: 3 differences from the configuration\n")
     shown = io.StringIO()
     tables.print_tables(DriftView("cloud", "6.10.5", 0.0, ()), shown)
     assert "no drift" in shown.getvalue()
@@ -304,7 +304,7 @@ def wide_views():
     yield (KeptRow(run, "zone demo cut over to 7.0.2", "finished", 0.0, 900.0, FORMATS),)
     for verdict in (Verdict.OK, Verdict.WARNING):
         seen = "demo-a1 1000 ms, demo-a2 1000 ms, demo-a3 1000 ms; heartbeats every 500 ms"
-        rows = [Diagnosis(c.id, verdict, False, c.is_so, seen, c.because, "Mend.") for c in CHECKS]
+        rows = [Diagnosis(c.id, verdict, False, c.condition, seen, c.because, "-") for c in CHECKS]
         yield DoctorView("demo", "6.10.5", 0.0, False, tuple(rows))
     found = Drift("configuration", "oned.conf of demo-a1", "LOG", "no LOG at all " * 9, "Mend it.")
     yield DriftView("demo", "6.10.5", 0.0, (found,), ("a rollout is half-done",))

@@ -60,18 +60,18 @@ def shown(view: RehearsalView) -> str:
     [
         "schema 6.10.0 → 7.0.0, on a copy of z-a2 at log index 4711",
         "local/6.10.0_to_7.0.0.rb",
-        "1 of 3 tables are left alone",
+        "1 of 3 tables are unchanged",
         "sunstone_auth: new",
         "user_pool 7",
         "3.0 MiB",
         "512.0 MiB",
-        "42.0 s without writes",
+        "estimated write downtime: 42.0 s",
         "40 → 0",
-        "then brought over in batches: user_pool 3",
+        "then synced in batches: user_pool 3",
         "compared with those migrated whole: all 3 tables; the last batch took 1.6 s",
         "not compared: db_versioning: times of the migration",
         "migrated ahead: equal",
-        "2.9 s without writes",
+        "estimated write downtime: 2.9 s",
         "a rollout will take: the held stand-by, because of this",
         "a note",
         "state/rehearsals/x.json",
@@ -107,7 +107,7 @@ def test_a_roll_shows_no_tables():
     text = shown(nothing_ahead)
     assert text.splitlines()[1].startswith("roll: ")
     assert "left alone" not in text
-    assert "without writes" not in text
+    assert "write downtime" not in text
     assert "ahead" not in text
 
 

@@ -1,4 +1,4 @@
-"""Each thing that a plan was decided on, changed: told by its name, and nothing else is."""
+"""Each changed input of a plan is reported by name, and nothing else is."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -90,7 +90,7 @@ def test_another_zone(artefact, change, text):
     assert told(changed_zone(artefact, change(artefact.start), fresh=True)) == [text]
 
 
-def test_a_server_that_moved_is_told_at_both_addresses(artefact):
+def test_a_server_that_moved_is_reported_at_both_addresses(artefact):
     there = moved(artefact.start, 1, endpoint="http://10.0.0.55:2633/RPC2")
     assert told(changed_zone(artefact, there, fresh=True)) == [
         "server at http://10.0.0.12:2633/RPC2: planned server 1 (z-a2); now none",
@@ -98,7 +98,7 @@ def test_a_server_that_moved_is_told_at_both_addresses(artefact):
     ]
 
 
-def test_that_nobody_leads_is_for_the_gates_to_tell(artefact):
+def test_a_missing_leader_is_for_the_gates_to_report(artefact):
     nobody = replace(artefact.start, leader=None)
     assert told(changed_zone(artefact, nobody, fresh=True)) == []
 
@@ -170,7 +170,7 @@ def test_progress_of_its_own_making_is_no_change():
         assert told(changed_steps(artefact, Plan(), fresh=False)) == []
 
 
-def test_what_was_begun_by_somebody_else_is_not_this_plans_progress():
+def test_what_was_begun_by_another_party_is_not_this_plans_progress():
     lab, artefact = planned()
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
@@ -200,16 +200,16 @@ def guard(
     return PlanGuard(file, store, lambda: around, VirtualClock(now), "onebaton plan --out p")
 
 
-def test_a_refusal_says_whether_anything_was_done():
+def test_a_refusal_shows_whether_anything_was_done():
     lab, artefact = planned()
     store, other = MemoryStore(), replace(AROUND, onebaton="0.2.0")
-    with pytest.raises(RefusedError, match="one thing that it was decided on") as error:
+    with pytest.raises(RefusedError, match="one input changed") as error:
         guard(artefact, store, other).begin(lab.observe())
     assert error.value.details == ("onebaton: planned 0.1.0; now 0.2.0",)
     assert "Nothing was changed" in (error.value.resolution or "")
     assert "onebaton plan --out p" in (error.value.resolution or "")
     guard(artefact, store).take("run-1")
-    with pytest.raises(RefusedError, match="2 things that it was decided on") as error:
+    with pytest.raises(RefusedError, match="2 inputs changed") as error:
         guard(artefact, store, replace(other, state=None)).begin(lab.observe())
     assert "onebaton abort" in (error.value.resolution or "")
 
@@ -229,17 +229,17 @@ def test_a_plan_is_used_once():
     again.begin(world)
     again.take("run-3")
     again.finished()
-    with pytest.raises(RefusedError, match="carried out already") as error:
+    with pytest.raises(RefusedError, match="already applied") as error:
         guard(artefact, store).begin(world)
     assert "by the run run-1" in error.value.details[0]
 
 
-def test_what_a_step_does_to_the_platforms_records_is_no_change_by_somebody_else():
+def test_what_a_step_does_to_the_platforms_records_is_no_change_by_another_party():
     lab, artefact = planned()
     store, world = MemoryStore(), lab.observe()
     moved_on = replace(AROUND, state=StateIdentity("lineage", 8))
     guard(artefact, store).take("run-1")
-    with pytest.raises(RefusedError, match="one thing"):
+    with pytest.raises(RefusedError, match="one input"):
         guard(artefact, store, moved_on).begin(world)
     killed = guard(artefact, store)
     killed.begin(world)
@@ -248,7 +248,7 @@ def test_what_a_step_does_to_the_platforms_records_is_no_change_by_somebody_else
     again.begin(world)
     again.seen(world)
     guard(artefact, store, moved_on).begin(world)
-    with pytest.raises(RefusedError, match="one thing"):
+    with pytest.raises(RefusedError, match="one input"):
         guard(artefact, store).begin(world)
 
 
@@ -267,5 +267,5 @@ def test_a_mark_that_cannot_be_read_is_not_taken_for_none(content):
     lab, artefact = planned()
     store = MemoryStore()
     store.write(f"plans/{'a' * 64}.json", content)
-    with pytest.raises(UnreadableError, match="mark of a plan's use"):
+    with pytest.raises(UnreadableError, match="record of a plan's use"):
         guard(artefact, store).begin(lab.observe())

@@ -109,7 +109,7 @@ def test_a_plan_with_another_digest_in_its_place_needs_another_signature(
         found.require_trusted((reviewer.public,), required=False)
 
 
-def test_unsigned_or_by_somebody_else(tmp_path, artefact, reviewer):
+def test_unsigned_or_by_another_party(tmp_path, artefact, reviewer):
     path, other = tmp_path / "plan.json", Reviewer(tmp_path, "other")
     plan_file.write(path, artefact, None)
     with pytest.raises(RefusedError, match="unsigned"):

@@ -30,7 +30,7 @@ def test_what_a_reviewer_needs():
     assert text.startswith("<!-- onebaton-plan zone=z -->\n### roll zone z: 6.10.0 → 6.10.5\n")
     for line in (
         "| What | 11 steps, 3 of 3 servers are not on the wanted image |",
-        "| Outage | once, about 1.3 s without writes |",
+        "| Write downtime | once, about 1.3 s |",
         "| Rows at risk | none |",
         "| Doctor | all is well |",
         "| 3 | join z-b1, steered to lead | 4 | 3 | 3 | 0 |",
@@ -50,7 +50,7 @@ def test_a_cut_over():
     _, artefact = planned_cut(lost("document_pool", 2099), lost("vm_import", 3))
     text = as_read(text_of(artefact))
     assert "| Rows at risk | **document_pool 2099 → 0, vm_import 3 → 0**, as accepted |" in text
-    assert "| Outage | once, about 2.6 s without writes |" in text
+    assert "| Write downtime | once, about 2.6 s |" in text
     assert "| Schema | 6.10.0 → 7.0.0 |" in text
     assert "rehearsed 2023-11-14 22:13 UTC" in text
     assert "ago" not in text

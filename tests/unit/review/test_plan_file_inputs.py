@@ -112,7 +112,7 @@ def test_values_that_changed_are_named_and_not_shown(tmp_path):
     assert one == settings(tmp_path, url="https://me:other@example.org/one") == here
 
 
-def test_a_signature_is_judged_by_somebodys_key(tmp_path):
+def test_a_signature_is_judged_by_a_trusted_key(tmp_path):
     with pytest.raises(ConfigError) as error:
         settings(tmp_path, more="plans: {require_signature: true}")
     assert "plans.require_signature: needs a key in plans.public_keys" in error.value.details[0]
