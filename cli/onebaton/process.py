@@ -19,12 +19,12 @@ from typing import IO
 
 from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
 
-#: How many of the last lines of a failed program's output a message shows.
+#: Number of output lines that an error message shows.
 SHOWN_LINES = 12
 #: Default remedy for a failed program.
 REMEDY = "Fix the reported error, then run the same command again to resume."
 
-#: Environment variables with secrets, which no program is given.
+#: Environment variables with secrets, withheld from all programs.
 _WITHHELD: set[str] = set()
 
 LineHandler = Callable[[str], None]
@@ -70,7 +70,6 @@ def require_program(name: str, *, package: str) -> str:
 
 
 def withhold(variable: str) -> None:
-    """Keep an environment variable from all programs started later."""
     _WITHHELD.add(variable)
 
 

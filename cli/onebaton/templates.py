@@ -78,7 +78,7 @@ def render_template(
 
 
 def hcl(value: object) -> str:
-    """A text, number, boolean or list of them as HCL2, without interpolation."""
+    """A scalar or list as HCL2, without interpolation."""
     return json.dumps(value, ensure_ascii=False).replace("${", "$${").replace("%{", "%%{")
 
 

@@ -1,6 +1,6 @@
 """Reports of runs and rehearsals: plain values for tables, JSON and stored files.
 
-Programs read that JSON, and its keys are the names of these fields. Times are seconds since the
+The field names are the JSON keys. Times are seconds since the
 epoch, in UTC; ``None`` means that something was not observed.
 """
 
@@ -101,7 +101,7 @@ class ReportView:
 
 @dataclass(frozen=True, slots=True)
 class TableRow:
-    """A table before and after the migration; ``None`` where there is no such table.
+    """A table before and after the migration; ``None`` if it is absent.
 
     :param change: left alone, changed, lost rows, new, gone.
     """

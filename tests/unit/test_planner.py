@@ -106,8 +106,8 @@ def test_a_cut_over_shows_why_it_is_an_offline_migration_and_what_is_lost():
     view = view_of(zone(replace(goal, cut=cut)))
     assert view.strategy == "cut-over, the plain way"
     assert view.reason.endswith(
-        "to 7.0.0; rehearsed 3 hours ago (rehearsals/1.json): forecast of the time without "
-        "writes the plain way: unknown"
+        "to 7.0.0; rehearsed 3 hours ago (rehearsals/1.json): estimated write downtime "
+        "the plain way: unknown"
     )
     assert view.warnings == (
         "rows of document_pool are lost, as accepted: 2099 → 0 in the rehearsal",

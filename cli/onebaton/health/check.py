@@ -78,7 +78,7 @@ class DoctorInputs:
 
     @property
     def machines(self) -> dict[str, Examination]:
-        """Examinations of the members' machines by name, without those that failed."""
+        """Successful examinations of the members' machines, by name."""
         found = {m.host.name: self.checkup.examinations.get(m.host.name) for m in self.members}
         return {name: exam for name, exam in found.items() if isinstance(exam, Examination)}
 
@@ -123,7 +123,7 @@ def from_gate(findings: Iterable[Finding], *subjects: str) -> Iterator[Result]:
 
 
 def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) -> Iterator[Result]:
-    """Report servers or machines that could not be checked, if there are any."""
+    """Report the servers or machines that could not be checked."""
     if subjects := tuple(names):
         yield Result(Verdict.UNKNOWN, "", reason or "no answer", remedy, subjects=subjects)
 

@@ -128,8 +128,8 @@ def _member(inputs: DriftInputs, member: Member) -> Iterator[Deviation]:
             place,
             "a node of this cluster",
             f"an unmanaged machine at {server.address}",
-            "`onebaton rollout` replaces it by a node; if it should not be in the zone at all, "
-            f"stop and mask its oned, then `onezone server-del {inputs.world.zone.id} {server.id}`.",
+            "`onebaton rollout` replaces it by a node. To remove it instead, stop and mask its "
+            f"oned, then `onezone server-del {inputs.world.zone.id} {server.id}`.",
         )
     elif node.spec.name != server.name:
         remedy = f"`onebaton replace {node.spec.name}` adds it again under the node's name."

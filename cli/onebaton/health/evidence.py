@@ -39,7 +39,6 @@ def differing(machines: Mapping[str, Mapping[str, str]]) -> Iterator[tuple[str, 
 
 
 def against(groups: Iterable[Iterable[str]]) -> str:
-    """Which machines agree with each other: ``n1, n3 against n2``."""
     return " against ".join(", ".join(names) for names in groups)
 
 

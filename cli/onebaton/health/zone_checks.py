@@ -31,7 +31,7 @@ from onebaton.rollout import gates
 ELECTION_MS, BROADCAST_MS = 5000, 500
 #: A log grows past LOG_RETENTION between purges; at this many times of it, purging does not work.
 LOG_FACTOR = 2
-#: How many operations in flight are listed by name.
+#: Number of operations in flight that are named.
 NAMED = 5
 ZONE = "the zone"
 
@@ -95,8 +95,8 @@ def term(case: DoctorInputs) -> Iterator[Result]:
         yield blocker(
             f"the term changed {window}",
             ", ".join(risen),
-            "Wait until it stops changing. If it keeps rising, a server outside of the zone asks "
-            "for votes: stop and mask the oned of every removed server and every copy.",
+            "Wait until it is stable. If it keeps rising, a server outside the zone asks for "
+            "votes: stop and mask the oned of every removed server and every copy.",
         )
     yield from unknown(silent, "its term could not be read twice")
     yield seen(f"term {list_values(sorted(terms))} of all, twice {window}")

@@ -39,7 +39,7 @@ from onebaton.process import Completed, Pipe, ProgramError
 NO_CONNECTION = 255
 #: Exit status of scripts that refuse to work because ``oned`` runs.
 ONED_RUNS = 97
-#: An unused master connection ends by itself after this long, also if onebaton was killed.
+#: Idle timeout of a master connection, which also ends those of a killed run.
 PERSIST_S = 120
 #: Each run has a directory of control sockets here, with this prefix.
 SOCKETS = Path("/tmp")  # noqa: S108 - mkdtemp creates private directories
@@ -51,7 +51,7 @@ ALIVE_INTERVAL_S = 5
 #: The node itself ends a script this long after the deadline here.
 REMOTE_GRACE_S = 10
 
-#: Runs before every script, so that it finds administration tools, and messages are in English.
+#: Precedes every script: administration tools on PATH, messages in English.
 _PRELUDE = "export PATH=/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin LC_ALL=C"
 
 
@@ -285,7 +285,7 @@ def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError
 
 
 def _sweep(directory: Path) -> None:
-    """Remove old directories of killed runs, whose master connections have ended."""
+    """Remove old directories of killed runs, unless they hold a socket."""
     for left in directory.glob(f"{SOCKETS_PREFIX}*"):
         with contextlib.suppress(OSError):
             seen = left.lstat()

@@ -1,4 +1,4 @@
-"""Output of commands: results on standard output, progress and errors on standard error.
+"""Results go to standard output, progress and errors to standard error.
 
 rich is imported only for a terminal or a table: it is slow, and a pipeline seldom needs it.
 """
@@ -110,7 +110,7 @@ class LiveReporter:
 
 @contextlib.contextmanager
 def live_reporter(stream: TextIO, *, verbose: bool = False) -> Iterator[LiveReporter]:
-    """A reporter with a live line at the bottom of the terminal, which disappears at the end."""
+    """A reporter whose live line disappears at the end."""
     from rich.console import Console
     from rich.progress import Progress, SpinnerColumn, TextColumn
     from rich.table import Column

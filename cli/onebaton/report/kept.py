@@ -80,7 +80,7 @@ def headline(view: ReportView) -> str:
 
 
 def is_restart(view: ReportView, server: str, first: float | None, last: float | None) -> bool:
-    """Whether a step restarted the server in this time, so that its silence was planned."""
+    """Whether the server's silence in this period was a planned restart."""
     return any(
         step.step_id == f"restart:{server}"
         and first is not None
@@ -208,9 +208,8 @@ WIDTH = 1200.0
 LEFT = 330.0
 RIGHT = WIDTH - 20.0
 ROW = 24.0
-#: Height of the chart of voters.
-CHART = 90.0
-#: The time axis has at most this many marks, at one of these distances.
+CHART_HEIGHT = 90.0
+#: Maximum number of marks on the time axis, and their possible distances.
 MARKS = 8
 _DISTANCES_S = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400)
 CHAR_WIDTH = 7.2
@@ -250,7 +249,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A text: a time of day, the name of a stage where it begins, or the heading of a part."""
+    """A time of day, stage name or heading."""
 
     x: float
     text: str
@@ -363,10 +362,10 @@ class Picture:
         samples = self._view.samples
         self._head("Quorum")
         most = max(sample.voters for sample in samples) or 1
-        top = self._next(CHART + 16)
+        top = self._next(CHART_HEIGHT + 16)
 
         def height(number: int) -> float:
-            return round(top + CHART - number / most * CHART, 2)
+            return round(top + CHART_HEIGHT - number / most * CHART_HEIGHT, 2)
 
         def line(numbers: Sequence[int]) -> str:
             points: list[str] = []

@@ -1,4 +1,4 @@
-"""What a written plan holds: the steps, and all their inputs.
+"""The content of a plan file: the steps and their inputs.
 
 The file has the same field names, so changing one changes the format. It holds no secret: only
 digests of the configuration, and nothing that Terraform calls sensitive. Times are seconds since
@@ -61,7 +61,7 @@ class PlannedStep:
 
 @dataclass(frozen=True, slots=True)
 class PlannedImage:
-    """The new image; ``channel`` is ``None`` if it was chosen as the newest of its version."""
+    """The new image; without a ``channel`` it is the newest of its version."""
 
     name: str
     digest: str
@@ -111,7 +111,7 @@ class PlannedLoss:
 
 @dataclass(frozen=True, slots=True)
 class PlannedGap:
-    """An expected write downtime; ``seconds`` is ``None`` if it is not known."""
+    """An expected write downtime; ``seconds`` is ``None`` if unknown."""
 
     step: str
     seconds: float | None
@@ -186,8 +186,7 @@ class Signature:
 class Envelope:
     """The whole file.
 
-    Plan and digest may have any type here: a plan that was changed must be refused for its digest,
-    and not as a file of another format.
+    Plan and digest may have any type here: a changed plan must fail on its digest, not its format.
     """
 
     format: Literal[1]

@@ -73,8 +73,7 @@ class PlanInputs:
 def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Deviation]:
     """Compare the zone with each moment of the plan, and return the fewest differences.
 
-    A missing leader is no difference: either a step of the plan is the reason, or the gates refuse
-    the rollout.
+    A missing leader is no difference: either a step of the plan caused it, or the gates refuse.
 
     :param fresh: nothing of the plan was applied yet.
     """
@@ -131,7 +130,7 @@ def changed_inputs(
 
 
 def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviation]:
-    """Return a difference if the remaining steps are not the end of the reviewed plan.
+    """Compare the remaining steps with the end of the reviewed plan.
 
     :param fresh: nothing was applied yet, so they must be the whole plan.
     """
@@ -177,9 +176,8 @@ class Use:
     """The rollout that uses a plan, as it is stored.
 
     :param run: id of its first run.
-    :param ended_at: ``None`` until the rollout is complete; until then, the same plan may resume.
-    :param state: lineage and serial of Terraform's state as the rollout left it: if they differ
-        later, something else changed it.
+    :param ended_at: while it is ``None``, the same plan may resume.
+    :param state: lineage and serial of Terraform's state as the rollout left it, to spot changes.
     :param changing: a step that changes Terraform's state was under way.
     """
 

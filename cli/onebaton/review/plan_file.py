@@ -95,7 +95,7 @@ def read(path: Path) -> "PlanFile":
 
 
 def _refuse_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
-    """Refuse a key that occurs twice: a reviewer's program might show the other value."""
+    """A reviewer's tool might show the other value of a duplicate key."""
     if len({key for key, _ in pairs}) != len(pairs):
         raise ValueError("a key appears twice")
     return dict(pairs)
@@ -103,7 +103,7 @@ def _refuse_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
 
 @dataclass(frozen=True, slots=True)
 class PlanFile:
-    """A plan as it was read; its digest is right, its signatures are not checked yet.
+    """A plan with a valid digest and unchecked signatures.
 
     :param body: the plan as it is in the file, for checking signatures. Serialising ``artefact``
         would turn 3 into 3.0: a used plan with such a change, and so another digest, could be

@@ -202,7 +202,7 @@ def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
             check=f"c{number}",
             verdict=Verdict.UNKNOWN,
             blocks=number == 0,
-            what=f"n3: it is unknown whether it is so",
+            what="n3: it is unknown whether it is so",
             evidence="no answer",
             why="",
             way_out="Start it.",
