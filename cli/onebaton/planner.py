@@ -1,4 +1,4 @@
-"""Plans a rollout (a roll, a swap or a cut-over) from what was observed, and describes the plan."""
+"""Plans and describes a rollout: a roll, a swap or a cut-over."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -78,7 +78,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
 
 
 def next_step(situation: Situation) -> Choice | None:
-    """The step to take now; ``None`` if the world is as wanted."""
+    """The next step; ``None`` if the zone is as desired."""
     if situation.cutting or situation.changes_schema:
         return first_of(cutover.RUNBOOK, situation)
     return next_in_roll(situation)

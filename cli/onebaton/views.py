@@ -101,7 +101,7 @@ class ReportView:
 
 @dataclass(frozen=True, slots=True)
 class TableRow:
-    """A table before and after the migration; ``None`` if it is absent.
+    """A table before and after migration; ``None`` if it is absent.
 
     :param change: left alone, changed, lost rows, new, gone.
     """
@@ -152,8 +152,7 @@ class RehearsalView:
     :param batch_s: duration of the last batch.
     :param forecast_ahead: estimated write downtime with the held stand-by.
     :param way: how a rollout will cut over; ``None`` without a schema change or a proved method.
-    :param clone: where the whole rollout was tried; empty if it was not.
-    :param measured: gaps of that rollout.
+    :param measured: gaps of a whole rollout in ``clone``, if there was one.
     :param measured_s: the longest one of writes through the virtual IP.
     :param refusals: why a rollout must not continue.
     """

@@ -42,7 +42,6 @@ class Checkup:
     :param window_s: seconds between the observation and the second readings.
     :param readings: by server id, without servers that did not answer again.
     :param transients: ``None`` if the zone did not list them.
-    :param undecided: what the machines have and new nodes would lack.
     """
 
     window_s: float
@@ -55,7 +54,7 @@ class Checkup:
     @property
     def carried(self) -> tuple[str, ...]:
         if isinstance(self.changes, Unknown):
-            return (f"unknown, because {self.changes.reason}",)
+            return (f"it is unknown what, because {self.changes.reason}",)
         return tuple(str(change) for change in self.changes if not change.conflict)
 
     @property

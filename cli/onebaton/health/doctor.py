@@ -15,7 +15,7 @@ from onebaton.rollout.situation import DesiredState, Situation
 
 @dataclass(frozen=True, slots=True)
 class DoctorView:
-    """What the doctor found; ``blocked`` if a rollout has to wait."""
+    """All results; ``blocked`` if a rollout has to wait."""
 
     zone_name: str
     to_version: str
@@ -40,7 +40,7 @@ def diagnose(case: DoctorInputs) -> tuple[Diagnosis, ...]:
 def without_busy_members(desired: DesiredState, world: World) -> World | None:
     """The world without members that an interrupted step was changing.
 
-    When the command is run again, that step begins by repairing them.
+    That step repairs them when it resumes.
 
     :returns: ``None`` during a change of leader, which is finished first, without a doctor.
     """

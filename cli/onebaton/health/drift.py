@@ -67,7 +67,7 @@ class DriftInputs:
     :param settings: what onebaton would write into ``oned.conf``, by server id and setting.
     :param pending: changes that Terraform would make to the existing nodes.
     :param strangers: what answers at unused node addresses.
-    :param undecided: what was added to the machines, and is not in the inventory.
+    :param undecided: additions that are not in the inventory.
     :param has_inventory: the configuration has that section; without it, these are only warnings.
     """
 
@@ -420,7 +420,7 @@ def drift_view(inputs: DriftInputs, observed_at: float, under_way: PendingChange
 def collect_drift_inputs(
     inputs: DriftInputs, platform: Platform, configurations: Configurations, api: ZoneApi
 ) -> DriftInputs:
-    """Read the nodes' files, what Terraform would change, and what answers at unused addresses.
+    """Read the nodes' files, Terraform's pending changes, and the unused addresses.
 
     :param api: with a short deadline, because most of these addresses do not answer.
     """

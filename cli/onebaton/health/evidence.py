@@ -1,4 +1,4 @@
-"""Compares machines and formats the evidence, for ``doctor`` and ``drift``."""
+"""Comparisons and evidence for ``doctor`` and ``drift``."""
 
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -169,7 +169,7 @@ def step_times(store: Store) -> dict[str, float]:
 
 
 def load_text(store: Store, run: str, form: str) -> bytes:
-    """The content of a report's file; rendered if it was not stored in this format."""
+    """A stored report file; rendered if it is missing."""
     view = load(store, run)
     return store.read(key_of(run, form)) or render(view, form).encode()
 

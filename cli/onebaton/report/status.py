@@ -69,7 +69,7 @@ class NodeRow:
 class StatusView:
     """The zone and its nodes at one moment.
 
-    :param vip_holders: names of all machines that hold it; there should be exactly one.
+    :param vip_holders: there should be exactly one.
     :param unexamined: machines that ``problems`` reports as unreachable over ssh.
     """
 

@@ -83,7 +83,7 @@ class Line(NamedTuple):
 class Columns(NamedTuple):
     """A table without borders, which cost width.
 
-    A column whose cells are all ``""`` is not shown; other empty cells become a dash.
+    A column of only ``""`` is hidden; other empty cells become a dash.
 
     :param right: right-aligned columns.
     :param less: columns to drop on a narrow screen, in this order.

@@ -45,13 +45,12 @@ def compose(
     channel: str | None,
     platform: str,
     state: StateIdentity | None,
-    preview: Preview,
+    preview: Preview,  # of first_nodes
     findings: Sequence[Diagnosis],
     carried: tuple[str, ...] = (),
     created_at: float,
     expires_at: float,
 ) -> Artefact:
-    """Combine a plan and its inputs; ``preview`` is for :func:`first_nodes`."""
     situation = Situation(desired, world)
     view = describe_roll(desired, world, plan, dated=True)
     cuts = situation.cutting or situation.changes_schema

@@ -14,8 +14,8 @@ _USER_AND_PASSWORD = re.compile(r"(?<=://)[^/@\s]*@")
 def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
     """A digest of each value of the configuration by its dotted key, defaults included.
 
-    Comments, order, layout and the directory of the file make no difference. Secrets are not read:
-    only their sources count. ``directory`` is the file's, absolute.
+    Comments, order, layout and the file's absolute ``directory`` make no difference. Secrets are
+    not read: only their sources count.
     """
     return {
         key: _digest(_portable(value, directory))
