@@ -116,7 +116,7 @@ def test_every_method_is_called_on_an_unreachable_machine():
 def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, port, method):
     with pytest.raises(UnavailableError):
         CALLS[method](port, lab.gone)
-    with pytest.raises(RefusedError, match="another ssh host key"):
+    with pytest.raises(RefusedError, match="a changed ssh host key"):
         CALLS[method](port, lab.impostor)
 
 
@@ -124,7 +124,7 @@ def test_waiting_for_a_machine_ends_at_the_deadline(lab, port, one):
     port.wait_ready(one, timeout_s=TIMEOUT_S)
     with pytest.raises(DeadlineError):
         port.wait_ready(lab.gone, timeout_s=1)
-    with pytest.raises(RefusedError, match="another ssh host key"):
+    with pytest.raises(RefusedError, match="a changed ssh host key"):
         port.wait_ready(lab.impostor, timeout_s=TIMEOUT_S)
 
 
@@ -142,7 +142,7 @@ def test_the_facts_of_several_machines_give_a_reason_for_each_failure(lab, port,
     found = port.facts_of([one, lab.gone, lab.impostor])
     assert isinstance(found[one.name], FrontEndFacts)
     assert "does not answer over ssh" in found[lab.gone.name].reason
-    assert "another ssh host key" in found[lab.impostor.name].reason
+    assert "a changed ssh host key" in found[lab.impostor.name].reason
 
 
 def test_a_server_that_never_ran_is_stopped_and_noted_without_an_error(lab, port, one, two):

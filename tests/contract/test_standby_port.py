@@ -163,7 +163,7 @@ def test_every_method_is_called_on_an_unreachable_machine():
 def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, port, method):
     with pytest.raises(UnavailableError):
         CALLS[method](port, lab.gone)
-    with pytest.raises(RefusedError, match="another ssh host key"):
+    with pytest.raises(RefusedError, match="a changed ssh host key"):
         CALLS[method](port, lab.impostor)
 
 

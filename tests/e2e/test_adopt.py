@@ -124,7 +124,7 @@ def test_a_zone_that_somebody_built_is_adopted(old: ForeignZone):
     plan.show("plan")
     assert plan.status == CHANGES, plan.err
     for change in ("oned.conf: AUTH_MAD, VM_RESTRICTED_ATTR", "auth/ldap_auth.conf: added"):
-        assert f"comes along: /etc/one/{change}" in " ".join(plan.out.split())
+        assert f"carried over: /etc/one/{change}" in " ".join(plan.out.split())
 
 
 def test_an_item_without_a_fate_blocks_the_plan_by_name(old: ForeignZone):
@@ -132,8 +132,9 @@ def test_an_item_without_a_fate_blocks_the_plan_by_name(old: ForeignZone):
     old.sh("west", f"echo '@daily root true' > {job}")
     plan = run(lab.command("plan", *ACCEPTED))
     assert plan.status == REFUSED
-    assert f"{job} has no fate, and new nodes would lack it: added file on west" in in_one_line(
-        plan
+    assert (
+        f"{job} is not in the inventory, and new nodes would lack it: added file on west"
+        in in_one_line(plan)
     )
     section = run(lab.command("inventory"))
     assert section.status == CHANGES
@@ -197,7 +198,7 @@ def test_the_adopted_zone_is_rolled(old: ForeignZone):
         second.stop()
     assert rolled.status == 0, rolled.err
     first_line = run(lab.command("report", "last", "--format", "md")).out.partition("\n")[0]
-    assert first_line.startswith(f"# {OLD} → {NEW}, one election, writes out for ")
+    assert first_line.startswith(f"# {OLD} → {NEW}, one election, write downtime ")
     assert first_line.endswith(" s, no acknowledged write lost, 2 ports answer")
     wait_whole(lab)
     assert lab.problems(traffic, generation="a", version=NEW) == []

@@ -95,7 +95,7 @@ def test_a_healthy_zone_has_nothing_in_the_way(zone: Lab):
     outcome = run(zone.command("doctor"))
     outcome.show("doctor")
     assert outcome.status == 0, outcome.out
-    assert "nothing stands in the way of a rollout" in outcome.out
+    assert "nothing blocks a rollout" in outcome.out
     assert "blocker" not in outcome.out
     assert "unknown" not in outcome.out
     # It only looked: nobody wrote a record, nobody was elected.

@@ -63,7 +63,7 @@ def test_what_was_changed_by_hand_is_named_until_it_is_healed(zone: Lab):
     conf = f"{changed[1]}:/etc/one/oned.conf"
     expected = {
         ("configuration", f"{conf} RAFT/LOG_RETENTION = 250000"): "1234",
-        ("configuration", f"{conf} API_LIST_ORDER as the image brought it"): "added by hand",
+        ("configuration", f"{conf} API_LIST_ORDER as in the image"): "added by hand",
         ("nodes", f"{stopped[1]} running"): "stopped",
     }
     assert {key: row["found"] for key, row in told.items() if key in expected} == expected

@@ -191,4 +191,4 @@ def test_what_was_reviewed_is_what_runs(zone: Lab, tmp_path: Path):
     outcome = forge.pipeline("merged", "next-image")
     assert outcome.status == 4
     (told,) = forge.comments("<!-- onebaton-rollout -->")
-    assert "the plan is used: it was carried out already" in told
+    assert "the plan was already applied" in told

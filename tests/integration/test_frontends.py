@@ -532,10 +532,10 @@ def test_a_machine_of_ours_has_to_show_the_host_key_that_its_platform_tells(lab,
     lab.sh(two, "rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh")
     told |= {"other": told["first"], "second": key()}
     with lab.as_user("root", told.__getitem__) as ssh:
-        with pytest.raises(RefusedError, match="another ssh host key than the one known") as caught:
+        with pytest.raises(RefusedError, match="a changed ssh host key") as caught:
             ssh.run(first, "true", timeout_s=20, what="meeting again")
         assert str(known) in "".join(caught.value.details)
-        with pytest.raises(RefusedError, match="another ssh host key"):
+        with pytest.raises(RefusedError, match="a changed ssh host key"):
             ssh.run(stranger, "true", timeout_s=20, what="meeting for the first time")
         ssh.run(second, "true", timeout_s=20, what="meeting")
     assert before in known.read_text()

@@ -169,7 +169,7 @@ def test_a_program_is_told_what_it_is_for_and_not_our_secrets(tmp_path, monkeypa
 
 def test_a_program_that_hangs_or_is_not_there_is_said():
     reporter = ListReporter()
-    with pytest.raises(DeadlineError, match=r"the hook did not end within 0\.2 s"):
+    with pytest.raises(DeadlineError, match=r"the hook timed out after 0\.2 s"):
         run_program(reporter, ["sleep", "60"], {}, 0.2, "the hook")
     with pytest.raises(UnavailableError, match="'/no/such/hook' was not found"):
         run_program(reporter, ["/no/such/hook"], {}, 1, "the hook")

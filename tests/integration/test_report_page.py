@@ -76,7 +76,7 @@ def test_the_page_loads_nothing_else(tab, page):
     assert tab.console == []
     assert page.evaluate("document.images.length + document.scripts.length") == 0
     heading = page.evaluate("document.querySelector('h1').textContent")
-    assert heading == f"{VIEW.title}, one election, writes out for 1.3 s"
+    assert heading == f"{VIEW.title}, one election, write downtime 1.3 s"
 
 
 def test_contrast_is_sufficient_in_both_colour_schemes(page):
@@ -140,7 +140,7 @@ def test_the_keyboard_reaches_everything_in_order(page):
     ]
     positions = [next(n for n, name in enumerate(pictures) if w in name) for w in words]
     assert positions == sorted(positions)
-    summaries = ["Steps (5)", "Longest times without an answer", "Leader and quorum", "Stages"]
+    summaries = ["Steps (5)", "Longest downtime of each probe", "Leader and quorum", "Stages"]
     assert [name for name in reached if name in summaries] == summaries
     # The last section is collapsed, and a key expands it.
     assert not page.evaluate("document.activeElement.parentElement.open") or reached[-1] != "Stages"

@@ -34,7 +34,7 @@ def test_roll(zone: Zone, administrator: Administrator, packages: Packages):
     administrator.onebaton("bake")
     # The hook has written its log on the leader only.
     refusal = administrator.onebaton("plan", status=REFUSED)
-    assert "/var/lib/one/billing.log has no fate" in " ".join(refusal.err.split())
+    assert "/var/lib/one/billing.log is not in the inventory" in " ".join(refusal.err.split())
     assert administrator.accept_proposals() == 1
     administrator.sync_drivers(sync=True)
     administrator.onebaton("doctor")

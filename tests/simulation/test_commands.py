@@ -130,7 +130,7 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
         cluster.clock.sleep(5.0)
         assert main(["rollout", *words]) == 3
         said = capsys.readouterr().out
-        assert f"to go on: onebaton continue --config {file}" in said
+        assert f"to resume: onebaton continue --config {file}" in said
         assert "survives 2 more failures" in said
         assert main(["status", *words]) == 0
         assert "waits for an approval before the stage handed-over" in capsys.readouterr().out
@@ -333,7 +333,7 @@ def test_of_a_run_that_was_killed_its_journal_tells(tmp_path, store, capsys):
         assert report["steps"][-1]["step_id"] == "join:z-b1"
         assert report["began_at"] == pytest.approx(row["began_at"], abs=5.0)
         assert main(["report", "last", *words, "--format", "md"]) == 0
-        assert "goes on, or was killed" in capsys.readouterr().out
+        assert "still running, or killed" in capsys.readouterr().out
 
 
 def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store, capsys):
@@ -476,7 +476,7 @@ def test_a_changed_host_key_is_told_as_such(tmp_path, store, capsys):
         for command, status in ((["status"], 0), (["park", "z-a3"], 4), (["plan"], 4)):
             assert main([*command, "-c", str(file)]) == status
             told = capsys.readouterr()
-            assert "z-a3 shows another ssh host key than the one known" in told.out + told.err
+            assert "z-a3 presents a changed ssh host key" in told.out + told.err
             assert "no answer over ssh" not in told.out + told.err
 
 
@@ -492,8 +492,8 @@ def test_no_report_is_kept_yet(tmp_path, store, capsys):
 @pytest.mark.parametrize(
     ("strategy", "moment", "said"),
     [
-        ("surge", "add_server z-b1", "take z-b1 out of the zone and destroy z-b1, z-b2, z-b3"),
-        ("swap", "create z-a3", "make z-a3, z-a2 anew from the image they had, one at a time"),
+        ("surge", "add_server z-b1", "remove z-b1 from the zone and destroy z-b1, z-b2, z-b3"),
+        ("swap", "create z-a3", "re-create z-a3, z-a2 from their previous image, one at a time"),
     ],
 )
 def test_what_an_abort_would_do_is_said_before_it_asks(

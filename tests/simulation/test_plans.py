@@ -72,7 +72,7 @@ def test_a_plan_is_carried_out_once(tmp_path, monkeypatch, capsys, strategy):
     assert_rolled(zone.cluster, goal)
     taken = [step["step_id"] for step in json.loads(zone.out)["steps"]]
     assert taken == [step["id"] for step in plan["plan"]["steps"]]
-    zone.refused(*carry_out(zone), naming="the plan is used: it was carried out already")
+    zone.refused(*carry_out(zone), naming="the plan was already applied")
 
 
 def test_the_life_of_a_plan(zone: Commands):
@@ -84,7 +84,7 @@ def test_the_life_of_a_plan(zone: Commands):
     calls = len(zone.cluster.frontends.calls)
     zone.refused(*carry_out(zone), naming=f"leader: planned z-a2; now {now}")
     assert "Nothing was changed" in zone.err
-    assert "one thing that it was decided on changed" in zone.err
+    assert "one input changed" in zone.err
     changing = {"seed", "configure", "start", "stop", "cut_off_leader"}
     assert not changing & {call[0] for call in zone.cluster.frontends.calls[calls:]}
     assert list(zone.store.keys("plans/")) == []
@@ -314,7 +314,7 @@ def test_all_that_changed_is_named_at_once(zone: Commands):
     zone.cluster.platform.written += 1
     restart_the_leader(zone.cluster)
     zone.cluster.clock.sleep(60.0)
-    zone.refused(*carry_out(zone), naming="4 things that it was decided on changed")
+    zone.refused(*carry_out(zone), naming="4 inputs changed")
     for name in ("time: ", "leader: ", "image: ", "Terraform state: "):
         assert f"  - {name}" in zone.err
 
@@ -502,4 +502,4 @@ def test_a_plan_that_waits_for_an_approval_is_looked_at_again_when_it_goes_on(zo
     zone.catalogue.reinstate(image)
     assert zone.run(*words) == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
-    zone.refused(*carry_out(zone), naming="the plan is used")
+    zone.refused(*carry_out(zone), naming="the plan was already applied")

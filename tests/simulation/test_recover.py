@@ -102,7 +102,7 @@ def test_a_leader_that_did_not_come_up_in_a_recovery_is_started_by_the_next_run(
 def test_status_describes_the_leader_and_the_waiting_server() -> None:
     goal = goal_of()
     view = status_view(Tool(stalled(goal), goal).observe(), Vip(VIP, 24, "eth0"), 0.0)
-    assert view.problems[0].startswith("z-b1 leads without a quorum, and takes no writes")
+    assert view.problems[0].startswith("z-b1 leads without a quorum, and accepts no writes")
     assert [(row.name, row.holds_vip) for row in view.members] == [("z-b1", True), ("z-b2", False)]
     assert {row.name: row.role for row in view.nodes}["z-b3"] == "waiting to be listed"
 

@@ -231,7 +231,7 @@ def find_machine(machines: dict[str, FakeMachine], host: SshTarget) -> FakeMachi
     if machine is None or not machine.reachable or not machine.ready:
         raise UnavailableError(f"{host.name} does not answer over ssh")
     if not machine.trusted:
-        raise RefusedError(f"{host.name} shows another ssh host key than the one known")
+        raise RefusedError(f"{host.name} presents a changed ssh host key")
     return machine
 
 

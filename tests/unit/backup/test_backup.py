@@ -91,7 +91,7 @@ def test_a_restore_elsewhere_does_not_see_the_old_machines():
 def test_the_status_says_whether_the_last_backup_was_drilled():
     told = restorable(LatestBackup("b", 0.0))
     assert told.startswith("restorable as of 1970-01-01 00:00")
-    assert "never tried" in told
+    assert "untested" in told
     assert restorable(LatestBackup("b", 0.0, 60.0, "failed")).endswith("UTC failed")
 
 

@@ -294,7 +294,7 @@ def test_what_a_copy_is_compared_with_is_for_its_owner_alone(tmp_path):
 def test_a_status_says_what_a_clone_is():
     clone = replace(CLONE, source="cloud-a2", phase=ClonePhase.READY)
     assert label(clone, clone.made_at) == (
-        "this is the clone try of the zone cloud, made at 2027-01-15 08:00:00 UTC of "
+        "this is the clone try of the zone cloud, created 2027-01-15 08:00:00 UTC from "
         "cloud-a2; it expires at 2027-01-15 20:00:00 UTC"
     )
     assert clone_row(clone, clone.expires_at).expired is True

@@ -176,7 +176,7 @@ def test_the_prompt_shows_what_is_recreated():
         desired(3, "swap", of=image("6.10.0")), given_up=former_of(lab.desired, lab.observe())
     )
     assert describe_abort(plan_swap_back(former, lab.observe())) == (
-        "make z-a3, z-a2 anew from the image they had, one at a time"
+        "re-create z-a3, z-a2 from their previous image, one at a time"
     )
 
 
@@ -199,5 +199,5 @@ def test_the_prompt_shows_what_leaves():
     forward(lab, 4)
     lab.named("z-b1").state = NodeState.VANISHED
     assert describe_abort(plan_abort(lab.desired, lab.observe())) == (
-        "take z-b1, z-b2 out of the zone and destroy z-b1, z-b2, z-b3"
+        "remove z-b1, z-b2 from the zone and destroy z-b1, z-b2, z-b3"
     )
