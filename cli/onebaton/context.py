@@ -24,7 +24,7 @@ from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.hypervisors import SshHypervisors
 from onebaton.node.seed import Seeding
 from onebaton.node.seed_pipes import SeedByPipes
-from onebaton.node.seed_s3 import S3Passage, SeedInParts
+from onebaton.node.seed_s3 import S3Staging, SeedInParts
 from onebaton.node.ssh import Ssh
 from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
@@ -34,7 +34,7 @@ from onebaton.rollout.boundaries import run_program
 from onebaton.rollout.notices import Notify, Webhook
 from onebaton.rollout.probing import ServerProbe
 from onebaton.state.lock import Lock, held
-from onebaton.state.secrets import keep_from_programs, resolve
+from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.probe import Probe
@@ -83,7 +83,7 @@ class Context(contextlib.ExitStack):
                     resolution="List the clones: onebaton clone list",
                 )
             config = load(own, version=given.version)
-        keep_from_programs(*dict(secrets_in(config)).values())
+        withhold_secret_env(*dict(secrets_in(config)).values())
         return config
 
     def read_secret(self, source: SecretSource, key: str) -> Secret:
@@ -230,7 +230,7 @@ class Context(contextlib.ExitStack):
             return SeedByPipes(self.ssh, self.reporter)
         from onebaton.state.aws_session import S3Service
 
-        passage = S3Passage(S3Service(self.config.seed_place, self.config.s3))
+        passage = S3Staging(S3Service(self.config.seed_place, self.config.s3))
         return SeedInParts(self.ssh, self.reporter, passage)
 
     @cached_property

@@ -8,16 +8,16 @@ from onebaton.cutover import rules as cutover
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.model import CutoverPhase, World, is_table
-from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_open, same_schema_only
+from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_gates, same_schema_only
 from onebaton.rollout.plan import (
     Choice,
     Plan,
     Transition,
     first_of,
-    look_ahead,
     next_in_roll,
     plan_recovery,
-    require_bearable,
+    require_quorum,
+    simulate_steps,
 )
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import WAYS, CutoverOptions, DesiredState, Situation
@@ -71,10 +71,10 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
     if situation.cutting:
         cutover.require_continuable(situation)
     elif situation.changes_schema:
-        require_open(situation, but=ROLL_GATES, also=CUT_GATES)
+        require_gates(situation, but=ROLL_GATES, also=CUT_GATES)
     else:
-        require_open(situation)
-    return Plan(tuple(look_ahead(situation, next_step, require_bearable)))
+        require_gates(situation)
+    return Plan(tuple(simulate_steps(situation, next_step, require_quorum)))
 
 
 def next_step(situation: Situation) -> Choice | None:

@@ -535,7 +535,7 @@ class StandBy(Protocol):
     def give_up(self, host: SshTarget) -> None:
         """Allow the old servers to restart: this node's server is stopped permanently."""
 
-    def is_given_up(self, host: SshTarget) -> bool:
+    def is_abandoned(self, host: SshTarget) -> bool:
         """Whether the old servers were allowed to restart, in place of this node's server."""
 
     # The node's own database: the one with the configured name, migrated or not.

@@ -26,7 +26,7 @@ from onebaton.cutover.new_nodes import NewNodes
 from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import UnavailableError
 from onebaton.model import ConfigChange, RaftState, Schema, Secret, Server, SshTarget
-from onebaton.node.configuration import OF_IMAGE
+from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.ports import Clock, FrontEnds, StandBy, ZoneApi
 from onebaton.zone.api import OneZone
 
@@ -274,8 +274,8 @@ class ContainerLab(NodeLab):
             self._pack_image_files(host)
 
     def _pack_image_files(self, host: SshTarget) -> None:
-        pack = f"tar -C / -czf {OF_IMAGE} etc/one var/lib/one/remotes"
-        self._lab.sh(host, f"mkdir -p {Path(OF_IMAGE).parent}; {pack}")
+        pack = f"tar -C / -czf {IMAGE_ARCHIVE} etc/one var/lib/one/remotes"
+        self._lab.sh(host, f"mkdir -p {Path(IMAGE_ARCHIVE).parent}; {pack}")
 
     def _call(self, host: SshTarget, method: str, *args: object) -> int:
         answer = self._lab.call(host, method, *args)
@@ -318,7 +318,7 @@ class ContainerLab(NodeLab):
             self._pack_image_files(self.hosts[1])
 
     def read_image_files(self) -> bytes:
-        return base64.b64decode(self._lab.sh(self.hosts[1], f"base64 {OF_IMAGE}"))
+        return base64.b64decode(self._lab.sh(self.hosts[1], f"base64 {IMAGE_ARCHIVE}"))
 
     def restart_oned(self, host: SshTarget) -> None:
         self._lab.sh(host, "systemctl kill -s KILL opennebula; systemctl restart opennebula")

@@ -16,7 +16,7 @@ from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import NodeState, Schema
 from onebaton.platform import disks
-from onebaton.platform.module import CACHE_S, RULES, describe_named, parse_machines
+from onebaton.platform.module import CACHE_S, RULES, describe_external_image, parse_machines
 from onebaton.state.store import DirectoryStore
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
@@ -173,7 +173,7 @@ def test_disks_and_the_catalogue_may_have_the_same_folder(lab: ModuleLab):
 
 def test_an_image_can_be_one_that_the_module_knows_by_name(lab: ModuleLab):
     schema = Schema("6.10.0", "6.10.0")
-    image = describe_named("templates/9000", version="6.10.5", schema=schema, now=0)
+    image = describe_external_image("templates/9000", version="6.10.5", schema=schema, now=0)
     assert lab.platform.image_present(image)
     spec = replace(lab.spec(1), image=image.name, image_digest=image.digest)
     lab.platform.apply([spec])

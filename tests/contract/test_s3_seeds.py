@@ -19,7 +19,7 @@ from tests.contract.objectstore import (
 from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
 from onebaton.node import seed_s3
-from onebaton.node.seed_s3 import S3Passage, SignedRequest
+from onebaton.node.seed_s3 import S3Staging, SignedRequest
 from onebaton.state.aws_session import RetryPolicy, S3Service
 from onebaton.state.s3 import S3Store
 
@@ -33,8 +33,8 @@ def config(objects: ObjectStore, **settings) -> S3Config:
     return S3Config(**({"endpoint_url": objects.url, "region": "us-east-1"} | settings))
 
 
-def passage(objects: ObjectStore, **settings) -> S3Passage:
-    return S3Passage(
+def passage(objects: ObjectStore, **settings) -> S3Staging:
+    return S3Staging(
         S3Service(PLACE, config(objects, **settings), patience=RetryPolicy(attempts=3))
     )
 

@@ -68,7 +68,7 @@ CALLS: dict[str, Callable[[StandBy, SshTarget], object]] = {
     ),
     "cancel_auto_restart": lambda port, host: port.cancel_auto_restart(host),
     "give_up": lambda port, host: port.give_up(host),
-    "is_given_up": lambda port, host: port.is_given_up(host),
+    "is_abandoned": lambda port, host: port.is_abandoned(host),
     "list_alone": lambda port, host: port.list_alone(host, server=ANY),
     "upgrade": lambda port, host: port.upgrade(host, timeout_s=TIMEOUT_S),
     "written_since": lambda port, host: port.written_since(host, 0),
@@ -194,7 +194,7 @@ def test_a_bare_machine_has_nothing_to_undo(lab, port, new):
     port.settle(new)
     port.cancel_auto_restart(new)
     assert port.held_status(new) is None
-    assert not port.is_given_up(new)
+    assert not port.is_abandoned(new)
     assert lab.read_unit(new) == set()
 
 
@@ -272,12 +272,12 @@ def test_a_server_is_listed_alone(lab, port, new):
 def test_a_server_is_not_started_after_the_cut_over_was_aborted(lab, port, new):
     for _ in TWICE:
         port.give_up(new)
-        assert port.is_given_up(new)
+        assert port.is_abandoned(new)
     with pytest.raises(RefusedError, match="was aborted"):
         port.start(new)
     assert lab.read_unit(new) == set()
     assert port.open_decision(new) == port.open_decision(new) != ""
-    assert not port.is_given_up(new)
+    assert not port.is_abandoned(new)
 
 
 def test_a_start_does_not_wait_for_the_result(lab, port, new):
@@ -302,7 +302,7 @@ def test_a_leader_that_keeps_its_virtual_ip_is_not_discarded(lab, port, new):
         port.discard(new)
     assert lab.read_unit(new) >= {"masked", "vip"}
     assert lab.frontends.facts(new).database is not None
-    assert not port.is_given_up(new)
+    assert not port.is_abandoned(new)
 
 
 def test_a_discarded_server_is_masked_and_has_no_database(lab, port, new):
@@ -312,7 +312,7 @@ def test_a_discarded_server_is_masked_and_has_no_database(lab, port, new):
         facts = lab.frontends.facts(new)
         assert (facts.database, facts.parked_at) == (None, None)
         assert lab.read_unit(new) == {"masked"}
-    assert port.is_given_up(new)
+    assert port.is_abandoned(new)
 
 
 # A copy that is migrated ahead
@@ -504,11 +504,11 @@ def test_an_old_server_starts_again_unless_that_was_cancelled(lab, port, old, ne
     for _ in TWICE:
         port.cancel_auto_restart(old)
     lab.clock.sleep(RETURN_S + 2)
-    assert (lab.read_unit(old), port.is_given_up(new)) == ({"masked"}, False)
+    assert (lab.read_unit(old), port.is_abandoned(new)) == ({"masked"}, False)
     assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=0)
     lab.wait_leading(old)
     assert lab.read_unit(old) == {"active", "enabled", "vip"}
-    assert port.is_given_up(new)
+    assert port.is_abandoned(new)
 
 
 def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new):
@@ -535,7 +535,7 @@ def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new)
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.frontends.stored_zone(new).servers == (lab.server(new),)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}
-    assert (lab.read_unit(old), port.is_given_up(new)) == ({"masked"}, False)
+    assert (lab.read_unit(old), port.is_abandoned(new)) == ({"masked"}, False)
 
 
 def test_a_released_server_is_neither_held_nor_migrated_again(lab, port, new):
@@ -562,7 +562,7 @@ def test_a_settled_server_leads_without_its_copies(lab, port, new):
 
 def test_an_abort_overrides_a_release(port, new):
     port.give_up(new)
-    assert port.is_given_up(new)
+    assert port.is_abandoned(new)
 
 
 def test_a_discarded_stand_by_has_no_fence_and_no_copies(lab, port, old, new):

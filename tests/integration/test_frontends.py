@@ -25,9 +25,9 @@ from tests.integration.frontend_lab import (
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import Schema, Secret, Server, SshTarget
-from onebaton.node.configuration import OF_IMAGE
+from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.facts import facts_script
-from onebaton.node.hypervisors import find_strays
+from onebaton.node.hypervisors import find_misplaced_vms
 from onebaton.process import ProgramError
 
 pytestmark = pytest.mark.integration
@@ -141,7 +141,9 @@ def test_a_network_file_system_is_mounted_on_new_machines_too(lab, one, two):
     # Only its name is that of a file system on a network.
     lab.sh(one, f"mkdir -p {place}; echo 'nas:/one {place} tmpfs nosuid 0 0' >> /etc/fstab")
     lab.ssh.run(one, f"mount {place}", timeout_s=10, what="mounting")
-    pack = f"mkdir -p /usr/share/onebaton; tar -C / -czf {OF_IMAGE} etc/one var/lib/one/remotes"
+    pack = (
+        f"mkdir -p /usr/share/onebaton; tar -C / -czf {IMAGE_ARCHIVE} etc/one var/lib/one/remotes"
+    )
     for host in (one, two):
         lab.sh(host, pack)
     for _ in range(2):
@@ -157,7 +159,7 @@ def test_a_network_file_system_is_mounted_on_new_machines_too(lab, one, two):
     lab.frontends.inherit_configuration(one, [two], accepted=("/etc/fstab",))
     for host in (one, two):
         lab.ssh.run(host, f"umount -R {place}", timeout_s=10, what="unmounting")
-        lab.sh(host, f"sed -i /nas:/d /etc/fstab; rm {OF_IMAGE}")
+        lab.sh(host, f"sed -i /nas:/d /etc/fstab; rm {IMAGE_ARCHIVE}")
 
 
 def test_a_new_zone_has_a_way_to_its_hypervisors(lab, one, two):
@@ -195,7 +197,7 @@ def test_virtual_machines_are_compared_with_what_hypervisors_run(lab, one, two):
     )
     lab.sh(one, f'mariadb opennebula -e "{fill}"')
     try:
-        told = find_strays(lab.ssh, one, "opennebula")
+        told = find_misplaced_vms(lab.ssh, one, "opennebula")
     finally:
         lab.sh(one, "mariadb opennebula -e 'DELETE FROM vm_pool; DELETE FROM host_pool'")
     assert told == (

@@ -19,7 +19,7 @@ from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.yaml_file import YamlFile
 from onebaton.model import SshTarget
-from onebaton.node.configuration import OF_IMAGE
+from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.oned_log import read_logs
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.integration
 
 SCRIPTS = Path(__file__).parent / "scripts"
 KEEP_CONFIGURATION = (
-    f"mkdir -p /usr/share/onebaton; tar -C / -czf {OF_IMAGE} etc/one var/lib/one/remotes"
+    f"mkdir -p /usr/share/onebaton; tar -C / -czf {IMAGE_ARCHIVE} etc/one var/lib/one/remotes"
 )
 
 

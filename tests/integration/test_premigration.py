@@ -496,7 +496,7 @@ def _prove(road: Road, migrations: Migrations) -> PremigrationProof:
     road.lab.frontends.ship_log(road.source, road.node)
     migrations.copy(road.node, timeout_s=60)
     assert migrations.upgrade(road.node, timeout_s=120).status == 0
-    return migrations.prove_ahead(road.node, timeout_s=120)
+    return migrations.verify_premigration(road.node, timeout_s=120)
 
 
 def test_a_migrator_that_goes_row_by_row_is_proven(road, migrations):

@@ -54,8 +54,8 @@ def test_a_table_comes_and_goes_as_the_migrator_has_it(tmp_path: Path, *, had_ro
         nodes = Migrator(None, DatabaseConfig(), "", 0, 0, socket)  # type: ignore[arg-type] # no ssh
         with warm.session(timeout_s=60) as session:
             copy = Premigration(nodes, SshTarget("node", ""), NAMES, session, time.monotonic() + 60)
-            copy.note_changes()
-            copy.try_out()
+            copy.track_changes()
+            copy.verify_empty_batch()
             for has_rows in (not had_rows, had_rows):
                 warm.change(row if has_rows else "DELETE FROM vm_import", what="", timeout_s=10)
                 assert copy.bring()[0] == {"vm_import": 1}

@@ -75,11 +75,11 @@ def test_a_large_database_is_given_more_time(pair):
 
 
 def test_what_belongs_to_a_node_alone_is_not_compared(pair):
-    (one, ours), (other, theirs) = raft_log.of_two(*pair)
+    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
     assert ours == theirs
     assert one.last_applied == other.last_applied == 0
     assert {"document_pool", "user_pool", "pool_control", "system_attributes"} == set(ours)
-    assert raft_log.of_one(pair[0]) == (one, ours)
+    assert raft_log.read_checksums(pair[0]) == (one, ours)
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_what_belongs_to_a_node_alone_is_not_compared(pair):
 )
 def test_one_difference_is_named(pair, statement, table):
     _do(pair[1], statement)
-    (_, ours), (_, theirs) = raft_log.of_two(*pair)
+    (_, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
     differing = {name for name in ours | theirs if ours.get(name) != theirs.get(name)}
     assert differing == {table or "system_attributes"}
 
@@ -117,7 +117,7 @@ def test_a_moment_of_equal_index_is_found_while_both_are_written(pair, behind):
     writer.start()
     try:
         time.sleep(0.2)
-        seen = [raft_log.of_two(*pair) for _ in range(5)]
+        seen = [raft_log.read_checksum_pair(*pair) for _ in range(5)]
     finally:
         stop.set()
         writer.join()
@@ -130,7 +130,7 @@ def test_a_moment_of_equal_index_is_found_while_both_are_written(pair, behind):
 def test_positions_that_never_meet_come_back_without_sums(pair, monkeypatch):
     monkeypatch.setattr(raft_log, "PATIENCE_S", 0.2)
     _do(pair[0], _log(pair[0], 1, applied=True))
-    (one, ours), (other, theirs) = raft_log.of_two(*pair)
+    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
     assert (one.last_applied, other.last_applied) == (1, 0)
     assert ours == theirs == {}
 
@@ -148,7 +148,7 @@ def test_a_record_between_its_effect_and_its_mark_is_no_difference(pair):
 
     later = threading.Thread(target=settle)
     later.start()
-    (one, ours), (_, theirs) = raft_log.of_two(*pair)
+    (one, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
     later.join()
     assert ours == theirs
     # Equal sums are a proof, whether the mark was there already or not.
@@ -175,7 +175,7 @@ def test_a_saturated_server_that_is_caught_before_many_marks_is_no_difference(pa
     begin(1)
     writer = threading.Thread(target=write)
     writer.start()
-    (_, ours), (_, theirs) = raft_log.of_two(*pair)
+    (_, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
     writer.join()
     assert ours == theirs
     assert ours["document_pool"]
@@ -186,7 +186,7 @@ def test_a_lasting_difference_is_told_although_nothing_settles(pair, monkeypatch
     for database in pair:
         _do(database, _log(database, 1, applied=False))
     _do(pair[0], _document(7))
-    (one, ours), (other, theirs) = raft_log.of_two(*pair)
+    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
     assert one.last_applied == other.last_applied == 0
     assert ours["document_pool"] != theirs["document_pool"]
 

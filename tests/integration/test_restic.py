@@ -80,8 +80,8 @@ def test_a_backup_has_all_up_to_its_last_part_of_the_log(restic: Restic):
     assert (found.name, found.log_index, found.log[-1].term) == ("whole", 20, 7)
     assert found.holds_until == at + 3
     assert (found.version, found.schema) == ("6.10.5", "6.10.0")
-    assert restic.read_whole(found.files) == b"files"
-    assert restic.read_whole(found.database).startswith(b"INSERT 1;")
+    assert restic.read_to_memory(found.files) == b"files"
+    assert restic.read_to_memory(found.database).startswith(b"INSERT 1;")
 
 
 @pytest.mark.parametrize("dump", ["printf 'INSERT 1;\\n'", f"{DUMP}; exit 3"])

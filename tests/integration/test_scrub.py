@@ -152,7 +152,7 @@ def changed(database: LocalDatabase, *rules: ScrubRule) -> Production:
 
 
 def problems(database: LocalDatabase, production: Production, *rules: ScrubRule) -> list[str]:
-    return [*isolation.find_production(database, IDENTITY, rules, production, started=False)]
+    return [*isolation.find_production_data(database, IDENTITY, rules, production, started=False)]
 
 
 def test_a_copy_says_whom_it_must_not_meet(copied):
@@ -191,7 +191,7 @@ def test_changed_it_is_nobodys_but_its_own_and_all_else_is_there(copied):
     before = ask(copied, "SELECT oid, HEX(body) FROM user_pool")
     production = changed(copied)
     assert problems(copied, production) == []
-    assert [*isolation.find_production(copied, IDENTITY, (), production, started=True)] == []
+    assert [*isolation.find_production_data(copied, IDENTITY, (), production, started=True)] == []
     assert scrub.first_user(copied) == "oneadmin"
     assert ask(copied, "SELECT oid, name FROM zone_pool") == [("0", "cloud-try")]
     ((password,),) = ask(

@@ -61,7 +61,7 @@ def test_no_program_is_given_a_secret_of_the_environment(monkeypatch):
     monkeypatch.setattr(process, "_WITHHELD", set())
     monkeypatch.setenv("ONEBATON_TEST_SECRET", "hunter2")
     source = SecretSource(env="ONEBATON_TEST_SECRET")
-    secrets.keep_from_programs(source, None)
+    secrets.withhold_secret_env(source, None)
     for env in (None, {"ADDED": "1"}):
         seen = process.run(["env"], timeout_s=10, env=env).stdout
         assert "hunter2" not in seen

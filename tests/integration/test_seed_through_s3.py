@@ -21,7 +21,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import SshTarget
 from onebaton.node import raft_log, seed_s3
 from onebaton.node.mariadb import NodeDatabase
-from onebaton.node.seed_s3 import S3Passage, SeedInParts
+from onebaton.node.seed_s3 import S3Staging, SeedInParts
 from onebaton.state.aws_session import S3Service
 
 pytestmark = pytest.mark.integration
@@ -54,7 +54,7 @@ class Road:
 
     def seed(self, *targets: SshTarget, timeout_s: float = 60) -> None:
         config = S3Config(endpoint_url=self.objects.url, region="us-east-1")
-        passage = S3Passage(S3Service(PLACE, config))
+        passage = S3Staging(S3Service(PLACE, config))
         way = SeedInParts(self.lab.ssh, self.reporter, passage, part_bytes=PART_BYTES)
         way.seed("opennebula", self.source, targets or self.targets, timeout_s=timeout_s)
 
@@ -63,7 +63,7 @@ class Road:
         return [entry["Key"] for entry in listed.get("Contents", [])]
 
     def checksums(self, host: SshTarget) -> dict[str, int | None]:
-        return raft_log.of_one(NodeDatabase(self.lab.ssh, host, "opennebula"))[1]
+        return raft_log.read_checksums(NodeDatabase(self.lab.ssh, host, "opennebula"))[1]
 
 
 @pytest.fixture(scope="module")
@@ -230,7 +230,7 @@ RUN = """
 import sys
 from pathlib import Path
 from tests.fakes.reporter import ListReporter
-from onebaton.node.seed import S3Passage, SeedInParts
+from onebaton.node.seed_s3 import S3Staging, SeedInParts
 from onebaton.node.ssh import Ssh
 from onebaton.config.schema import S3Config, SshConfig
 from onebaton.model import Host
@@ -239,7 +239,7 @@ folder, url, place, size, *machines = sys.argv[1:]
 source, *targets = [Host(*machine.split("=")) for machine in machines]
 known = Path(folder) / "known_hosts"
 ssh = Ssh(SshConfig(key=Path(folder) / "key"), known_hosts=known, host_key=str)
-passage = S3Passage(S3Service(place, S3Config(endpoint_url=url, region="us-east-1")))
+passage = S3Staging(S3Service(place, S3Config(endpoint_url=url, region="us-east-1")))
 SeedInParts(ssh, ListReporter(), passage, part_bytes=int(size)).seed(
     "opennebula", source, targets, timeout_s=60)
 """

@@ -353,7 +353,7 @@ def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, stan
     arm_auto_restart(standby, old, new)
     lab.frontends.freeze(old, [], drain_s=0.05)
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
-    assert standby.is_given_up(new)
+    assert standby.is_abandoned(new)
     with pytest.raises(RefusedError, match="was aborted"):
         standby.release(new, server=server(new))
     assert len(servers_listed(lab, new)) == 3

@@ -20,7 +20,7 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_of
 from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
 
-from onebaton.cutover.rehearse import keep_rehearsal, key_of
+from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.model import SshTarget
 from onebaton.views import RehearsalView, TableRow
 
@@ -195,7 +195,7 @@ def rehearse(zone: Commands, *, began_at: float = 900.0) -> None:
         way="stand-by",
         kept_as=f"state/{key}",
     )
-    keep_rehearsal(zone.store, key, view)
+    save_rehearsal(zone.store, key, view)
 
 
 # Stale, each thing by its name

@@ -12,7 +12,7 @@ from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
 from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
 
-from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, forecast_plain
+from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import (
     CutoverPhase,
@@ -90,7 +90,7 @@ def test_production_does_not_notice_and_nothing_is_left():
     assert view.doubts == ()
     assert dict(view.brought_over)[TRAFFIC] > 0
     assert (view.way, view.batch_s) == ("stand-by", 1.5)
-    expected = sum(part.seconds for part in forecast_plain(upgrade_s=4.0, start_s=5.0))
+    expected = sum(part.seconds for part in estimate_offline(upgrade_s=4.0, start_s=5.0))
     assert view.forecast_s == pytest.approx(expected)
     # Clients went on writing meanwhile.
     assert len(there.cluster.acknowledged) > 50

@@ -129,7 +129,7 @@ def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
     monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_unchecked, *SWAP_RUNBOOK))
-    monkeypatch.setattr(planner, "require_bearable", lambda *_: None)
+    monkeypatch.setattr(planner, "require_quorum", lambda *_: None)
     assert found_out("more than one server is down by the tool's doing")
 
 

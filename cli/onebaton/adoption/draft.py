@@ -23,7 +23,7 @@ from onebaton.config.starter import (
     render_short,
     vendors_repository,
 )
-from onebaton.model import VENDORS_HOOK, is_same_charset
+from onebaton.model import VENDOR_HOOK, is_same_charset
 
 #: The platform to suggest, by the output of `systemd-detect-virt`.
 _PLATFORMS: Mapping[str, str] = {"amazon": "aws", "kvm": "kvm", "qemu": "kvm", "podman": "podman"}
@@ -173,7 +173,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
         settings["monitor_address"] = monitored_at
     hook = machine.hook("leader")
     options = hook.arguments[1 + 2 * len(hook.vips) :]
-    if hook.command is not None and (hook.command, options) != (VENDORS_HOOK, ()):
+    if hook.command is not None and (hook.command, options) != (VENDOR_HOOK, ()):
         settings["hook"] = [hook.command, *options]
         draft.guess(
             "zone.hook",

@@ -16,7 +16,7 @@ from onebaton.errors import ConfigError
 from onebaton.image import baked
 from onebaton.model import SshTarget, Undecided, Unknown
 from onebaton.node.configuration import File, has_digest, read_files
-from onebaton.node.facts import ask_each
+from onebaton.node.facts import query_each
 from onebaton.node.ssh import Ssh
 
 #: How many items of a group a message names.
@@ -33,7 +33,7 @@ class Inventory:
 
 def take(ssh: Ssh, hosts: Sequence[SshTarget]) -> Inventory:
     """Read all machines in parallel; changes nothing."""
-    answers = ask_each(hosts, lambda host: scan(ssh, host))
+    answers = query_each(hosts, lambda host: scan(ssh, host))
     scans = {name: answer for name, answer in answers.items() if isinstance(answer, Scan)}
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     return Inventory(compare({name: find_items(found) for name, found in scans.items()}), unread)

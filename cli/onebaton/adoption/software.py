@@ -10,7 +10,7 @@ from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.image.recipe import debian_packages
-from onebaton.node.listening import is_operators
+from onebaton.node.listening import is_operator_port
 
 #: Dependencies of other OpenNebula packages, or always in the image.
 IMPLIED_PACKAGES = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")
@@ -81,7 +81,7 @@ class Software:
         return [
             (port, address, unit)
             for port, address, unit in self.scan.rows("port")
-            if is_operators(int(port), unit)
+            if is_operator_port(int(port), unit)
             if not self.scan.is_own or unit == "-" or unit in self._units
         ]
 

@@ -12,7 +12,7 @@ from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.inventory import Inventory, take
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model import FrontEndFacts, RaftState, Server, SshTarget, Unknown, Zone
-from onebaton.node.facts import ask_each, facts_script, parse_facts
+from onebaton.node.facts import facts_script, parse_facts, query_each
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter, ZoneApi
 
@@ -82,7 +82,7 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     leader = next((server for server in zone.servers if _leads(api, server)), None)
     reporter.progress("reading the machines")
     hosts = [SshTarget(server.name, server.address) for server in zone.servers]
-    answers = ask_each(hosts, lambda host: foreign.read(ssh, host))
+    answers = query_each(hosts, lambda host: foreign.read(ssh, host))
     machines = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     if not machines:

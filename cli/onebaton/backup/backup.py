@@ -29,7 +29,7 @@ from onebaton.node.seed import dump_script
 from onebaton.ports import Store
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.proof import write_once
-from onebaton.rollout.steps.step import StepContext, carriers
+from onebaton.rollout.steps.step import StepContext, inventory_sources
 from onebaton.state.lock import machine_digest
 from onebaton.state.store import Note
 from onebaton.waiting import Pending
@@ -185,7 +185,7 @@ class BackupTaker:
         source, begin = member.host, self.ctx.clock.now()
         name = datetime.fromtimestamp(begin, UTC).strftime("%Y%m%dT%H%M%S")
         self.ctx.reporter.progress(f"reading the files of {source.name}")
-        files = self.frontends.read_files(source, carriers(world, [source]))
+        files = self.frontends.read_files(source, inventory_sources(world, [source]))
         archive = {
             SECRETS_FILE: File(files.secrets),
             CONFIGURATION_FILE: File(files.configuration),

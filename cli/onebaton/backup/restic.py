@@ -161,7 +161,7 @@ class Restic:
         argv = self._argv("dump", "--no-lock", snapshot.id, snapshot.path)
         return process.pipe(argv, stdin=False, env=self._environment())
 
-    def read_whole(self, snapshot: Snapshot) -> bytes:
+    def read_to_memory(self, snapshot: Snapshot) -> bytes:
         parts: list[bytes] = []
         self.check(snapshot, parts.append)
         return b"".join(parts)

@@ -16,7 +16,7 @@ from onebaton.model import Node, NodeSpec, NodeState, Server, SshTarget, grpc_en
 from onebaton.node import raft_log
 from onebaton.node.configuration import read_files
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
-from onebaton.node.hypervisors import find_strays
+from onebaton.node.hypervisors import find_misplaced_vms
 from onebaton.node.mariadb import NodeDatabase, derive_name
 from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.parallel import on_each
@@ -168,7 +168,7 @@ def fill(
     source.load(SeedByPipes(ssh, ctx.reporter), name, host, timeout_s=ctx.timeouts.seed_s)
     database = NodeDatabase(ssh, host, name)
     database.change(SKIP_IDS_SQL, what="skipping lost ids", timeout_s=30)
-    files = read_files(source.restic.read_whole(source.backup.files))
+    files = read_files(source.restic.read_to_memory(source.backup.files))
     carried = files[CARRIED_FILE].content if CARRIED_FILE in files else b""
     own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content, carried)
     frontends.write_files(own, host, accepted=ctx.accepted)
@@ -177,4 +177,4 @@ def fill(
     ctx.configure(host, FIRST_ID, (server,))
     ctx.standby.list_alone(host, server=server)
     ctx.reporter.progress("asking the hypervisors which virtual machines run")
-    return find_strays(ssh, host, name)
+    return find_misplaced_vms(ssh, host, name)

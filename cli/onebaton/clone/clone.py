@@ -202,7 +202,7 @@ def noted(store: Store, name: str | None = None) -> Note[Clone]:
     )
 
 
-def clones_in(store: Store) -> tuple[Clone, ...]:
+def find_clones(store: Store) -> tuple[Clone, ...]:
     keys = [key.split("/") for key in store.keys(PREFIX)]
     names = [parts[1] for parts in keys if len(parts) == 3 and parts[2] == NOTE]
     return tuple(clone for name in names if (clone := noted(store, name).load()) is not None)

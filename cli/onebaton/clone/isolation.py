@@ -24,14 +24,14 @@ from onebaton.clone.scrub import (
 )
 from onebaton.model import GRPC_PORT, SshTarget
 from onebaton.node.mariadb import Database, NodeDatabase
-from onebaton.node.reachability import find_answering
+from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import write_auth
 from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 
 
-def find_production(
+def find_production_data(
     database: Database,
     identity: Identity,
     rules: Sequence[ScrubRule],
@@ -266,7 +266,7 @@ class CloneNodes:
     ) -> tuple[str, ...]:
         """Read the copy and the node's secrets back; list the remaining production data."""
         problems = [
-            *find_production(self._db(target), identity, rules, production, started=started)
+            *find_production_data(self._db(target), identity, rules, production, started=started)
         ]
         for name, content in self._files(self.ssh, target):
             digests = {scrub.digest(production.key, s) for s in _secrets_in([(name, content)])}
@@ -276,7 +276,7 @@ class CloneNodes:
 
     def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
         """The endpoints that respond to a node, even with a refusal."""
-        answering = find_answering(
+        answering = find_reachable(
             self.ssh, node, places, patience_s=CONNECT_S, timeout_s=PROBE_TIMEOUT_S
         )
         return tuple(sorted(Place(*place) for place in answering))

@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.rollout.steps.step import StepContext
 from onebaton.waiting import Pending
-from onebaton.zone.api import OneZone, name_state, name_step
+from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
 NAME = "onebaton-canary"
 #: STATE and LCM_STATE of a VM.
@@ -71,7 +71,7 @@ class Canary:
             if error := info.findtext("USER_TEMPLATE/ERROR"):
                 raise StepFailedError(f"{action} of VM {vm}: {' '.join(error.split())[:300]}")
             reason = info.findtext("USER_TEMPLATE/SCHED_MESSAGE", "")
-            last = f"{name_step(state[1]) if state[1] else name_state(state[0])} {reason}".strip()
+            last = f"{lcm_state_name(state[1]) if state[1] else vm_state_name(state[0])} {reason}".strip()
             return True if state == desired else Pending(last)
 
         try:

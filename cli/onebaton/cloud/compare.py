@@ -14,9 +14,9 @@ from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_rev
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.model import SshTarget, World
-from onebaton.node.listening import is_operators, is_stable
+from onebaton.node.listening import is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
-from onebaton.rollout.steps.step import StepContext, carriers, leader_of
+from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone
 
@@ -46,7 +46,7 @@ class SshCloud(Cloud):
     def compare(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
     ) -> tuple[Baseline, Findings]:
-        leader, *followers = carriers(world, nodes) or [leader_of(world).host]
+        leader, *followers = inventory_sources(world, nodes) or [leader_of(world).host]
         follower = self.probe.read_services(followers[0]) if followers else None
 
         def evaluate(seen: Seen) -> list[Failure]:
@@ -70,7 +70,7 @@ class SshCloud(Cloud):
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
     ) -> Findings:
-        leader, *followers = carriers(world) or [leader_of(world).host]
+        leader, *followers = inventory_sources(world) or [leader_of(world).host]
 
         def evaluate(seen: Seen) -> list[Failure]:
             return [
@@ -162,7 +162,7 @@ class SshCloud(Cloud):
                 port
                 for port, unit in self._at_vip(seen.services[leader])
                 if is_stable(port, unit) and unit not in gone
-                if unit.startswith("opennebula") or is_operators(port, unit)
+                if unit.startswith("opennebula") or is_operator_port(port, unit)
             }
         )
         keys = passed(seen.results[leader])
@@ -279,7 +279,7 @@ class SshCloud(Cloud):
 
 
 def _ports(services: Services) -> set[int]:
-    return {port for port, _, unit in services.ports if is_operators(port, unit)}
+    return {port for port, _, unit in services.ports if is_operator_port(port, unit)}
 
 
 def _listens(services: Services, ports: Iterable[int]) -> dict[Key, Result]:

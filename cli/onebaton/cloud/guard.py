@@ -17,7 +17,7 @@ from onebaton.rollout.runner import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import StepContext, carriers
+from onebaton.rollout.steps.step import StepContext, inventory_sources
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 
@@ -106,7 +106,7 @@ class CloudGuard:
         self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]
     ) -> None:
         # The configuration may have been corrected since the nodes were seeded.
-        self.ctx.frontends.apply_inventory(carriers(world, nodes), nodes)
+        self.ctx.frontends.apply_inventory(inventory_sources(world, nodes), nodes)
         baseline, findings = self.cloud.compare(self.ctx, world, nodes)
         self._warn(findings)
         names = ", ".join(node.name for node in nodes)
@@ -177,7 +177,7 @@ class CloudGuard:
         if leader is None:
             return
         # A new leader's keys are given to the hypervisors in the same way as those of the others.
-        nodes = [host for host in carriers(world, [leader.host]) if host.identity]
+        nodes = [host for host in inventory_sources(world, [leader.host]) if host.identity]
         if nodes:
             _, findings = self.cloud.compare(self.ctx, world, nodes)
             self._warn(replace(findings, warnings=(*list_failures(findings.failures),)))

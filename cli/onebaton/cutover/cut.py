@@ -28,7 +28,7 @@ from onebaton.cutover.rollback import (
     bring_back,
     forget,
     old_servers,
-    stop_for_good,
+    stop_and_mask_all,
     wait_first_write,
 )
 from onebaton.errors import (
@@ -76,8 +76,8 @@ from onebaton.rollout.steps.step import (
     booted,
     host_named,
     leading_alone,
+    predict_server_ids,
     require_leads,
-    servers_to_come,
     spec_named,
     stopped,
     with_facts,
@@ -142,7 +142,7 @@ class CutOver(Step):
             )
         spec = spec_named(situation, self.node)
         alone = Server(-1, spec.name, situation.desired.endpoint(spec.address))
-        (server,) = servers_to_come(last_cutover.zone.servers, (alone,))
+        (server,) = predict_server_ids(last_cutover.zone.servers, (alone,))
         # If an earlier run nearly finished the cut-over, the new server is a member already.
         there = situation.member_of(spec)
         # Its machine may have failed after a run was killed in the cut-over; the step handles that.
@@ -533,7 +533,7 @@ class CutoverRun:
         problem = None
         if self._has_written(record, facts):
             return None
-        if self.ctx.standby.is_given_up(self.host):
+        if self.ctx.standby.is_abandoned(self.host):
             problem = "its run died, and the old servers restarted"
         elif self._is_released(facts) and leads(self.ctx, self.leader):
             problem = f"{self.leader.name} leads again, and {name} may lead too"
@@ -607,7 +607,7 @@ class CutoverRun:
         try:
             if not harmless and (self._is_new_leader() or self._has_written(record, self._facts())):
                 raise StepFailedError(f"{self.server.name} leads the new zone", resolution=remedy)
-            stop_for_good(self.ctx, [self.host])
+            stop_and_mask_all(self.ctx, [self.host])
         except OnebatonError as error:
             if harmless:
                 return
@@ -670,7 +670,7 @@ def _served(situation: Situation, step: CutOver) -> CutoverRecord:
 
 
 #: A zone with fewer servers survives no loss.
-SMALLEST_REDUNDANT = 3
+MIN_REDUNDANT_SIZE = 3
 
 
 class CutReport:
@@ -709,7 +709,7 @@ class CutReport:
         self._world = world
         if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
             return
-        if len(world.members) < SMALLEST_REDUNDANT:
+        if len(world.members) < MIN_REDUNDANT_SIZE:
             self._was_alone = True
         elif self._was_alone and self._redundant_at is None and world.quorum.tolerance > 0:
             self._redundant_at = self._clock.now()
@@ -727,7 +727,7 @@ class CutReport:
         seconds = last_cutover.served_at - last_cutover.began_at
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]
-        if size < SMALLEST_REDUNDANT:
+        if size < MIN_REDUNDANT_SIZE:
             notes.append(f"redundancy: a zone of {size} server{'s' * (size > 1)} survives no loss")
         elif self._redundant_at is not None:
             # The zone is redundant from the end of the step that made it so, not from the

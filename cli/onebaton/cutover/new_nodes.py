@@ -126,14 +126,14 @@ class NewNodes:
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, check=False)
         if done.status == 0:
             return done.stdout
-        if done.status not in (service.ENDED, service.TOO_SLOW):
+        if done.status not in (service.ENDED, service.START_TIMED_OUT):
             raise _failure(done, host, what)
-        details = service.explain_end(self.run(host, service.LOG_SCRIPT, "reading oned.log"))
+        details = service.explain_exit(self.run(host, service.LOG_SCRIPT, "reading oned.log"))
         resolution = (
             f"Read /var/log/one/oned.log on {host.name} (a rehearsal with --keep leaves it): the "
             "next release does not start on the migrated copy. Production is unchanged."
         )
-        if done.status == service.TOO_SLOW:
+        if done.status == service.START_TIMED_OUT:
             raise DeadlineError(
                 f"oned did not answer within {timeout_s:g} s on the migrated copy on {host.name}",
                 details=details,
@@ -172,7 +172,7 @@ def read_onedb(output: str) -> OnedbRun:
     )
 
 
-def body_of(answer: str) -> bytes:
+def response_body(answer: str) -> bytes:
     """The body of an HTTP response; FailedCallError if it is incomplete or reports a failure."""
     if not answer:
         raise FailedCallError("the connection was refused")

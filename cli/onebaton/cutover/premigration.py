@@ -95,10 +95,10 @@ def read_tables(session: Session, *databases: str) -> list[Tables]:
     # Each database has its own statements: the server finds a schema fast only by a constant name.
     statements = [sql("cutover/tables.sql", database=name) for name in databases]
     rows = session.rows(";\n".join(statements), what="reading the tables' columns")
-    return [tables_in(rows, name) for name in databases]
+    return [parse_tables(rows, name) for name in databases]
 
 
-def tables_in(rows: Rows, database: str) -> Tables:
+def parse_tables(rows: Rows, database: str) -> Tables:
     """The tables of one database; a key that covers only parts of columns counts as none."""
     columns: dict[str, list[Column]] = {}
     keys: dict[str, list[str]] = {}
@@ -269,7 +269,7 @@ class Premigration:
     def left_s(self) -> float:
         return max(self.deadline - time.monotonic(), 1.0)
 
-    def note_changes(self) -> list[Table]:
+    def track_changes(self) -> list[Table]:
         tables = self.tables()
         self.session.rows(notes_sql(self.names, tables), what="noting what changes")
         return tables
@@ -285,7 +285,7 @@ class Premigration:
     def upgrade(self) -> OnedbRun:
         return self._upgrade(self.names.migrated)
 
-    def try_out(self) -> None:
+    def verify_empty_batch(self) -> None:
         """Migrate a batch without changes, and compare its tables with those of the migrated copy.
 
         Its large tables are empty. If a table that the migrator created is equal in both, it was
@@ -422,7 +422,7 @@ class Premigration:
         statements = []
         for oid, result, own in rows:
             try:
-                body = object_xml.with_own_part(bytes.fromhex(result), bytes.fromhex(own))
+                body = object_xml.with_local_state(bytes.fromhex(result), bytes.fromhex(own))
             except ValueError as error:
                 raise self._conflict(f"row {oid} of {ZONES}: {error}") from None
             statements.append(

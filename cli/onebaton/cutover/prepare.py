@@ -20,13 +20,13 @@ from onebaton.model import (
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
-from onebaton.rollout.steps.proof import require_parity_brought, until_caught_up
+from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
 from onebaton.rollout.steps.step import (
     SOLO_ID,
     Step,
     StepContext,
     host_named,
-    servers_to_come,
+    predict_server_ids,
     with_facts,
 )
 from onebaton.waiting import Pending
@@ -76,7 +76,7 @@ class Prepare(Step):
                 ctx.configure(host, SOLO_ID)
                 run = ctx.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
                 ctx.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
-            follow_closely(ctx, source, host)
+            catch_up_in_batches(ctx, source, host)
 
         on_all([host_named(world, name) for name in self.targets], prepare)
 
@@ -135,10 +135,10 @@ def future_server(ctx: StepContext, host: SshTarget, old: Zone, world: World) ->
     own = facts.get(host.name)
     version = own.package_version if own is not None else None
     alone = Server(-1, host.name, endpoint, grpc_endpoint(endpoint, version or ""))
-    return servers_to_come(old.servers, (alone,))[0]
+    return predict_server_ids(old.servers, (alone,))[0]
 
 
-def follow_closely(
+def catch_up_in_batches(
     ctx: StepContext, source: SshTarget, host: SshTarget, *others: SshTarget
 ) -> None:
     """Migrate changes in batches, until a batch is tiny or they stop shrinking.
@@ -177,7 +177,7 @@ def hold(
     :param production: servers that it must not reach, nor their virtual IP.
     """
     for _ in range(MAX_STARTS):
-        follow_closely(ctx, source, host, *others)
+        catch_up_in_batches(ctx, source, host, *others)
         ctx.configure(host, server.id, (server,), steered=True)
         is_new = ctx.standby.hold(
             host,
@@ -201,7 +201,7 @@ def start_followers(ctx: StepContext, leader: Server, hosts: Sequence[SshTarget]
         grpc = leader.grpc.replace(leader.address, host.address)
         return Server(-1, host.name, ctx.endpoint(host.address), grpc, foreseen_in=0)
 
-    future = dict(zip(hosts, servers_to_come((leader,), map(entry, hosts)), strict=True))
+    future = dict(zip(hosts, predict_server_ids((leader,), map(entry, hosts)), strict=True))
     servers = (leader, *future.values())
 
     def start(host: SshTarget) -> None:
@@ -230,7 +230,7 @@ def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
 def require_warm_parity(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
     """Refuse unless the warm database equals its source at the same log index."""
     timeout_s = ctx.timeouts.catch_up_s
-    require_parity_brought(
+    require_parity_after_catch_up(
         ctx,
         source,
         f"the warm copy on {host.name}",

@@ -26,7 +26,7 @@ from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Image, Member, NodeSpec, NodeState, OnedbRun, SshTarget, World, is_table
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
-from onebaton.rollout.gates import large_enough, require_open, same_schema
+from onebaton.rollout.gates import large_enough, require_gates, same_schema
 from onebaton.rollout.situation import (
     CutoverOptions,
     CutWay,
@@ -41,9 +41,9 @@ from onebaton.rollout.steps.step import (
     Step,
     StepContext,
     Stopwatch,
+    desired_nodes,
     host_named,
     is_needed,
-    nodes_wanted,
 )
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
@@ -122,7 +122,7 @@ class Rehearsal:
             )
         if self._clear_leftovers(situation):
             situation = Situation(desired, self.ctx.observe())
-        require_open(situation, but=(same_schema, large_enough), again=self.again)
+        require_gates(situation, but=(same_schema, large_enough), again=self.again)
         if situation.new:
             raise RefusedError(
                 f"servers of this image are in the zone already: "
@@ -219,7 +219,7 @@ class Rehearsal:
         # A platform may replace machines that do not run, and one of them may be a member.
         down = [node.spec.name for node in others if node.state is not NodeState.RUNNING]
         if not keep and not down:
-            self.ctx.platform.apply(nodes_wanted(others))
+            self.ctx.platform.apply(desired_nodes(others))
             self.ctx.reporter.note(f"{spec.name} is destroyed")
             return
         if not keep:
@@ -309,7 +309,7 @@ class Rehearsal:
         ran = tuple(found[1] for line in upgrade.lines if (found := _RAN.search(line)))
         errors = [found[1] for line in fsck.lines if (found := _FSCK_ERRORS.search(line))]
         tables = compare(before, after, accepted)
-        forecast = forecast_plain(upgrade_s=upgrade.seconds, start_s=start_s)
+        forecast = estimate_offline(upgrade_s=upgrade.seconds, start_s=start_s)
         view = replace(
             view,
             log_index=log_index,
@@ -327,7 +327,7 @@ class Rehearsal:
         )
         refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
-        way, why = choose_way(self.desired.cut, view)
+        way, why = choose_method(self.desired.cut, view)
         return replace(view, way=way, why_this_way=why)
 
     def _migrate_ahead(self, host: SshTarget) -> PremigrationProof | None:
@@ -350,7 +350,7 @@ class Rehearsal:
         begin = self.ctx.clock.monotonic()
         self.ctx.reporter.progress("transferring rows in batches, and comparing all tables")
         try:
-            proof = self.migrations.prove_ahead(host, timeout_s=ONEDB_TIMEOUT_S)
+            proof = self.migrations.verify_premigration(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
             self.ctx.reporter.warn(f"the changes could not be transferred: {error.message}")
             return _disproof(error)
@@ -373,7 +373,7 @@ class Rehearsal:
         if proof.differing:
             # An unproven method has no estimate.
             return view
-        forecast = forecast_standby(
+        forecast = estimate_standby(
             records_s=records_s,
             batch_s=proof.seconds,
             steered_s=self.desired.steered_timeout_ms / 1000,
@@ -492,7 +492,7 @@ _STOP = PartRow("SIGKILL and mask the old servers, virtual IP off", 0.7, _MEASUR
 _ELECTION_S = 1.0
 
 
-def forecast_plain(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
+def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
     """The offline migration's parts between the stop of the old servers and the first write."""
     return (
         _STOP,
@@ -504,7 +504,7 @@ def forecast_plain(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
     )
 
 
-def forecast_standby(*, records_s: float, batch_s: float, steered_s: float) -> tuple[PartRow, ...]:
+def estimate_standby(*, records_s: float, batch_s: float, steered_s: float) -> tuple[PartRow, ...]:
     """The held stand-by's parts; none of them takes longer with a larger database."""
     election_s = max(_ELECTION_S, steered_s)
     return (
@@ -522,7 +522,7 @@ def _sum(forecast: Sequence[PartRow]) -> float:
     return round(sum(part.seconds for part in forecast), 1)
 
 
-def choose_way(options: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
+def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
     """The method that a rollout will use, and why; ``None`` if it is unproven or too slow."""
     doubts = "; ".join(view.doubts) or "no copy was migrated ahead"
     way: CutWay
@@ -556,7 +556,7 @@ def key_of(run: str) -> str:
     return f"{REPORTS}{run}.json"
 
 
-def keep_rehearsal(store: Store, key: str, view: RehearsalView) -> None:
+def save_rehearsal(store: Store, key: str, view: RehearsalView) -> None:
     store.write(key, json.dumps(asdict(view), indent=2).encode())
 
 

@@ -42,7 +42,7 @@ from onebaton.model import (
 )
 from onebaton.parallel import on_all, on_each
 from onebaton.ports import StandBy
-from onebaton.rollout.gates import Finding, holds_images, refuse_if_any
+from onebaton.rollout.gates import Finding, local_images_finding, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import (
     require_stopped_and_masked,
@@ -105,7 +105,9 @@ def plan_finalize(world: World, size: int) -> Plan:
         seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
         found += _incomplete(world, last_cutover, size)
         found += [
-            holds_images(name) for name, facts in seen.items() if facts and facts.local_datastores
+            local_images_finding(name)
+            for name, facts in seen.items()
+            if facts and facts.local_datastores
         ]
         why = "the new zone is complete and healthy; after this no rollback is possible"
         steps.append((Finalize(last_cutover.zone.servers), why))
@@ -153,7 +155,7 @@ def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[
         if facts is None and enough:
             continue
         if facts is None:
-            seen = world.why_unseen(host)
+            seen = world.why_uninspected(host)
             if node is not None and node.state is not NodeState.RUNNING:
                 seen = f"its machine is {node.state.value}"
             yield Finding(
@@ -264,7 +266,7 @@ def _not_stopped_and_masked(world: World, old: tuple[Node, ...]) -> Iterator[Fin
             seen = "runs" if facts is not None and facts.oned_active else "is not seen masked"
             yield Finding(
                 f"the old node {node.spec.name} is not seen stopped and masked",
-                world.why_unseen(node.host) if facts is None else f"oned {seen}",
+                world.why_uninspected(node.host) if facts is None else f"oned {seen}",
                 f"Stop and mask opennebula.service on {node.spec.name}.",
             )
 
@@ -391,7 +393,7 @@ def _state_of(machine: VirtualMachine) -> str:
     return f"{machine.state} on {machine.host}" if machine.host else machine.state
 
 
-def machines_that_stay(world: World) -> tuple[str, ...]:
+def describe_foreign_machines(world: World) -> tuple[str, ...]:
     """Describe the old servers on machines that onebaton did not create."""
     silent = "and does not answer: opennebula.service must stay stopped and masked there"
     return tuple(
@@ -414,7 +416,7 @@ def old_servers(last_cutover: CutoverRecord, world: World) -> OldServers:
     return {server: host_of(world, server) for server in last_cutover.zone.servers}
 
 
-def stop_for_good(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
+def stop_and_mask_all(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
     """Stop and mask ``oned`` on these machines, and check that it is stopped.
 
     SIGKILL is used, because a candidate ignores SIGTERM (docs/opennebula.md, "Elections"), and a
@@ -575,7 +577,7 @@ class RollBack(Step):
         running = self._reachable(ctx, world, record)
         served_at = record.served_at or ctx.clock.now()
         ctx.cutover_note.save(replace(record, phase=CutoverPhase.CUTTING, served_at=served_at))
-        stop_for_good(ctx, running)
+        stop_and_mask_all(ctx, running)
         ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
         bring_back(ctx, old_servers(record, world), record.leader_id)
         # Clients kept writing after the operator saw the list of losses, so it is shown again.
@@ -641,7 +643,7 @@ class Finalize(Step):
         write_once(ctx, ctx.vip_endpoint)
         answers = on_each(old, ctx.frontends.facts)
         silent = [h.name for h, answer in answers.items() if isinstance(answer, OnebatonError)]
-        stop_for_good(ctx, [host for host in old if host.name not in silent])
+        stop_and_mask_all(ctx, [host for host in old if host.name not in silent])
         for name in silent:
             ctx.reporter.warn(
                 f"{name} cannot be reached: if it comes back, opennebula.service must stay "

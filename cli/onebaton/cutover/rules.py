@@ -26,12 +26,12 @@ from onebaton.model import NodeSpec, PremigrationStage, version_key
 from onebaton.rollout.gates import (
     Finding,
     Gate,
+    no_kept_generation,
     not_older,
-    nothing_kept,
     refuse_if_any,
     schema_unknown,
 )
-from onebaton.rollout.plan import Choice, Rule, clear_places, provision, seed, source_name
+from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.situation import WAYS, CutWay, Situation, allowed_outage_s, stage_of
 from onebaton.views import RehearsalView
 
@@ -166,7 +166,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     )
 
 
-def copies_in_window(situation: Situation) -> Iterator[Finding]:
+def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
     """The zone's log keeps what is written while copies are seeded and migrated."""
     settings, found = situation.world.settings, situation.desired.cut.rehearsal
     budget = situation.log_window
@@ -188,7 +188,7 @@ def copies_in_window(situation: Situation) -> Iterator[Finding]:
 
 
 CUT_GATES: tuple[Gate, ...] = (
-    nothing_kept,
+    no_kept_generation,
     one_schema,
     catalogue_consistent,
     not_newer,
@@ -196,7 +196,7 @@ CUT_GATES: tuple[Gate, ...] = (
     losses_accepted,
     standby_proven,
     downtime_within_limit,
-    copies_in_window,
+    log_retention_suffices,
 )
 
 
@@ -295,7 +295,7 @@ def cut(situation: Situation) -> Choice | None:
 
 RUNBOOK: tuple[Rule, ...] = (
     finish_cut,
-    clear_places,
+    destroy_blocking,
     provision_all,
     seed_all,
     prepare,

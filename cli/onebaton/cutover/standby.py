@@ -17,7 +17,13 @@ from pathlib import PurePosixPath
 
 from onebaton import shell
 from onebaton.cutover.migrator import Migrator
-from onebaton.cutover.new_nodes import LONG_TIMEOUT_S, RESUME, SHORT_TIMEOUT_S, NewNodes, body_of
+from onebaton.cutover.new_nodes import (
+    LONG_TIMEOUT_S,
+    RESUME,
+    SHORT_TIMEOUT_S,
+    NewNodes,
+    response_body,
+)
 from onebaton.cutover.premigration import ZONES, Premigration, count_rows, require_rows_kept
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import (
@@ -91,10 +97,10 @@ class SshStandBy:
         )
         self._nodes.run(host, text, "setting the seed aside", timeout_s=timeout_s)
         with self._copy(host, timeout_s) as copy:
-            copy.note_changes()
+            copy.track_changes()
             copy.duplicate()
             run = copy.upgrade()
-            copy.try_out()
+            copy.verify_empty_batch()
             copy.make_ready()
         self.set_stage(host, PremigrationStage.MIGRATED)
         return run
@@ -131,7 +137,7 @@ class SshStandBy:
             return copy.differing_rows(session)
 
     def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
-        return raft_log.of_one(self._nodes.open_database(host, self._names.warm))
+        return raft_log.read_checksums(self._nodes.open_database(host, self._names.warm))
 
     def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
         return Premigration.open(
@@ -224,7 +230,7 @@ class SshStandBy:
             statement, what="reading the virtual machines", timeout_s=LONG_TIMEOUT_S
         )
         return {
-            int(oid): VirtualMachine(name, api.name_state(int(state)), machine)
+            int(oid): VirtualMachine(name, api.vm_state_name(int(state)), machine)
             for oid, name, state, machine in rows
         }
 
@@ -255,7 +261,7 @@ class SshStandBy:
         seen = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         token = _token(server, election_timeout_ms, seen["at_start"])
         conf = base64.b64decode(seen["config"]).decode("utf-8", "replace")
-        hooks = hooks_in(conf, host, server.id, election_timeout_ms)
+        hooks = find_hook_paths(conf, host, server.id, election_timeout_ms)
         runs = is_held(seen, token)
         if not runs:
             text = shell.script(
@@ -347,7 +353,7 @@ class SshStandBy:
     def give_up(self, host: SshTarget) -> None:
         self._nodes.run(host, f"{_DECISION}give_up", "aborting the cut-over")
 
-    def is_given_up(self, host: SshTarget) -> bool:
+    def is_abandoned(self, host: SshTarget) -> bool:
         command = "cat /var/lib/onebaton-cut/decision 2>/dev/null || true"
         return self._nodes.run(host, command, "reading the decision").strip() == "given-up"
 
@@ -418,7 +424,7 @@ class SshRpcTransport:
             self.reached = True
             raise FailedCallError(f"no complete response within {ASK_TIMEOUT_S:g} s") from None
         self.reached = True
-        return body_of(answer)
+        return response_body(answer)
 
 
 def is_held(seen: Mapping[str, str], token: str) -> bool:
@@ -434,7 +440,7 @@ def is_held(seen: Mapping[str, str], token: str) -> bool:
     )
 
 
-def hooks_in(
+def find_hook_paths(
     conf: str, host: SshTarget, server_id: int, election_timeout_ms: int
 ) -> tuple[str, ...]:
     """Possible paths of Raft's hooks; fails if ``conf`` has another id or election timeout."""

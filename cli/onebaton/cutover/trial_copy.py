@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.cutover.new_nodes import NewNodes, body_of
+from onebaton.cutover.new_nodes import NewNodes, response_body
 from onebaton.cutover.premigration import VERSIONS, Premigration, Table, delete_sql
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
-from onebaton.node.mariadb import derive_name, proof_names, sql
+from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.zone.api import FailedCallError, decode, encode
 
@@ -96,7 +96,7 @@ class Migrations:
         self._nodes = nodes
         self._warm = nodes.database.name
         self._copy = derive_name(self._warm, "_rehearsal")
-        self._names = proof_names(self._warm)
+        self._names = rehearsal_names(self._warm)
 
     def clear(self, host: SshTarget) -> bool:
         """Remove a rehearsal's leftovers, except the seeded database; True if there were any."""
@@ -150,7 +150,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
     def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
         """Start ``oned`` on the copy, fenced off from ``outside``; return the seconds it took."""
         found = self._nodes.run(host, "base64 -w 0 /etc/one/oned.conf", "reading oned.conf")
-        conf = on_the_copy(base64.b64decode(found).decode("utf-8", "surrogateescape"), self._copy)
+        conf = conf_for_copy(base64.b64decode(found).decode("utf-8", "surrogateescape"), self._copy)
         self._nodes.fence(host, "onebaton_rehearsal", outside=(outside,))
         text = shell.script(
             "cutover/trial_start.sh", port=self._nodes.port, timeout_ms=f"{timeout_s * 1000:.0f}"
@@ -187,7 +187,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         """
         self._begin(host)
         with Premigration.open(self._nodes, host, self._names, timeout_s=timeout_s) as copy:
-            tables = [table for table in copy.note_changes() if table.name not in NO_SAMPLE]
+            tables = [table for table in copy.track_changes() if table.name not in NO_SAMPLE]
             copy.duplicate()
             self._sample(copy, tables, limit=SAMPLE, offset=1)
             held_back = copy.noted()
@@ -202,7 +202,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             copy.make_ready()
         return sum(held_back.values())
 
-    def prove_ahead(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
+    def verify_premigration(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         """Complete that copy in batches, and compare it with the one that was migrated whole.
 
         The whole one must be copied after :meth:`migrate_ahead`, and the zone's log must not have
@@ -242,7 +242,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         body = encode(f"one.{method}", (session.reveal(), *arguments))
         answer = self._nodes.ask(host, body, timeout_s=LONG_TIMEOUT_S)
         try:
-            return objects_in(str(decode(body_of(answer))[1]))
+            return count_objects(str(decode(response_body(answer))[1]))
         except FailedCallError as failed:
             problem = failed.text
         except ElementTree.ParseError as error:
@@ -288,13 +288,13 @@ def differences(ahead: Contents, whole: Contents) -> list[str]:
     return found
 
 
-def objects_in(pool: str) -> int:
+def count_objects(pool: str) -> int:
     """Number of objects in a pool's listing, without the quotas of users and groups."""
     root = ElementTree.fromstring(pool)  # noqa: S314 - of the node's own oned
     return len(root.findall(root.tag.removesuffix("_POOL")))
 
 
-def on_the_copy(conf: str, copy: str) -> str:
+def conf_for_copy(conf: str, copy: str) -> str:
     """An ``oned.conf`` that uses the copy, without Raft's hooks, which move the virtual IP."""
     text = oned_conf.set_attribute(conf, "DB", "DB_NAME", copy, file="oned.conf")
     hooks = [

@@ -27,7 +27,7 @@ from onebaton.model import (
 from onebaton.node.facts import Configurations, NodeConfiguration
 from onebaton.parallel import on_each
 from onebaton.ports import Platform, ZoneApi
-from onebaton.rollout.progress import PendingChanges, not_at_rest
+from onebaton.rollout.progress import PendingChanges, find_unmasked_kept
 from onebaton.rollout.situation import DesiredState, Situation, parked
 
 #: Place, expected, found and remedy, as in :class:`Drift`.
@@ -169,7 +169,7 @@ def nodes(inputs: DriftInputs) -> Iterator[Deviation]:
     for node in inputs.world.nodes:
         if node.spec.address not in names and node.spec.name not in kept:
             yield from _surplus(inputs, node)
-    for name, found in not_at_rest(inputs.world):
+    for name, found in find_unmasked_kept(inputs.world):
         remedy = "Stop and mask opennebula.service there, or run `onebaton finalize`."
         yield name, "kept for `onebaton rollback`, stopped and masked", found, remedy
     for address, found in inputs.strangers.items():

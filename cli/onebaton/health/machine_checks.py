@@ -24,7 +24,7 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
-from onebaton.model import HOOKS, VENDORS_HOOK, Examination, RaftHook, Unknown
+from onebaton.model import HOOKS, VENDOR_HOOK, Examination, RaftHook, Unknown
 from onebaton.rollout import gates
 
 #: With less free disk space, a database is about to stop.
@@ -39,7 +39,7 @@ def machines(case: DoctorInputs) -> Iterator[Result]:
     situation = case.situation
     staying = [m for m in case.members if not situation.desired.replaces(m.node)]
     down = [m.host.name for m in staying if m.facts is None and situation.counts(m)]
-    yield from from_gate(gates.machines_seen(situation), *down)
+    yield from from_gate(gates.machines_inspected(situation), *down)
     yield from not_examined(case)
     yield seen(f"examined: {', '.join(case.machines)}")
 
@@ -120,7 +120,7 @@ def _hook_mismatch(
             "Correct ARGUMENTS in its oned.conf, or the settings zone.vip and zone.more_vips.",
         )
     command = hook.command.removeprefix(f"{HOOKS}/")
-    if foreign and command not in (VENDORS_HOOK, desired.command):
+    if foreign and command not in (VENDOR_HOOK, desired.command):
         yield blocker(
             f"{name} has a hook of its own, and new nodes would have {desired.command}",
             f"COMMAND of RAFT_{hook.role.upper()}_HOOK is {hook.command}",
@@ -183,7 +183,7 @@ def disk(case: DoctorInputs) -> Iterator[Result]:
 @check("datastores", because="new servers lack what is on an old machine's own disk")
 def datastores(case: DoctorInputs) -> Iterator[Result]:
     """No machine holds images that exist only there."""
-    yield from from_gate(gates.nothing_only_there(case.situation))
+    yield from from_gate(gates.no_local_datastores(case.situation))
     yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
     yield seen("no files on the local disks of machines to be replaced")
 

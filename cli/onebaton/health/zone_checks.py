@@ -24,7 +24,7 @@ from onebaton.health.evidence import (
     list_values,
     machines_by_value,
 )
-from onebaton.model import Health, NodeState, is_same_charset, speaks_grpc
+from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
 from onebaton.rollout import gates
 
 #: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
@@ -144,7 +144,7 @@ def strays(case: DoctorInputs) -> Iterator[Result]:
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
 def log(case: DoctorInputs) -> Iterator[Result]:
     """No server skipped a record of the log."""
-    yield from from_gate(gates.log_whole(case.situation))
+    yield from from_gate(gates.no_skipped_records(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
     yield from others_unknown(case, applied, "its logdb could not be read")
     yield seen(f"applied up to record: {list_by_name(applied)}")
@@ -166,7 +166,7 @@ def vip(case: DoctorInputs) -> Iterator[Result]:
 @check("secrets", because="a wrong one_auth yields term 4294967295, which deposes the leader")
 def secrets(case: DoctorInputs) -> Iterator[Result]:
     """All servers have the same secrets."""
-    yield from from_gate(gates.secrets_seen(case.situation))
+    yield from from_gate(gates.secrets_readable(case.situation))
     digests = case.facts(lambda facts: facts.secret_digest)
     groups = machines_by_value(digests)
     if len(groups) > 1:
@@ -241,7 +241,7 @@ def versions(case: DoctorInputs) -> Iterator[Result]:
 @check("grpc", because="followers refuse gRPC if the leader has no ENDPOINT_GRPC", blocks=False)
 def grpc(case: DoctorInputs) -> Iterator[Result]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
-    speaking = [member for member in case.members if speaks_grpc(member.version or "")]
+    speaking = [member for member in case.members if supports_grpc(member.version or "")]
     for member in speaking:
         if not member.server.grpc:
             yield warning(
@@ -354,7 +354,7 @@ def federation(case: DoctorInputs) -> Iterator[Result]:
 @check("xmlrpc-timeout", because="with XMLRPC_TIMEOUT_MS 0 one dead server blocks all elections")
 def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
     """Calls between servers have a timeout."""
-    yield from from_gate(gates.settings_seen(case.situation))
+    yield from from_gate(gates.settings_known(case.situation))
     timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
     for name, timeout_ms in timeouts.items():
         if timeout_ms == 0:

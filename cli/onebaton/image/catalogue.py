@@ -265,7 +265,7 @@ class Pruning:
     staying: tuple[tuple[Image, str], ...]
 
 
-def choose_pruned(
+def plan_pruning(
     images: Sequence[Image],
     *,
     nodes: Collection[Node],

@@ -13,7 +13,7 @@ from onebaton.model.cutover import (
 )
 from onebaton.model.facts import (
     HOOKS,
-    VENDORS_HOOK,
+    VENDOR_HOOK,
     ConfigChange,
     Examination,
     FrontEndFacts,
@@ -58,6 +58,6 @@ from onebaton.model.zone import (
     Zone,
     grpc_endpoint,
     majority,
-    speaks_grpc,
+    supports_grpc,
     version_key,
 )

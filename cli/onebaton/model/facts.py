@@ -14,7 +14,7 @@ from onebaton.model.image import Schema
 #: Where ``oned`` looks for commands of hooks that are not absolute.
 HOOKS = "/var/lib/one/remotes/hooks"
 #: The vendor's hook. It takes a role, then interface and address of each virtual IP.
-VENDORS_HOOK = "raft/vip.sh"
+VENDOR_HOOK = "raft/vip.sh"
 #: An address, usually with its prefix length.
 _ADDRESS = re.compile(r"[0-9a-fA-F]*[.:][0-9a-fA-F.:]*(/\d+)?")
 

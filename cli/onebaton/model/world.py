@@ -127,7 +127,7 @@ class World:
             return ()
         return self.last_cutover.zone.servers
 
-    def why_unseen(self, host: SshTarget) -> str:
+    def why_uninspected(self, host: SshTarget) -> str:
         return self.unseen.get(host.name, f"no answer over ssh at {host.address}")
 
     @property

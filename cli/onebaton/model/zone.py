@@ -202,11 +202,11 @@ def version_key(version: str) -> tuple[int, ...]:
     return tuple(int(part) for part in match.group(1).split(".")) if match else ()
 
 
-def speaks_grpc(version: str) -> bool:
+def supports_grpc(version: str) -> bool:
     """Whether its ``oned`` serves gRPC, and reads the servers' ENDPOINT_GRPC."""
     return version_key(version) >= (7, 2)
 
 
 def grpc_endpoint(endpoint: str, version: str) -> str:
     """The gRPC endpoint beside an XML-RPC endpoint; empty if this version has none."""
-    return f"{urlsplit(endpoint).hostname}:{GRPC_PORT}" if speaks_grpc(version) else ""
+    return f"{urlsplit(endpoint).hostname}:{GRPC_PORT}" if supports_grpc(version) else ""

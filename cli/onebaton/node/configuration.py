@@ -21,7 +21,7 @@ from onebaton.model import ConfigChange
 from onebaton.node import oned_conf
 
 #: The files of an image as they were baked, on each of its nodes (``85-configuration.sh``).
-OF_IMAGE = "/usr/share/onebaton/configuration.tar.gz"
+IMAGE_ARCHIVE = "/usr/share/onebaton/configuration.tar.gz"
 REMEDY = (
     "Make the change in a script of image.scripts and bake again, or discard it: `--accept-loss` "
     "with the file's path."

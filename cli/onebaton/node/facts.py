@@ -26,7 +26,7 @@ from onebaton.model import (
 )
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import sql, standby_names
-from onebaton.node.object_xml import NOBODY
+from onebaton.node.object_xml import UNREACHABLE_ENDPOINTS
 from onebaton.node.raft_log import POSITION_SQL, position_of
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_each
@@ -40,7 +40,7 @@ PASSWORD = "DB/PASSWD"  # noqa: S105 - the name of a setting
 T = TypeVar("T")
 
 
-def ask_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
+def query_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
     return {
         host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
         if isinstance(answer, OnebatonError)
@@ -82,7 +82,7 @@ def facts_script(*, vips: str, database: str) -> str:
         database=database,
         # The client cannot choose the database, which may not exist.
         position=POSITION_SQL.replace("FROM logdb", f"FROM `{database}`.logdb"),
-        nobody=f"%{NOBODY[0]}%",
+        nobody=f"%{UNREACHABLE_ENDPOINTS[0]}%",
     )
     return shell.script(
         "node/facts.sh",
@@ -151,7 +151,7 @@ class Examiner:
     clock: Clock
 
     def examine(self, hosts: Sequence[SshTarget]) -> dict[str, Examination | Unknown]:
-        return ask_each(hosts, self._examine)
+        return query_each(hosts, self._examine)
 
     def _examine(self, host: SshTarget) -> Examination:
         zone = self.config.zone
@@ -241,11 +241,11 @@ class Configurations:
     config: ClusterConfig
 
     def read(self, hosts: Sequence[SshTarget]) -> dict[str, NodeConfiguration | Unknown]:
-        return ask_each(hosts, self._read)
+        return query_each(hosts, self._read)
 
     def _read(self, host: SshTarget) -> NodeConfiguration:
         done = self.ssh.run(host, files_script(), timeout_s=60, what="reading configuration files")
-        return understand(host.name, lambda: parse_configured(done.stdout))
+        return understand(host.name, lambda: parse_configuration(done.stdout))
 
     def settings(self, *, server_id: int) -> Mapping[str, str]:
         """The settings that onebaton would write to a server's ``oned.conf``, without passwords."""
@@ -260,7 +260,7 @@ class Configurations:
         return {name: value for name, value in found.items() if name not in free}
 
 
-def parse_configured(output: str) -> NodeConfiguration:
+def parse_configuration(output: str) -> NodeConfiguration:
     lines = [line.split("\t", 2) for line in output.splitlines()]
     if lines[-1] != ["end"]:
         raise ValueError("its end is missing")

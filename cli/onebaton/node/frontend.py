@@ -18,9 +18,9 @@ from onebaton.model import (
 )
 from onebaton.node import carried, object_xml, raft_log
 from onebaton.node.declared import apply_declared
-from onebaton.node.facts import ask_each, facts_script, parse_facts, understand
+from onebaton.node.facts import facts_script, parse_facts, query_each, understand
 from onebaton.node.inherit import ConfigurationCopier
-from onebaton.node.reachability import find_answering
+from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import copy_secrets, read_digest, read_secrets, write_auth, write_secrets
 from onebaton.node.seed import Seeding
 from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
@@ -68,7 +68,7 @@ class SshFrontEnds(OnedService, FrontEnds):
         return understand(host.name, lambda: parse_facts(done.stdout))
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
-        return ask_each(hosts, self.facts)
+        return query_each(hosts, self.facts)
 
     def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         booted = "timeout 5 systemctl is-system-running --wait || true"
@@ -160,12 +160,12 @@ class SshFrontEnds(OnedService, FrontEnds):
         return object_xml.read_zone(self._db(host))
 
     def table_checksums(self, host: SshTarget) -> tuple[LogPosition, raft_log.Sums]:
-        return raft_log.of_one(self._db(host))
+        return raft_log.read_checksums(self._db(host))
 
     def checksums_at_equal_index(
         self, one: SshTarget, other: SshTarget
     ) -> tuple[tuple[LogPosition, raft_log.Sums], tuple[LogPosition, raft_log.Sums]]:
-        return raft_log.of_two(self._db(one), self._db(other))
+        return raft_log.read_checksum_pair(self._db(one), self._db(other))
 
     def create_database(self, host: SshTarget) -> None:
         create_database(host, self._db(host))
@@ -193,7 +193,7 @@ class SshFrontEnds(OnedService, FrontEnds):
     def unreached(
         self, source: SshTarget, target: SshTarget, ports: Sequence[int]
     ) -> tuple[int, ...]:
-        answering = find_answering(
+        answering = find_reachable(
             self.ssh,
             source,
             [(target.address, port) for port in ports],

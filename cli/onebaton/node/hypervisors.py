@@ -57,7 +57,7 @@ class SshHypervisors(Hypervisors):
         return done.stdout.strip() != "failed"
 
 
-def find_strays(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:
+def find_misplaced_vms(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:
     """Describe the VMs that libvirt runs elsewhere than the database expects, and any errors."""
     script = shell.script(
         "node/running_machines.sh", database=database, patience_s=ANSWER_TIMEOUT_S
@@ -65,7 +65,7 @@ def find_strays(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]
     what = "comparing virtual machines with the hypervisors"
     try:
         done = ssh.run(frontend, script, timeout_s=ANSWERS_TIMEOUT_S, what=what)
-        return understand(frontend.name, lambda: tuple(compare_places(done.stdout)))
+        return understand(frontend.name, lambda: tuple(compare_placements(done.stdout)))
     except OnebatonError as error:
         return (f"where virtual machines run is not known: {error.message}",)
 
@@ -79,7 +79,7 @@ class Placement:
     runs: bool
 
 
-def compare_places(output: str) -> Iterator[str]:
+def compare_placements(output: str) -> Iterator[str]:
     known: dict[str, Placement] = {}
     found: defaultdict[str, set[str]] = defaultdict(set)
     asked: set[str] = set()

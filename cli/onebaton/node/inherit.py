@@ -66,7 +66,7 @@ class ConfigurationCopier:
         edited = self._parse(origin, archive)
         self._mount(edited.mounts, targets, accepted)
         names = ", ".join(target.name for target in targets)
-        script = f"cat {configuration.OF_IMAGE} 2>/dev/null || true"
+        script = f"cat {configuration.IMAGE_ARCHIVE} 2>/dev/null || true"
         image = read_archive(self.ssh, targets[0], script, f"reading the files of {names}")
         if not image:
             self.reporter.warn(

@@ -11,5 +11,5 @@ def is_stable(port: int, unit: str) -> bool:
     return port < FIRST_EPHEMERAL and not unit.startswith(("rpc", "systemd-")) and port != 111
 
 
-def is_operators(port: int, unit: str) -> bool:
+def is_operator_port(port: int, unit: str) -> bool:
     return is_stable(port, unit) and not unit.startswith(_OF_IMAGE) and port != 22

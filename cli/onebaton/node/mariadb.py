@@ -300,7 +300,7 @@ def standby_names(database: str) -> Names:
     )
 
 
-def proof_names(database: str) -> Names:
+def rehearsal_names(database: str) -> Names:
     """For a rehearsal: the seeded database itself is the warm one."""
     return Names(
         warm=database,

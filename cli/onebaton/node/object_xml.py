@@ -116,7 +116,7 @@ def cdata(text: bytes) -> bytes:
 
 _STATE, _POOL = "/ZONE/STATE", "/ZONE/SERVER_POOL"
 #: Endpoints that refuse at once: nothing listens on these ports.
-NOBODY = ("http://127.0.0.1:1/RPC2", "http://127.0.0.1:2/RPC2")
+UNREACHABLE_ENDPOINTS = ("http://127.0.0.1:1/RPC2", "http://127.0.0.1:2/RPC2")
 
 
 def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -> str:
@@ -169,7 +169,7 @@ def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> by
     return _exchange(body, own)
 
 
-def with_own_part(body: bytes, own: bytes) -> bytes:
+def with_local_state(body: bytes, own: bytes) -> bytes:
     """A zone's XML ``body``, but with the server list and the state that ``own`` has."""
     return _exchange(body, {part.path: own[part.start : part.end] for part in _own_parts(own)})
 
@@ -178,7 +178,7 @@ def held(server: Server) -> tuple[Server, ...]:
     """A server list with which a server never wins an election: two others never answer."""
     others = (
         Server(server.id + more, f"nobody-{more}", endpoint)
-        for more, endpoint in enumerate(NOBODY, 1000)
+        for more, endpoint in enumerate(UNREACHABLE_ENDPOINTS, 1000)
     )
     return (server, *others)
 

@@ -11,7 +11,7 @@ from ipaddress import IPv4Address
 
 from onebaton.config.schema import AwsConfig, ClusterConfig
 from onebaton.errors import StepFailedError
-from onebaton.model import VENDORS_HOOK, RaftHook, Secret
+from onebaton.model import VENDOR_HOOK, RaftHook, Secret
 from onebaton.templates import render_template
 
 _BLANK = r"(?:[ \t\r\n]+|#[^\n]*(?:\n|$))*"
@@ -365,7 +365,7 @@ def hook_of(config: ClusterConfig, role: str) -> RaftHook:
         if platform.endpoint_url is not None:
             hook += ["--endpoint", platform.endpoint_url]
     # In an ordinary network the vendor's hook is enough: it announces the address by ARP.
-    command, *options = hook or [ALL_AT_ONCE if config.zone.more_vips else VENDORS_HOOK]
+    command, *options = hook or [ALL_AT_ONCE if config.zone.more_vips else VENDOR_HOOK]
     places = [word for vip in config.zone.vips for word in (vip.interface, vip.cidr)]
     return RaftHook(role, command, (role, *places, *options))
 

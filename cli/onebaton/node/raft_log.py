@@ -335,7 +335,7 @@ def contents_of(database: Database) -> Contents:
     )
 
 
-def of_one(database: Database) -> tuple[LogPosition, Sums]:
+def read_checksums(database: Database) -> tuple[LogPosition, Sums]:
     """Checksums of one database with their log position, settled if possible."""
     with database.session(timeout_s=whole_timeout_s(database)) as session:
         deadline = time.monotonic() + PATIENCE_S
@@ -346,7 +346,7 @@ def of_one(database: Database) -> tuple[LogPosition, Sums]:
             time.sleep(PAUSE_S)
 
 
-def of_two(
+def read_checksum_pair(
     one: Database, other: Database
 ) -> tuple[tuple[LogPosition, Sums], tuple[LogPosition, Sums]]:
     """Checksums of two databases at the same log index, while writes continue.

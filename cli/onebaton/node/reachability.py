@@ -7,7 +7,7 @@ from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
 
 
-def find_answering(
+def find_reachable(
     ssh: Ssh,
     host: SshTarget,
     places: Iterable[tuple[str, int]],

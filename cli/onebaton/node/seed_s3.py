@@ -82,7 +82,7 @@ class SignedRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class S3Passage:
+class S3Staging:
     """The prefix of a bucket through which the parts of a seed pass.
 
     Only the run that holds the cluster's lock uses it, so existing objects are from a killed run.
@@ -211,7 +211,7 @@ class SeedInParts(Seeding):
 
     ssh: Ssh
     reporter: Reporter
-    passage: S3Passage
+    passage: S3Staging
     part_bytes: int = PART_BYTES
 
     def seed(

@@ -21,13 +21,13 @@ START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
 ADMIT_AFTER_S = 60
 #: This much of a stop's time is reserved for SIGKILL and cleaning up.
-LAST_RESORT_S = 30.0
+SIGKILL_RESERVE_S = 30.0
 #: Seconds in which a server that is stopped permanently answers requests in progress.
 DRAIN_S = 0.2
 #: Seconds after a leader's drain in which its followers still confirm records.
 AFTER_DRAIN_S = 0.15
 #: Exit statuses of scripts: ``oned`` timed out; it exited during startup.
-TOO_SLOW, ENDED = 91, 92
+START_TIMED_OUT, ENDED = 91, 92
 
 #: Prints the last lines of ``oned``'s logs; they may hold secrets.
 LOG_SCRIPT = """journalctl -u opennebula.service -n 15 -o cat --no-pager 2>/dev/null || true
@@ -35,7 +35,7 @@ tail -n 40 /var/log/one/oned.log 2>/dev/null || true
 """
 
 
-def explain_end(output: str) -> list[str]:
+def explain_exit(output: str) -> list[str]:
     """The lines of the logs that explain why ``oned`` exited, without secrets."""
     lines = [line for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if "[E]" in line or "Error" in line or "Cannot" in line]
@@ -176,7 +176,7 @@ class OnedService:
         result = "" if seen["Result"] in ("", "success") else f" ({seen['Result']})"
         return StepFailedError(
             f"oned on {host.name} exited during startup{result}",
-            details=explain_end(output),
+            details=explain_exit(output),
             resolution=resolution,
         )
 
@@ -187,7 +187,7 @@ class OnedService:
         if mask:
             self.cut_off_leader(host, drain_s=DRAIN_S)
         else:
-            sigterm_s = f"{max(timeout_s - LAST_RESORT_S, timeout_s / 2):.0f}"
+            sigterm_s = f"{max(timeout_s - SIGKILL_RESERVE_S, timeout_s / 2):.0f}"
             script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=sigterm_s)
             self._end(host, script, timeout_s)
 

@@ -63,7 +63,7 @@ NO_IMAGE = "/dev/null"
 NAMED = "name:"
 
 
-def describe_named(name: str, *, version: str, schema: Schema, now: float) -> Image:
+def describe_external_image(name: str, *, version: str, schema: Schema, now: float) -> Image:
     """Describe an image that already exists on the platform, under a name that the module knows."""
     return Image(
         name=name,

@@ -19,7 +19,7 @@ from onebaton.model import (
     short_name,
 )
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import AT_REST, PendingChanges, kept_generation, not_at_rest
+from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept, kept_generation
 from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
@@ -275,9 +275,9 @@ def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:
     elif world.vip_problem:
         yield f"the virtual IP is unreachable: {world.vip_problem}"
     for host in unseen:
-        why = world.why_unseen(host)
+        why = world.why_uninspected(host)
         yield f"{host.name} may hold the virtual IP and cannot be examined: {why}"
-    for name, found in not_at_rest(world):
+    for name, found in find_unmasked_kept(world):
         yield f"{name} should be stopped and masked until the cut-over is final: {found}"
     if not world.quorum.holds:
         yield f"servers: {world.quorum}"

@@ -26,7 +26,7 @@ from onebaton.rollout.situation import DesiredState, Situation, schema_of
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap
-from onebaton.rollout.steps.step import nodes_wanted
+from onebaton.rollout.steps.step import desired_nodes
 from onebaton.state.store import digest_of
 
 #: Longest time from the end of an election to the first write through the virtual IP
@@ -175,9 +175,9 @@ def first_nodes(world: World, plan: Plan) -> tuple[NodeSpec, ...] | None:
     for step in plan.steps:
         match step:
             case Provision(nodes=nodes):
-                return nodes_wanted(world.nodes, made=nodes)
+                return desired_nodes(world.nodes, made=nodes)
             case Destroy(names=names):
-                return nodes_wanted(world.nodes, gone=names)
+                return desired_nodes(world.nodes, gone=names)
             case Swap(node=spec):
-                return nodes_wanted(world.nodes, made=[spec])
+                return desired_nodes(world.nodes, made=[spec])
     return None

@@ -35,11 +35,11 @@ from onebaton.rollout.plan import (
     Rule,
     first_of,
     heal_member,
-    look_ahead,
     plan_recovery,
     prepare_and_join,
     provision,
     restart,
+    simulate_steps,
 )
 from onebaton.rollout.situation import DesiredState, Situation, parked
 from onebaton.rollout.steps.proof import wait_leads_alone
@@ -65,7 +65,7 @@ def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
     if (recovery := plan_recovery(situation)) is not None:
         return recovery
     refuse_if_any(desired.zone, [*_gates(situation)], again="onebaton bootstrap")
-    return Plan(tuple(look_ahead(situation, lambda now: first_of(BOOTSTRAP, now))))
+    return Plan(tuple(simulate_steps(situation, lambda now: first_of(BOOTSTRAP, now))))
 
 
 def start_first_server(situation: Situation) -> Choice | None:

@@ -107,7 +107,7 @@ def standalone(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def settings_seen(situation: Situation) -> Iterator[Finding]:
+def settings_known(situation: Situation) -> Iterator[Finding]:
     settings = situation.world.settings
     if settings is None:
         if situation.leader is not None:
@@ -284,7 +284,7 @@ def members_healthy(situation: Situation) -> Iterator[Finding]:
     return (finding for _, finding in unhealthy(situation))
 
 
-def log_whole(situation: Situation) -> Iterator[Finding]:
+def no_skipped_records(situation: Situation) -> Iterator[Finding]:
     for member in situation.world.members:
         record = passed_over(member)
         if record is None:
@@ -334,13 +334,13 @@ def same_term(situation: Situation) -> Iterator[Finding]:
 _DATABASE_ERROR = re.compile(r"ERROR (1045|1064|1698)\b")
 
 
-def machines_seen(situation: Situation) -> Iterator[Finding]:
+def machines_inspected(situation: Situation) -> Iterator[Finding]:
     """All machines answer over ssh: one that does not may hold the VIP, and cannot be stopped."""
     for member in situation.world.members:
         # A condemned server that does not lead is removed by destroying its machine.
         is_leaving = situation.desired.replaces(member.node) and not member.is_leader
         if member.facts is None and situation.counts(member) and not is_leaving:
-            why = situation.world.why_unseen(member.host)
+            why = situation.world.why_uninspected(member.host)
             remedy = (
                 "Check that the machine runs, that its ssh port is open, and that it accepts the "
                 "key in ssh.key. If it shows another host key, find out first which machine "
@@ -355,13 +355,13 @@ def machines_seen(situation: Situation) -> Iterator[Finding]:
             yield Finding(what, why, remedy)
 
 
-def nothing_only_there(situation: Situation) -> Iterator[Finding]:
+def no_local_datastores(situation: Situation) -> Iterator[Finding]:
     for member in situation.old:
         if member.facts is not None and member.facts.local_datastores:
-            yield holds_images(member.host.name)
+            yield local_images_finding(member.host.name)
 
 
-def holds_images(name: str) -> Finding:
+def local_images_finding(name: str) -> Finding:
     return Finding(
         f"{name} holds images on its own disk",
         "files under /var/lib/one/datastores, which is not mounted from elsewhere",
@@ -392,7 +392,7 @@ def log_window(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def secrets_seen(situation: Situation) -> Iterator[Finding]:
+def secrets_readable(situation: Situation) -> Iterator[Finding]:
     source = situation.source
     if source is not None and source.facts is not None and source.facts.secret_digest is None:
         yield Finding(
@@ -530,7 +530,7 @@ def enough_addresses(situation: Situation) -> Iterator[Finding]:
 
 
 def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
-    if situation.changes_schema:  # then nothing_kept refuses forevery node that is kept
+    if situation.changes_schema:  # then no_kept_generation refuses for every node that is kept
         return
     names = {node.spec.name for node in situation.kept}
     taken = [
@@ -546,7 +546,7 @@ def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def nothing_kept(situation: Situation) -> Iterator[Finding]:
+def no_kept_generation(situation: Situation) -> Iterator[Finding]:
     """A second cut-over would prevent the rollback to the kept generation."""
     ours = {address for slot in situation.desired.slots.values() for address in slot}
     kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
@@ -647,12 +647,12 @@ GATES: tuple[Gate, ...] = (
     one_leader,
     enabled,
     standalone,
-    settings_seen,
+    settings_known,
     members_healthy,
-    log_whole,
+    no_skipped_records,
     quorum_holds,
     same_term,
-    machines_seen,
+    machines_inspected,
     one_vip,
     same_schema,
     not_older,
@@ -660,10 +660,10 @@ GATES: tuple[Gate, ...] = (
     large_enough,
     steering,
     log_window,
-    secrets_seen,
+    secrets_readable,
     places_free,
     no_strays,
-    nothing_only_there,
+    no_local_datastores,
     seeds_replaceable,
 )
 
@@ -671,7 +671,7 @@ GATES: tuple[Gate, ...] = (
 ROLL_GATES: tuple[Gate, ...] = (same_schema, large_enough, steering)
 
 
-def require_open(
+def require_gates(
     situation: Situation,
     *,
     but: Collection[Gate] = (),

@@ -143,7 +143,7 @@ def destroy_nodes(nodes: Sequence[Node], why: str) -> Choice | None:
     return (Destroy(tuple(node.spec.name for node in nodes)), why) if nodes else None
 
 
-def look_ahead(
+def simulate_steps(
     situation: Situation,
     choose: Callable[[Situation], Choice | None],
     guard: Callable[[Situation, Transition], None] = lambda _situation, _transition: None,
@@ -163,7 +163,7 @@ def look_ahead(
         situation = following
 
 
-def require_bearable(situation: Situation, transition: Transition) -> None:
+def require_quorum(situation: Situation, transition: Transition) -> None:
     """Raise a RefusedError if a step would lose the quorum, and that can be avoided."""
     step, during = transition.step, transition.during
     unavoidable = step.restarts_zone or (isinstance(step, Join) and situation.growing)
@@ -261,14 +261,14 @@ def heal_member(situation: Situation) -> Choice | None:
     return None
 
 
-def clear_places(situation: Situation) -> Choice | None:
+def destroy_blocking(situation: Situation) -> Choice | None:
     return destroy_nodes(situation.blocking, "its place is needed for a new node")
 
 
 def free_addresses(situation: Situation) -> Choice | None:
     if situation.desired.strategy == "one-by-one":
         return destroy_nodes(situation.leftovers, "it is out of the zone")
-    return clear_places(situation)
+    return destroy_blocking(situation)
 
 
 def retire_surplus(situation: Situation) -> Choice | None:

@@ -138,7 +138,7 @@ def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
     )
 
 
-def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
+def find_unmasked_kept(world: World) -> Iterator[tuple[str, str]]:
     """Machines of the kept old generation not observed stopped and masked, with their state.
 
     A server of it that runs could accept writes that the zone never gets.
@@ -156,7 +156,7 @@ def not_at_rest(world: World) -> Iterator[tuple[str, str]]:
         elif node is not None and node.state is NodeState.STOPPED:
             continue
         elif facts is None:
-            yield host.name, f"cannot be inspected: {world.why_unseen(host)}"
+            yield host.name, f"cannot be inspected: {world.why_uninspected(host)}"
         elif facts.oned_active or not facts.oned_masked:
             yield host.name, "oned runs" if facts.oned_active else "its unit is not masked"
 

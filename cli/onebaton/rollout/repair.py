@@ -21,7 +21,7 @@ from onebaton.rollout.gates import (
     Finding,
     enabled,
     large_enough,
-    machines_seen,
+    machines_inspected,
     no_strays,
     not_older,
     not_revoked,
@@ -31,7 +31,7 @@ from onebaton.rollout.gates import (
     places_free,
     quorum_holds,
     refuse_if_any,
-    require_open,
+    require_gates,
 )
 from onebaton.rollout.plan import (
     Choice,
@@ -42,12 +42,12 @@ from onebaton.rollout.plan import (
     first_of,
     hand_over,
     heal_member,
-    look_ahead,
     next_in_roll,
     prepare_and_join,
-    require_bearable,
+    require_quorum,
     restart,
     restore,
+    simulate_steps,
 )
 from onebaton.rollout.progress import RolloutRecord, half_done, nodes_of
 from onebaton.rollout.situation import (
@@ -75,7 +75,7 @@ def _plan(
     again: str,
 ) -> Plan:
     refuse_if_any(situation.desired.zone, [*found], again=again)
-    return Plan(tuple(look_ahead(situation, choose, require_bearable)))
+    return Plan(tuple(simulate_steps(situation, choose, require_quorum)))
 
 
 def no_cutover_in_progress(situation: Situation) -> Iterator[Finding]:
@@ -131,7 +131,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     situation = Situation(former, world)
     again = "onebaton abort"
     refuse_if_any(former.zone, [*not_cut_over(situation)], again=again)
-    require_open(situation, but=(not_older, not_revoked), again=again)
+    require_gates(situation, but=(not_older, not_revoked), again=again)
     return _plan(situation, next_in_roll, (), again)
 
 
@@ -194,7 +194,7 @@ def _against_abort(situation: Situation) -> Iterator[Finding]:
         one_leader,
         enabled,
         quorum_holds,
-        machines_seen,
+        machines_inspected,
         one_vip,
         no_strays,
         old_generation_suffices,
@@ -380,7 +380,7 @@ def _reachable(world: World, member: Member) -> Iterator[Finding]:
     if member.facts is None:
         yield Finding(
             f"the machine of {member.server.name} cannot be inspected",
-            world.why_unseen(member.host),
+            world.why_uninspected(member.host),
             f"Restore access to the machine. If it is lost: `onebaton replace {member.host.name}`.",
         )
 
@@ -429,7 +429,7 @@ def plan_replace(desired: DesiredState, world: World) -> Plan:
     found = [*no_cutover_in_progress(situation), *_of_one_image(situation)]
     refuse_if_any(desired.zone, found, again=again)
     without = (places_free, large_enough, one_vip)
-    require_open(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
+    require_gates(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
     return _plan(situation, lambda now: first_of(REPLACEMENT, now), (), again)
 
 

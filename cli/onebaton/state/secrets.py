@@ -80,7 +80,7 @@ def _read(
     return f"the secret {name}", _read_secret(name, key, aws or SecretsConfig())
 
 
-def keep_from_programs(*sources: SecretSource | None) -> None:
+def withhold_secret_env(*sources: SecretSource | None) -> None:
     """Hide secret environment variables from child processes, none of which needs them."""
     for source in sources:
         if source is not None and source.env is not None:

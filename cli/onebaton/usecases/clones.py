@@ -5,7 +5,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from onebaton.clone.clone import NOTE, PREFIX, PRODUCTION_FILE, Clone, clones_in, noted, remembered
+from onebaton.clone.clone import (
+    NOTE,
+    PREFIX,
+    PRODUCTION_FILE,
+    Clone,
+    find_clones,
+    noted,
+    remembered,
+)
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model import ClonePhase, Node
@@ -39,7 +47,7 @@ def refresh_clone(context: Context, request: CloneRequest) -> CloneView:
 
 def list_clones(context: Context) -> ClonesView:
     now = context.clock.now()
-    return ClonesView(tuple(clone_row(clone, now) for clone in clones_in(context.store)))
+    return ClonesView(tuple(clone_row(clone, now) for clone in find_clones(context.store)))
 
 
 def check_clone(context: Context, name: str) -> CloneView:
@@ -83,7 +91,7 @@ def remove_clone(context: Context, name: str) -> None:
 
 
 def list_nodes_of_clones(context: Context) -> Iterator[Node]:
-    for clone in clones_in(context.store):
+    for clone in find_clones(context.store):
         cloning.write_config(context, clone)
         with context.derive(clone=clone.name) as copy:
             yield from copy.platform.nodes()

@@ -114,7 +114,7 @@ def _plan_clone(
             f"the zone is part of a federation ({mode})",
             resolution="Such a zone cannot be cloned. Nothing was created.",
         )
-    taken = {c.subnet: c.name for c in clones.clones_in(context.store) if c.name != name}
+    taken = {c.subnet: c.name for c in clones.find_clones(context.store) if c.name != name}
     subnet = known.subnet if known else str(clones.free_subnet(settings.subnets, taken))
     size, ttl, now = request.size or settings.size, request.ttl or settings.ttl, context.clock.now()
     clones.choose_addresses(IPv4Network(subnet), size, taken=clones.TAKEN[config.platform.kind])

@@ -12,7 +12,7 @@ from onebaton.context import SystemClock
 from onebaton.options import Options
 from onebaton.platform.factory import make_module_platform
 from onebaton.report.console import open_reporter
-from onebaton.state.secrets import keep_from_programs
+from onebaton.state.secrets import withhold_secret_env
 
 __all__ = ["Choices", "schema"]
 
@@ -42,6 +42,6 @@ def check(options: Options, *, files: bool) -> Iterator[str]:
         yield f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}"
         yield f"ok: OpenNebula {config.image.version} on {config.platform.kind}"
         if isinstance(config.platform, ModuleConfig) and files:
-            keep_from_programs(*dict(secrets_in(config)).values())
+            withhold_secret_env(*dict(secrets_in(config)).values())
             make_module_platform(config, config.platform, reporter, SystemClock()).check_contract()
             yield f"ok: the module {config.platform.module} keeps the contract"

@@ -11,7 +11,7 @@ from onebaton.model import World
 from onebaton.node import raft_log
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.rollout.situation import choose_source
-from onebaton.rollout.steps.proof import require_parity_brought
+from onebaton.rollout.steps.proof import require_parity_after_catch_up
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, note_backup
 from onebaton.usecases.change import make_step_context
@@ -62,12 +62,12 @@ def _compare(context: Context, copy: Context, builder: CloneBuilder, world: Worl
         NodeDatabase(copy.ssh, builder.first, name),
     )
     copy.reporter.progress("comparing the backup with the zone")
-    require_parity_brought(
+    require_parity_after_catch_up(
         make_step_context(context),
         source,
         "the copy of the backup",
         bring=lambda index: raft_log.ship(live, restored, warn=copy.reporter.warn, up_to=index),
-        read=lambda: raft_log.of_one(restored),
+        read=lambda: raft_log.read_checksums(restored),
         resolution="Make a new backup, and drill again. If it differs again, compare the zone's "
         "servers with each other: onebaton doctor",
     )

@@ -6,9 +6,9 @@ from onebaton.config.schema import ModuleConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
-from onebaton.image.catalogue import ImageRow, ImageView, Pruning, choose_pruned
+from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
 from onebaton.model import CutoverPhase, Image, Schema
-from onebaton.platform.module import describe_named
+from onebaton.platform.module import describe_external_image
 from onebaton.usecases.change import require_no_clone
 from onebaton.usecases.clones import list_nodes_of_clones
 from onebaton.usecases.target import read_revoked
@@ -44,7 +44,7 @@ def add_image(context: Context, name: str, schema: str) -> Image:
         require_no_clone(context, "images")
         shared, _, local = schema.partition("/")
         version, now = context.config.image.version, context.clock.now()
-        image = describe_named(
+        image = describe_external_image(
             name, version=version, schema=Schema(shared, local or shared), now=now
         )
         context.catalogue.add(image)
@@ -106,7 +106,7 @@ def _choose_pruned(context: Context, keep: int) -> Pruning:
         needed[rollout.digest] = "a rollout to it is unfinished"
     if (cutover := notes.cutover.load()) is not None and cutover.phase is not CutoverPhase.FINAL:
         needed[cutover.image_digest] = "the cut-over to it is not final"
-    return choose_pruned(
+    return plan_pruning(
         [image for image in context.catalogue.list() if image.platform == context.platform.kind],
         nodes=[*context.platform.nodes(), *list_nodes_of_clones(context)],
         channels=context.catalogue.channels(),

@@ -22,7 +22,7 @@ from onebaton.review.settings import settings_of
 from onebaton.rollout.gates import refuse_if_any
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import DesiredState, Situation
-from onebaton.state.secrets import keep_from_programs, resolve
+from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target
@@ -186,5 +186,5 @@ def _read_key(context: Context, text: str | None) -> Secret | None:
         source = SecretSource(env=name)
     else:
         source = SecretSource(file=Path(text.removeprefix("file:")).expanduser().absolute())
-    keep_from_programs(source)
+    withhold_secret_env(source)
     return resolve(source, key="--sign-key", reporter=context.reporter, whole=True)

@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
-from onebaton.clone.clone import clones_in
+from onebaton.clone.clone import find_clones
 from onebaton.context import Context
-from onebaton.cutover.rehearse import Rehearsal, keep_rehearsal, key_of
+from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model import ClonePhase
 from onebaton.usecases.change import begin_change, make_step_context, name_run
@@ -87,12 +87,12 @@ def _roll_clone(context: Context, name: str) -> RehearsalView:
 def _save(context: Context, view: RehearsalView) -> RehearsalView:
     key = key_of(name_run(context, view.version))
     view = replace(view, kept_as=f"{context.config.state}/{key}")
-    keep_rehearsal(context.store, key, view)
+    save_rehearsal(context.store, key, view)
     return view
 
 
 def _find_only_clone(context: Context) -> str | None:
-    clones = clones_in(context.store)
+    clones = find_clones(context.store)
     if len(clones) > 1:
         raise UsageError(
             f"there are several clones: {', '.join(clone.name for clone in clones)}",

@@ -13,7 +13,7 @@ from onebaton.model import CutoverPhase, Image, NodeState, World
 from onebaton.node.configuration import read_files
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import nodes_wanted
+from onebaton.rollout.steps.step import desired_nodes
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, read_backups
 from onebaton.usecases.bootstrap import complete_zone
@@ -103,7 +103,7 @@ def _require_gone(context: Context, backup: Backup, gone: str | None) -> None:
     unseen: list[str] = []
     # The zone may have been elsewhere when this backup was made, or when the newest one was.
     for one in {one.name: one for one in (backup, read_backups(context)[-1])}.values():
-        files = read_files(context.backups.read_whole(one.files))
+        files = read_files(context.backups.read_to_memory(one.files))
         place = files.get(PLACE_FILE)
         is_here = place is not None and place.content.decode() == place_of(config.platform)
         unseen += [
@@ -145,7 +145,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
     if not is_resumed or {node.spec for node in nodes} != set(step.nodes):
         # The old machines go in two steps. With the last node the platform would also remove what
         # hypervisors may still use, such as the network or the security group.
-        for last in nodes_wanted(nodes)[-1:]:
+        for last in desired_nodes(nodes)[-1:]:
             context.platform.apply([last])
             context.platform.apply([spec for spec in step.nodes if spec.name != last.name])
         # The unfinished changes of the old zone ended with it.

@@ -59,7 +59,7 @@ def finalize(context: Context) -> ReportView:
     context.platform.check()
     world, zone = observe(context), context.config.zone.name
     if steps := decide(world).steps:
-        for line in rollback.machines_that_stay(world):
+        for line in rollback.describe_foreign_machines(world):
             context.reporter.note(line)
         nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
         context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
@@ -74,5 +74,5 @@ def finalize(context: Context) -> ReportView:
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
         change.verify_cloud()
         change.take_steps(decide)
-        notes = rollback.machines_that_stay(world)
+        notes = rollback.describe_foreign_machines(world)
         return change.report(f"zone {zone}: the last cut-over is final", notes=notes)

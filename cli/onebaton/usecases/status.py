@@ -1,7 +1,7 @@
 """``status``: the zone, its servers and their nodes."""
 
 from onebaton.backup.backup import latest
-from onebaton.clone.clone import clones_in, noted
+from onebaton.clone.clone import find_clones, noted
 from onebaton.context import Context
 from onebaton.report.status import StatusView, status_view
 from onebaton.usecases.observation import observe
@@ -18,7 +18,7 @@ def read_status(context: Context) -> StatusView:
         pending,
         read_revoked(context),
         waiting=progress.waiting if progress is not None else None,
-        clones=clones_in(context.store),
+        clones=find_clones(context.store),
         itself=noted(context.store).load() if context.config.clone is not None else None,
         backup=latest(context.store).load(),
     )

@@ -174,7 +174,7 @@ _AT_REST = frozenset({3, 16})
 _IMAGE_STATES = {4: "LOCKED", 6: "CLONE", 7: "DELETE", 9: "LOCKED_USED", 10: "LOCKED_USED_PERS"}
 
 
-def name_state(state: int) -> str:
+def vm_state_name(state: int) -> str:
     from pyone import VM_STATE
 
     return VM_STATE(state).name if state in {*VM_STATE} else str(state)
@@ -188,17 +188,17 @@ def _lcm_states() -> dict[int, str]:
     return {state.value: state.name for state in LCM_STATE} | later
 
 
-def name_step(lcm_state: int) -> str:
+def lcm_state_name(lcm_state: int) -> str:
     return _lcm_states().get(lcm_state, f"LCM_STATE {lcm_state}")
 
 
 def vm_state(state: int, lcm_state: int) -> str | None:
     """Name of a virtual machine's current operation; ``None`` without one."""
     if state == _CLONING:
-        return name_state(state)
+        return vm_state_name(state)
     if state != _ACTIVE or lcm_state in _AT_REST:
         return None
-    name = name_step(lcm_state)
+    name = lcm_state_name(lcm_state)
     return None if name.endswith("_FAILURE") else name
 
 

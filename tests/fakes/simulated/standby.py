@@ -296,7 +296,7 @@ class FakeStandBy:
         with self._cluster.change(f"give up {host.name}"):
             self._asked(host).given_up = True
 
-    def is_given_up(self, host: SshTarget) -> bool:
+    def is_abandoned(self, host: SshTarget) -> bool:
         return self._asked(host).given_up is True
 
     def tick(self, now: float) -> None:

@@ -23,7 +23,7 @@ from onebaton import usecases
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.context import Context
-from onebaton.cutover.rehearse import keep_rehearsal, key_of
+from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.errors import OnebatonError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import Image, Secret, World
@@ -133,7 +133,7 @@ class Tool:
         store = staging.store or cluster.store
         if cut.rehearsal is not None:
             rehearsal = replace(cut.rehearsal, began_at=cluster.clock.now() - cut.rehearsal_age_s)
-            keep_rehearsal(store, key_of(f"1-{self.desired.image.version}"), rehearsal)
+            save_rehearsal(store, key_of(f"1-{self.desired.image.version}"), rehearsal)
         simulated_context = context_class(
             cluster,
             config=self._configure(),

@@ -204,7 +204,7 @@ class FakeMigrations:
             left.ahead = PremigratedCopy(tables, deepcopy(database.tables), held_back)
         return sum(map(len, held_back.values()))
 
-    def prove_ahead(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
+    def verify_premigration(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         with self.cluster.change(f"prove {host.name}", before_s=2.0):
             left, database = self._of(host.name), self.cluster.machines[host.name].database
             if left is None or left.ahead is None or database is None:

@@ -10,8 +10,8 @@ from tests.fakes.store import MemoryStore
 from onebaton.clone.clone import (
     Clone,
     choose_addresses,
-    clones_in,
     derive_config,
+    find_clones,
     free_subnet,
     noted,
     remember,
@@ -272,12 +272,12 @@ def test_every_machine_of_production_is_tried_where_it_would_answer():
 
 def test_clones_are_recorded_with_their_zones_state():
     store = MemoryStore()
-    assert clones_in(store) == ()
+    assert find_clones(store) == ()
     noted(store, "try").save(CLONE)
     later = replace(CLONE, name="b", phase=ClonePhase.READY, source="cloud-a2", dump="s3://b/k")
     noted(store, "b").save(later)
     store.write("clones/try/reports/clone.json", b"{}")
-    assert clones_in(store) == (later, CLONE)
+    assert find_clones(store) == (later, CLONE)
 
 
 def test_what_a_copy_is_compared_with_is_for_its_owner_alone(tmp_path):

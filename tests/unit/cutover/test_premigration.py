@@ -8,12 +8,12 @@ from onebaton.cutover.premigration import (
     Table,
     digest_sql,
     exchange_sql,
-    tables_in,
+    parse_tables,
     trigger_name,
 )
 from onebaton.model import Server
 from onebaton.node import object_xml
-from onebaton.node.mariadb import proof_names, standby_names
+from onebaton.node.mariadb import rehearsal_names, standby_names
 from onebaton.node.raft_log import OWN_ATTRIBUTE, Contents
 
 OWN = Server(7, "n7", "http://10.0.0.7:2633/RPC2", "10.0.0.7:2634")
@@ -32,7 +32,7 @@ def _table(name: str, *columns: str, key: tuple[str, ...] = ()) -> Table:
     "database", ["opennebula", "x" * 64, "x" * 59 + "_warm", "x" * 58 + "_batch", "one_ahead"]
 )
 def test_all_databases_have_names_of_their_own(database):
-    one, two = standby_names(database), proof_names(database)
+    one, two = standby_names(database), rehearsal_names(database)
     for names in (one, two):
         found = [names.warm, names.migrated, names.notes, names.batch]
         assert database in found
@@ -86,7 +86,7 @@ def test_a_key_of_parts_of_columns_is_none():
         ("k", "one", "a", "x", "", "", ""),
         ("k", "one", "b", "x", "10", "", ""),
     ]
-    found = tables_in(rows, "one")
+    found = parse_tables(rows, "one")
     assert found.keys() == {"a", "b"}
     assert found["a"].key == ("x",)
     assert found["a"].names == ("x", "y")
@@ -120,10 +120,10 @@ def test_a_held_list_has_a_majority_that_is_not_there():
 def test_the_nodes_own_list_and_state_stay():
     own = object_xml.with_servers(BODY, object_xml.held(OWN), enabled=True)
     come = BODY.replace("grün".encode(), b"renamed")
-    merged = object_xml.with_own_part(come, own)
+    merged = object_xml.with_local_state(come, own)
     assert merged == own.replace("grün".encode(), b"renamed")
     empty = b"<ZONE><STATE>0</STATE><SERVER_POOL/></ZONE>"
-    assert object_xml.with_own_part(BODY, empty).endswith(b"<SERVER_POOL/><MORE/></ZONE>")
+    assert object_xml.with_local_state(BODY, empty).endswith(b"<SERVER_POOL/><MORE/></ZONE>")
 
 
 @pytest.mark.parametrize("body", [b"", b"<ZONE><STATE>0</STATE></ZONE>", b"<SERVER_POOL/>"])

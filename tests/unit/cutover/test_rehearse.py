@@ -87,7 +87,7 @@ def test_files_are_named_and_their_digests_are_not():
 
 
 def test_the_forecast_adds_what_was_measured_to_what_is_known():
-    parts = rehearse.forecast_plain(upgrade_s=12.5, start_s=5.5)
+    parts = rehearse.estimate_offline(upgrade_s=12.5, start_s=5.5)
     measured = [part.seconds for part in parts if part.source == "measured in this rehearsal"]
     known = [part.seconds for part in parts if "not here" in part.source]
     assert measured == [12.5, 5.5]
@@ -96,13 +96,13 @@ def test_the_forecast_adds_what_was_measured_to_what_is_known():
 
 
 def test_the_forecast_with_the_held_stand_by_does_not_know_the_size():
-    parts = rehearse.forecast_standby(records_s=0.25, batch_s=1.5, steered_s=1.0)
+    parts = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, steered_s=1.0)
     measured = [part.seconds for part in parts if part.source == "measured in this rehearsal"]
     assert measured == [0.25, 1.5]
     # What was seen on a real zone: 2.1 s and 2.7 s, with 0.7 s of records and batch.
     rest = sum(part.seconds for part in parts if "not here" in part.source)
     assert rest + 0.7 == pytest.approx(2.7)
-    slow = rehearse.forecast_standby(records_s=0.25, batch_s=1.5, steered_s=4.0)
+    slow = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, steered_s=4.0)
     assert sum(p.seconds for p in slow) == pytest.approx(sum(p.seconds for p in parts) + 3.0)
 
 
@@ -136,7 +136,7 @@ DOUBTED = found(False, "acl differs")
     ],
 )
 def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reason):
-    chosen, why = rehearse.choose_way(CutoverOptions(way=wish), view)
+    chosen, why = rehearse.choose_method(CutoverOptions(way=wish), view)
     assert chosen == way
     assert reason in why
 
@@ -152,6 +152,6 @@ def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reas
     ],
 )
 def test_a_method_over_the_downtime_limit_is_not_chosen(wish, view, allowed_s, way):
-    chosen, why = rehearse.choose_way(CutoverOptions(way=wish, max_outage_s=allowed_s), view)
+    chosen, why = rehearse.choose_method(CutoverOptions(way=wish, max_outage_s=allowed_s), view)
     assert chosen == way
     assert (f"the limit is {allowed_s:g} s" in why) == (way is None)

@@ -8,9 +8,9 @@ from tests.fakes.desired import image
 from tests.fakes.store import MemoryStore
 
 from onebaton.cutover.rehearse import (
-    keep_rehearsal,
     key_of,
     newest_rehearsal,
+    save_rehearsal,
 )
 from onebaton.errors import UnreadableError
 from onebaton.model import Image, Schema
@@ -50,7 +50,7 @@ def view(*, of: Image = NEXT, began_at: float = 100.0) -> RehearsalView:
 def stored(**reports: RehearsalView) -> MemoryStore:
     store = MemoryStore()
     for run, report in reports.items():
-        keep_rehearsal(store, key_of(f"{run}-{report.version}"), report)
+        save_rehearsal(store, key_of(f"{run}-{report.version}"), report)
     return store
 
 

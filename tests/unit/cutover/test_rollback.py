@@ -11,8 +11,8 @@ from onebaton.cutover.rollback import (
     NOTHING,
     changed_machines,
     choose_rollback,
+    describe_foreign_machines,
     lost_writes,
-    machines_that_stay,
 )
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import CutoverPhase, SshTarget, VirtualMachine, World, WritesSinceCut
@@ -124,7 +124,7 @@ def test_no_loss_is_reported_without_writes():
 
 def test_foreign_machines_are_reported_to_stay():
     elsewhere = zone(desired(3), slot=None).observe().zone
-    stay = machines_that_stay(cut_over(last_cutover=replace(PRIOR, zone=elsewhere)))
+    stay = describe_foreign_machines(cut_over(last_cutover=replace(PRIOR, zone=elsewhere)))
     assert len(stay) == 3
     assert "one-1 (10.0.1.1)" in stay[0]
-    assert machines_that_stay(cut_over()) == ()
+    assert describe_foreign_machines(cut_over()) == ()

@@ -4,7 +4,7 @@ import pytest
 
 from onebaton import shell
 from onebaton.cutover import standby
-from onebaton.cutover.new_nodes import body_of
+from onebaton.cutover.new_nodes import response_body
 from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
 from onebaton.zone.api import FailedCallError
@@ -60,7 +60,7 @@ def test_one_missing_safeguard_and_it_is_held_again(change):
 
 
 def test_hooks_are_disarmed_wherever_they_may_be_found():
-    assert standby.hooks_in(CONF, NODE, 4, 1000) == (
+    assert standby.find_hook_paths(CONF, NODE, 4, 1000) == (
         "/var/lib/one/remotes/hooks/raft/vip.sh",
         "/var/lib/one/remotes/raft/vip.sh",
         "/opt/own hook.sh",
@@ -70,20 +70,20 @@ def test_hooks_are_disarmed_wherever_they_may_be_found():
 def test_a_hook_named_twice_is_disarmed_twice():
     conf = CONF + 'RAFT_LEADER_HOOK = [ COMMAND = "/later.sh" ]\n'
     assert {"/later.sh", "/var/lib/one/remotes/hooks/raft/vip.sh"} <= set(
-        standby.hooks_in(conf, NODE, 4, 1000)
+        standby.find_hook_paths(conf, NODE, 4, 1000)
     )
 
 
 @pytest.mark.parametrize(("server_id", "timeout_ms"), [(3, 1000), (4, 5000)])
 def test_only_the_configuration_that_is_meant_is_held(server_id, timeout_ms):
     with pytest.raises(StepFailedError, match=r"oned\.conf of n4 does not have") as caught:
-        standby.hooks_in(CONF, NODE, server_id, timeout_ms)
+        standby.find_hook_paths(CONF, NODE, server_id, timeout_ms)
     assert any("instead of" in line for line in caught.value.details)
 
 
 def test_without_a_configuration_nothing_is_held():
     with pytest.raises(StepFailedError, match="stand-by's settings"):
-        standby.hooks_in("", NODE, 4, 1000)
+        standby.find_hook_paths("", NODE, 4, 1000)
 
 
 def test_the_unit_cannot_start_without_its_fence():
@@ -98,7 +98,7 @@ def test_the_unit_cannot_start_without_its_fence():
 def test_an_answer_is_taken_only_whole():
     body = "<methodResponse>grün</methodResponse>"
     whole = f"HTTP/1.1 200 OK\r\nContent-Type: text/xml\r\n\r\n{body}\r\n"
-    assert body_of(whole).decode().strip() == body
+    assert response_body(whole).decode().strip() == body
     for broken in ("", "nonsense", whole[:-3], whole.replace("200 OK", "500 No")):
         with pytest.raises(FailedCallError):
-            body_of(broken)
+            response_body(broken)

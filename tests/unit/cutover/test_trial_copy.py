@@ -22,7 +22,7 @@ RAFT = [ ELECTION_TIMEOUT_MS = 5000 ]
 
 
 def test_on_the_copy_oned_knows_the_copy_and_no_virtual_ip():
-    text = trial_copy.on_the_copy(CONF, "opennebula_rehearsal")
+    text = trial_copy.conf_for_copy(CONF, "opennebula_rehearsal")
 
     statements = oned_conf.parse(text, file="oned.conf")
     assert [statement.name for statement in statements] == ["LOG", "DB", "RAFT"]
@@ -43,8 +43,8 @@ def test_the_copy_is_never_the_database_itself(name):
 
 def test_objects_are_counted_and_quotas_are_not():
     pool = "<USER_POOL><USER/><QUOTAS/><USER/><DEFAULT_USER_QUOTAS/></USER_POOL>"
-    assert trial_copy.objects_in(pool) == 2
-    assert trial_copy.objects_in("<VM_POOL></VM_POOL>") == 0
+    assert trial_copy.count_objects(pool) == 2
+    assert trial_copy.count_objects("<VM_POOL></VM_POOL>") == 0
 
 
 def test_a_run_of_onedb_is_read_with_its_cost():

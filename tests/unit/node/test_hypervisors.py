@@ -1,7 +1,7 @@
 """Which hypervisors have other drivers than the leader, and which machines run elsewhere."""
 
 from onebaton.model import Hypervisor
-from onebaton.node.hypervisors import compare_places, find_outdated
+from onebaton.node.hypervisors import compare_placements, find_outdated
 
 
 def test_older_newer_and_unknown_drivers_are_outdated():
@@ -27,7 +27,7 @@ def test_virtual_machines_that_are_elsewhere_are_reported():
         "known\t8\tone-8\tlxc1\t3",
         *("runs\tone-9\tkvm2", "runs\tsomebody-elses\tkvm2"),
     ]
-    assert list(compare_places("\n".join(printed))) == [
+    assert list(compare_placements("\n".join(printed))) == [
         "kvm3 does not answer: its virtual machines are unknown",
         "lxc1 was not queried: only KVM hypervisors that are not offline are",
         "virtual machine 2 runs on kvm2; OpenNebula expects it on kvm1",

@@ -13,7 +13,7 @@ from onebaton.config.schema import S3Config
 from onebaton.model import Secret
 from onebaton.node import seed
 from onebaton.node.seed import SeedFacts
-from onebaton.node.seed_s3 import PartLoader, S3Passage, SeedInParts, SignedRequest
+from onebaton.node.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
 from onebaton.process import Completed, ProgramError
 from onebaton.state.aws_session import S3Service
 
@@ -55,7 +55,7 @@ def test_a_request_is_written_in_curls_config_format():
     ],
 )
 def test_a_link_is_for_one_object_one_method_and_so_many_seconds(keys, place, settings, host, path):
-    passage = S3Passage(S3Service(place, S3Config(region="eu-central-1", **settings)))
+    passage = S3Staging(S3Service(place, S3Config(region="eu-central-1", **settings)))
     sending = passage.sending("r/000001", valid_s=90)
     fetching = passage.fetching("r/000001", valid_s=90)
     signatures = set()
@@ -87,7 +87,7 @@ def test_a_link_is_for_one_object_one_method_and_so_many_seconds(keys, place, se
 )
 def test_what_is_sent_is_encrypted_by_the_service_too(keys, settings, headers):
     config = S3Config(region="eu-central-1", **settings)
-    passage = S3Passage(S3Service("s3://zones/lab", config))
+    passage = S3Staging(S3Service("s3://zones/lab", config))
     request = passage.sending("r/000001", valid_s=90)
     assert list(request.headers) == headers
     # Signed with the link: without them the service does not take the object.
@@ -161,7 +161,7 @@ exit 4"""
 @pytest.mark.parametrize(("status", "ends"), [(0, [3, 3, 7]), (1, [4, 4, 7])])
 def test_targets_take_all_parts_and_learn_whether_the_dump_is_complete(keys, status, ends):
     """One that ends early leaves the others alone."""
-    passage = S3Passage(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
+    passage = S3Staging(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
     way = SeedInParts(None, ListReporter(), passage)  # no machine is asked
     with ExitStack() as stack:
         giver, *pipes = (
@@ -183,7 +183,7 @@ def test_the_source_waits_for_no_target(keys, tmp_path):
     sent = tmp_path / "sent"
     giver = f"trap 'touch {sent}' EXIT\n{GIVER.format(status=0)}"
     late = f"until [ -e {sent} ]; do sleep 0.05; done\n{TAKER}"
-    passage = S3Passage(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
+    passage = S3Staging(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
     way = SeedInParts(None, ListReporter(), passage)  # no machine is asked
     with ExitStack() as stack:
         source, *pipes = (

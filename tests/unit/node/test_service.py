@@ -6,7 +6,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import DeadlineError
 from onebaton.model import SshTarget
-from onebaton.node.service import OnedService, explain_end
+from onebaton.node.service import OnedService, explain_exit
 from onebaton.process import Completed
 
 LOG = """\
@@ -19,14 +19,14 @@ Sun Nov 22 14:56:36 2026 [Z0][ONE][I]: All modules finalized, exiting.
 
 
 def test_errors_are_shown_first_and_secrets_never():
-    told = explain_end(LOG)
+    told = explain_exit(LOG)
     assert len(told) == 2
     assert "Giving up" in told[1]
     assert "hunter2" not in "".join(told)
 
 
 def test_without_errors_the_last_lines_are_shown_without_secrets():
-    told = explain_end("\n".join(line for line in LOG.splitlines() if "[E]" not in line))
+    told = explain_exit("\n".join(line for line in LOG.splitlines() if "[E]" not in line))
     assert told[-1].endswith("exiting.")
     assert "DB_NAME=opennebula" in told[1]
     assert "SERVER=localhost" in told[1]
@@ -34,7 +34,7 @@ def test_without_errors_the_last_lines_are_shown_without_secrets():
 
 
 def test_a_password_with_the_signs_of_the_dump_is_hidden_too():
-    told = explain_end("DB=BACKEND=mysql,PASSWD=hun,ter]2,SERVER=localhost")
+    told = explain_exit("DB=BACKEND=mysql,PASSWD=hun,ter]2,SERVER=localhost")
     assert told == ["DB=BACKEND=mysql,PASSWD=***,SERVER=localhost"]
 
 

@@ -138,7 +138,7 @@ def test_a_follower_that_skipped_a_record_is_reseeded_first():
     lab = zone(desired(3))
     lab.named("z-a2").passed_over = 7
     message = only_reason(lab)
-    assert only_gate(lab) is gates.log_whole
+    assert only_gate(lab) is gates.no_skipped_records
     assert "record 7 of its logdb" in message
     assert "`onebaton park z-a2`, then `onebaton unpark z-a2`" in message
 
@@ -235,7 +235,7 @@ def test_terms_that_differ():
 def test_a_machine_that_cannot_be_looked_into():
     lab = zone(desired(3))
     lab.named("z-a2").ssh = False
-    assert only_gate(lab) is gates.machines_seen
+    assert only_gate(lab) is gates.machines_inspected
     assert "z-a2" in only_reason(lab)
 
 
@@ -350,7 +350,7 @@ def test_a_log_that_outruns_the_seeds():
 def test_secrets_that_cannot_be_read():
     lab = zone(desired(3))
     lab.named("z-a2").secret = None
-    assert only_gate(lab) is gates.secrets_seen
+    assert only_gate(lab) is gates.secrets_readable
     assert "z-a2" in only_reason(lab)
 
 

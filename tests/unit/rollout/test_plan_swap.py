@@ -421,7 +421,7 @@ def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):
         plan_roll(lab.desired, lab.observe())
-    monkeypatch.setattr(planner, "require_bearable", lambda *_: None)
+    monkeypatch.setattr(planner, "require_quorum", lambda *_: None)
     first, second, *_ = plan_roll(lab.desired, lab.observe()).steps
     lab.do(first)
     with pytest.raises(DangerError, match="are healthy"):

@@ -12,7 +12,7 @@ from tests.fakes.store import MemoryStore
 from onebaton import main
 from onebaton.context import Context
 from onebaton.errors import RefusedError, Status, UnreadableError
-from onebaton.image.catalogue import Catalogue, ImageRow, choose_pruned
+from onebaton.image.catalogue import Catalogue, ImageRow, plan_pruning
 from onebaton.model import Image, NodeSpec, Schema
 from onebaton.options import Options
 from onebaton.rollout.progress import RolloutRecord
@@ -82,7 +82,7 @@ def test_a_later_format_is_not_guessed_at(store, standing):
 
 def sorted_out(*images: Image, keep: int = 0, **said):
     given = {"nodes": (), "channels": (), "revoked": (), "underway": {}} | said
-    found = choose_pruned(images, keep=keep, **given)
+    found = plan_pruning(images, keep=keep, **given)
     assert {i.name for i in images} == {
         *(i.name for i in found.going),
         *(i.name for i, _ in found.staying),

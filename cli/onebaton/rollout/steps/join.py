@@ -48,9 +48,9 @@ from onebaton.rollout.steps.step import (
     known_in,
     leader_of,
     member_named,
+    predict_server_ids,
     require_leads,
     running,
-    servers_to_come,
     spec_named,
     with_facts,
     with_member,
@@ -94,7 +94,9 @@ class Join(Step):
         # A listed server that never heard from the leader is removed, and joins again.
         if member is None or seeded.has_no_voting_peers:
             joining = ((s.name, situation.desired.endpoint(s.address)) for s in (spec, *self.later))
-            coming = servers_to_come([m.server for m in others], (Server(-1, *s) for s in joining))
+            coming = predict_server_ids(
+                [m.server for m in others], (Server(-1, *s) for s in joining)
+            )
             server, known = coming[0], known_in(world) | {peer.known_as for peer in coming}
         else:
             server = member.server
@@ -183,7 +185,7 @@ class Join(Step):
         term = require_leads(ctx, leader).term
         places = [(host.name, host.address), *((spec.name, spec.address) for spec in self.later)]
         endpoints = ((name, ctx.endpoint(address)) for name, address in places)
-        return servers_to_come(
+        return predict_server_ids(
             listed,
             (Server(-1, name, at, grpc_endpoint(at, version), term) for name, at in endpoints),
         )

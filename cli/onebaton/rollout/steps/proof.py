@@ -360,7 +360,7 @@ def require_parity_or_stop(ctx: StepContext, source: SshTarget, host: SshTarget)
         raise
 
 
-def require_parity_brought(
+def require_parity_after_catch_up(
     ctx: StepContext,
     source: SshTarget,
     target: str,
@@ -485,7 +485,7 @@ def require_parity_before_start(
     :param outside: see :func:`ship_until_caught_up`. The list of servers is then not compared: the
         node gets it with the record that lists it.
     """
-    require_parity_brought(
+    require_parity_after_catch_up(
         ctx,
         source,
         host.name,

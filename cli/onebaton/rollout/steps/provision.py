@@ -17,9 +17,9 @@ from onebaton.rollout.steps.proof import require_good_source, require_same_secre
 from onebaton.rollout.steps.step import (
     Step,
     StepContext,
-    carriers,
+    desired_nodes,
     host_named,
-    nodes_wanted,
+    inventory_sources,
     with_facts,
     with_new_nodes,
     without_nodes,
@@ -57,8 +57,8 @@ class Provision(Step):
         nodes = ctx.platform.nodes()
         stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
         if off := stopped & {spec.name for spec in self.nodes}:
-            ctx.platform.apply(nodes_wanted(nodes, made=self.nodes, gone=off))
-        ctx.platform.apply(nodes_wanted(nodes, made=self.nodes))
+            ctx.platform.apply(desired_nodes(nodes, made=self.nodes, gone=off))
+        ctx.platform.apply(desired_nodes(nodes, made=self.nodes))
 
     def verify(self, ctx: StepContext, world: World) -> None:
         names = {spec.name for spec in self.nodes}
@@ -114,7 +114,7 @@ class Seed(Step):
             elif facts.oned_active:
                 ctx.frontends.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
         ctx.frontends.copy_secrets(source, targets)
-        ctx.frontends.apply_inventory(carriers(world, targets), targets)
+        ctx.frontends.apply_inventory(inventory_sources(world, targets), targets)
         ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted)
         ctx.frontends.seed(source, targets, timeout_s=ctx.seed_s(source))
 
@@ -148,7 +148,7 @@ class Destroy(Step):
 
     def apply(self, ctx: StepContext, world: World) -> None:
         """Keep the other nodes; none may be left only if the zone runs on foreign machines."""
-        kept = nodes_wanted(ctx.platform.nodes(), gone=self.names)
+        kept = desired_nodes(ctx.platform.nodes(), gone=self.names)
         if not kept and not ctx.observe().members:
             raise RefusedError(
                 "this would destroy every node of the cluster",

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model import Server, SshTarget, World
 from onebaton.rollout.steps.proof import wait_leads_alone, write_once
-from onebaton.rollout.steps.step import AGAIN, Step, StepContext, host_of, nodes_wanted
+from onebaton.rollout.steps.step import AGAIN, Step, StepContext, desired_nodes, host_of
 
 #: A leader that applies no record of its log in this many seconds has no quorum.
 STALLED_S = 2.0
@@ -82,7 +82,7 @@ class Recover(Step):
         ctx.require_lock()
         ctx.frontends.restart_alone(host_of(world, self.server), self.server)
         if not is_stopped:
-            ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), gone={failed.host.name}))
+            ctx.platform.apply(desired_nodes(ctx.platform.nodes(), gone={failed.host.name}))
 
     def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)

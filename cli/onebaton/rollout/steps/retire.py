@@ -18,9 +18,9 @@ from onebaton.rollout.steps.step import (
     SOME_TIME,
     FollowerStep,
     StepContext,
+    desired_nodes,
     host_of,
     leader_of,
-    nodes_wanted,
     require_leads,
     stopped,
     stopped_member,
@@ -107,7 +107,7 @@ class Fence(FollowerStep):
     def apply(self, ctx: StepContext, world: World) -> None:
         if self._is_there(ctx):
             _wait_held_by_others(ctx, leader_of(world).server, self.server)
-            ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), gone={self.node}))
+            ctx.platform.apply(desired_nodes(ctx.platform.nodes(), gone={self.node}))
         if self._is_there(ctx):
             raise RefusedError(
                 f"{self.node} is not seen gone: {self.server.name} stays in the zone",
@@ -219,7 +219,7 @@ class Swap(FollowerStep):
                 raise
         _wait_held_by_others(ctx, leader_of(world).server, self.server)
         # If another machine vanished meanwhile, it is replaced later.
-        ctx.platform.apply(nodes_wanted(ctx.platform.nodes(), made=[self.node]))
+        ctx.platform.apply(desired_nodes(ctx.platform.nodes(), made=[self.node]))
 
     def verify(self, ctx: StepContext, world: World) -> None:
         for node in ctx.platform.nodes():

@@ -262,7 +262,7 @@ def host_named(world: World, name: str) -> SshTarget:
     return hosts[name]
 
 
-def carriers(world: World, besides: Container[SshTarget] = ()) -> list[SshTarget]:
+def inventory_sources(world: World, besides: Container[SshTarget] = ()) -> list[SshTarget]:
     """The machines that carried files are read from: those of healthy servers, the leader first."""
     healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
     members = sorted(healthy, key=lambda member: not member.is_leader)
@@ -296,7 +296,7 @@ class Stopwatch:
 SOME_TIME, SOME_MACHINE = 0.0, "to be created"
 
 
-def servers_to_come(listed: Iterable[Server], joining: Iterable[Server]) -> tuple[Server, ...]:
+def predict_server_ids(listed: Iterable[Server], joining: Iterable[Server]) -> tuple[Server, ...]:
     """Predict ids: each is one above the highest listed (docs/opennebula.md, "Calls")."""
     next_id = 1 + max((server.id for server in listed), default=-1)
     return tuple(replace(server, id=number) for number, server in enumerate(joining, next_id))
@@ -335,7 +335,7 @@ def with_facts(
     return replace(world, members=members, node_facts=outside)
 
 
-def nodes_wanted(
+def desired_nodes(
     nodes: Iterable[Node], *, made: Iterable[NodeSpec] = (), gone: Container[str] = ()
 ) -> tuple[NodeSpec, ...]:
     """The list to give to the platform, so that it creates and destroys these nodes and no others.
@@ -349,8 +349,8 @@ def nodes_wanted(
 
 
 def without_nodes(world: World, names: Container[str] = ()) -> World:
-    """The world without these nodes, and without those that vanished: see :func:`nodes_wanted`."""
-    staying = nodes_wanted(world.nodes, gone=names)
+    """The world without these nodes, and without those that vanished: see :func:`desired_nodes`."""
+    staying = desired_nodes(world.nodes, gone=names)
     nodes = tuple(node for node in world.nodes if node.spec in staying)
     members = tuple(m if m.node in (None, *nodes) else replace(m, node=None) for m in world.members)
     facts = {name: seen for name, seen in world.node_facts.items() if name not in names}
