@@ -8,9 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import sys
-import textwrap
 import threading
 import time
 from dataclasses import fields
@@ -25,6 +23,7 @@ if TYPE_CHECKING:
 
     from onebaton.ports import Reporter
     from onebaton.report.tables import Shown
+from onebaton.report.wrapping import wrap
 
 #: In a log, progress gets a line at most this often, and only if it changed.
 PROGRESS_INTERVAL_S = 5.0
@@ -198,30 +197,6 @@ def show_json(data: object) -> None:
 def show_line(text: str) -> None:
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()
-
-
-#: Commands stay on one line, so that they can be copied: those in backquotes, and one at the end.
-_COMMAND = re.compile(r"`[^`]+`|(?<=: )onebaton .+$")
-
-
-def wrap(text: str, width: int | None, *, first: str = "", further: str = "") -> str:
-    """Wrap between words, unless ``width`` is ``None``; ``first`` and ``further`` indent."""
-    lines: list[str] = []
-    for line in text.splitlines() or [""]:
-        indent = further if lines else first
-        if width is None:
-            lines.append(f"{indent}{line}")
-            continue
-        held = _COMMAND.sub(lambda found: found[0].replace(" ", "\0"), line)
-        lines += textwrap.wrap(
-            held,
-            width,
-            initial_indent=indent,
-            subsequent_indent=further,
-            break_long_words=False,
-            break_on_hyphens=False,
-        ) or [indent]
-    return "\n".join(lines).replace("\0", " ")
 
 
 def error_block(error: OnebatonError, width: int | None = None) -> str:

@@ -21,9 +21,9 @@ from onebaton.health.evidence import amount
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
 from onebaton.planner import PlanRow, PlanView
-from onebaton.report.console import wrap
 from onebaton.report.kept import KeptRow, headline
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
+from onebaton.report.wrapping import wrap
 from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView
 
 Shown = (

@@ -16,9 +16,10 @@ from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import Image, Schema
 from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
 from onebaton.report import tables
-from onebaton.report.console import to_json, wrap
+from onebaton.report.console import to_json
 from onebaton.report.kept import FORMATS, KeptRow
 from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
+from onebaton.report.wrapping import wrap
 from onebaton.views import BackupRow, GapRow, ReportView, StepRow
 
 LEADER = MemberRow(
