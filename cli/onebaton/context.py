@@ -291,4 +291,4 @@ class Context(contextlib.ExitStack):
             timeout_s=settings.timeout_s,
             attempts=settings.attempts,
         ) as webhook:
-            yield webhook.tell
+            yield webhook.send

@@ -100,8 +100,8 @@ class ModuleLab:
         return Image("lab.qcow2", digest, "6.10.0", schema_, "module", "none", "sha256:0", "", "0")
 
     def build_image(self) -> None:
-        (self.state / disks.FOLDER).mkdir(parents=True, exist_ok=True)
-        (self.state / disks.FOLDER / "lab.qcow2").write_bytes(self.content)
+        (self.state / disks.DIRECTORY).mkdir(parents=True, exist_ok=True)
+        (self.state / disks.DIRECTORY / "lab.qcow2").write_bytes(self.content)
 
     def lose(self, name: str) -> None:
         (self.machines / self.cluster / name).unlink()

@@ -154,7 +154,7 @@ def test_another_key_or_setting_changes_no_living_node(lab: ModuleLab):
     begun = lab.platform.nodes()
     other = lab.new_platform()
     other._authorized_key = "ssh-ed25519 another"
-    other._images = lab.state.rename(lab.state.with_name("moved")) / disks.FOLDER
+    other._images = lab.state.rename(lab.state.with_name("moved")) / disks.DIRECTORY
     other._directory = other._images.with_name("terraform") / other.kind
     assert other.pending([spec]) == ()
     other.apply([spec, lab.spec(2)])

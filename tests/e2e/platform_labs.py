@@ -107,7 +107,7 @@ def with_disks(lab: Lab, releases: Sequence[str], *, rollout: str = "") -> Itera
 def remove_older_disks(state: Path, release: str) -> None:
     """Remove all disks of a release but the newest, with their entries in the catalogue."""
     for entry in of_release(state / "images", release)[:-1]:
-        (state / disks.FOLDER / json.loads(entry.read_text())["name"]).unlink(missing_ok=True)
+        (state / disks.DIRECTORY / json.loads(entry.read_text())["name"]).unlink(missing_ok=True)
         entry.unlink()
 
 

@@ -91,7 +91,7 @@ def test_a_roll_is_given_up(zone: Lab):
     assert "onebaton abort" in run(zone.command("status")).out
     outcome = run(zone.command("plan", "--version", OLD))
     assert outcome.status == 4
-    assert "half-done" in outcome.err
+    assert "unfinished" in outcome.err
     zone.onebaton("abort", "--yes")
     wait_whole(zone)
     assert zone.servers() == before

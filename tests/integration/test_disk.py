@@ -16,7 +16,7 @@ from onebaton.errors import UnavailableError
 from onebaton.image.bake import PackerBuilder
 from onebaton.model import NodeSpec, NodeState, SshTarget
 from onebaton.node.ssh import Ssh
-from onebaton.platform.disks import FOLDER, DiskBuild
+from onebaton.platform.disks import DIRECTORY, DiskBuild
 from onebaton.platform.kvm import KvmPlatform, as_module
 from onebaton.platform.podman_images import Podman
 
@@ -49,7 +49,7 @@ def wait_for(ssh: Ssh, node: SshTarget) -> str:
 
 
 def test_a_disk_boots_as_a_node(tmp_path: Path):
-    packages, images, reporter = tmp_path / "packages", tmp_path / FOLDER, ListReporter()
+    packages, images, reporter = tmp_path / "packages", tmp_path / DIRECTORY, ListReporter()
     subprocess.run([sys.executable, STANDIN, packages], check=True, timeout=300)
     podman = Podman(tmp_path / "podman")
     repository = schema.RepositoryConfig(url=str(packages))

@@ -82,7 +82,7 @@ def told(url: str, *notices: Notice, events=EVENTS, timeout_s: float = 2.0) -> L
         pause=lambda _seconds: None,
     ) as webhook:
         for notice in notices:
-            webhook.tell(notice)
+            webhook.send(notice)
     said = " ".join([*reporter.notes, *reporter.warnings, *reporter.waits])
     assert TOKEN not in said
     assert "127.0.0.1" not in said
@@ -138,7 +138,7 @@ def test_nobody_there_and_no_answer_are_warnings(serve):
 def test_a_run_does_not_wait_for_it(serve):
     service, reporter = serve(200, hangs=True), ListReporter()
     with Webhook(Secret(service.url), reporter, events=EVENTS, timeout_s=60, attempts=1) as webhook:
-        webhook.tell(NOTICE)
+        webhook.send(NOTICE)
         service.goes_on.set()
     assert len(service.heard) == 1
     assert reporter.warnings == []

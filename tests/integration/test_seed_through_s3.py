@@ -233,10 +233,10 @@ from tests.fakes.reporter import ListReporter
 from onebaton.node.seed_s3 import S3Staging, SeedInParts
 from onebaton.node.ssh import Ssh
 from onebaton.config.schema import S3Config, SshConfig
-from onebaton.model import Host
+from onebaton.model import SshTarget
 from onebaton.state.aws_session import S3Service
 folder, url, place, size, *machines = sys.argv[1:]
-source, *targets = [Host(*machine.split("=")) for machine in machines]
+source, *targets = [SshTarget(*machine.split("=")) for machine in machines]
 known = Path(folder) / "known_hosts"
 ssh = Ssh(SshConfig(key=Path(folder) / "key"), known_hosts=known, host_key=str)
 passage = S3Staging(S3Service(place, S3Config(endpoint_url=url, region="us-east-1")))

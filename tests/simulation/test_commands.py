@@ -345,7 +345,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
         replace_it = partial(main, ["replace", "z-a2", *words, "--yes"])
         assert let_die(cluster, replace_it, "before create z-a2")
         capsys.readouterr()
-        half_done = "the replacement of the machine z-a2 is half-done: `onebaton replace z-a2`"
+        half_done = "the replacement of the machine z-a2 is unfinished: `onebaton replace z-a2`"
         assert main(["status", *words]) == 0
         assert half_done in capsys.readouterr().out
         assert main(["doctor", *words, "--window", "0"]) == 4
@@ -360,7 +360,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
         assert main(["replace", "z-a2", *words]) == 0
         assert_rolled(cluster, desired(3, of=OLD))
         assert main(["status", *words]) == 0
-        assert "half-done" not in capsys.readouterr().out
+        assert "unfinished" not in capsys.readouterr().out
 
 
 def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, store, capsys):
@@ -397,7 +397,7 @@ def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, caps
         assert (
             f"on {socket.gethostname()} (process {os.getpid()}), at the step: join z-b2" in status
         )
-        assert "half-done" not in status
+        assert "unfinished" not in status
         assert "zone z: 4 of 5 servers healthy" in status
         capsys.readouterr()
         assert main(["status", *words]) == 0
@@ -543,11 +543,11 @@ def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatc
 @pytest.mark.parametrize(("rows", "status"), [(0, 0), (2, 3)])
 def test_drift_ends_with_its_own_status(tmp_path, monkeypatch, capsys, *, rows, status):
     row = Drift("vip", "10.0.0.100/24", "on n1", "on n2", "Take it off.")
-    view = DriftView("lab", "6.10.5", 1.0, (row,) * rows, ("half-done",))
+    view = DriftView("lab", "6.10.5", 1.0, (row,) * rows, ("unfinished",))
     monkeypatch.setattr("onebaton.health.drift.collect_drift_inputs", lambda sight, *_: sight)
     monkeypatch.setattr("onebaton.health.drift.drift_view", lambda *_: view)
     with wired(running_zone(desired(3)), MemoryStore()):
         assert main(["drift", "--json", "-c", str(make_folder(tmp_path / "z"))]) == status
     shown = json.loads(capsys.readouterr().out)
     assert [one["place"] for one in shown["rows"]] == ["10.0.0.100/24"] * rows
-    assert shown["notes"] == ["half-done"]
+    assert shown["notes"] == ["unfinished"]

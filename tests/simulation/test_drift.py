@@ -86,7 +86,7 @@ def test_a_half_done_rollout_is_expected_and_ends_without(at: int) -> None:
     view = look(cluster, GOAL, is_rolling=True)
     assert view.rows
     (note,) = view.notes
-    assert "half-done" in note
+    assert "unfinished" in note
     Tool(cluster, GOAL).roll()
     cluster.clock.sleep(5.0)
     view = look(cluster, GOAL, is_rolling=True)

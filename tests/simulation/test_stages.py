@@ -86,7 +86,7 @@ def test_a_cut_over_stops_after_a_stage_and_goes_on(stage: Stage) -> None:
     assert report.ending == "stopped"
     assert ("cut-over:z-b1" in taken) == (stage == "cut")
     if stage == "cut":
-        assert "go on at once" in report.notes[1]
+        assert "resume at once" in report.notes[1]
     cluster.clock.sleep(900.0)
     staging.until = None
     run(cluster, goal, staging)

@@ -71,7 +71,8 @@ class Canary:
             if error := info.findtext("USER_TEMPLATE/ERROR"):
                 raise StepFailedError(f"{action} of VM {vm}: {' '.join(error.split())[:300]}")
             reason = info.findtext("USER_TEMPLATE/SCHED_MESSAGE", "")
-            last = f"{lcm_state_name(state[1]) if state[1] else vm_state_name(state[0])} {reason}".strip()
+            name = lcm_state_name(state[1]) if state[1] else vm_state_name(state[0])
+            last = f"{name} {reason}".strip()
             return True if state == desired else Pending(last)
 
         try:

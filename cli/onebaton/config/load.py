@@ -15,7 +15,14 @@ from onebaton.config.json_schema import schema
 from onebaton.config.messages import translate
 from onebaton.config.rules import RULES, Conflict, find_examples
 from onebaton.config.schema import RETIRED_SETTINGS, AwsConfig, ClusterConfig
-from onebaton.config.types import FILES, FOLDER, InvalidSettingError, Section, kind_of, sections_in
+from onebaton.config.types import (
+    DIRECTORY,
+    FILES,
+    InvalidSettingError,
+    Section,
+    kind_of,
+    sections_in,
+)
 from onebaton.config.yaml_file import YamlFile, split_name
 
 __all__ = ["load", "load_section", "schema"]
@@ -58,7 +65,7 @@ def load(
         if line is not None and warn is not None:
             warn(f"{path}:{line}: {name}: is retired and has no effect ({reason}); remove it")
     _unquote_settings(file, ClusterConfig, data)
-    context = {FOLDER: path.absolute().parent, FILES: files}
+    context = {DIRECTORY: path.absolute().parent, FILES: files}
     config = _validate(file, ClusterConfig, data, context)
     valid = config or _valid_settings(ClusterConfig, data, context)
     for name, message in _find_conflicts(valid, examples=examples):

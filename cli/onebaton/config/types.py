@@ -30,7 +30,7 @@ _PREFIX_PART = r"[A-Za-z0-9_][A-Za-z0-9._%+=-]*"
 #: The error message for each pattern.
 PATTERNS: dict[str, str] = {}
 #: Validation context: the base directory of relative paths, and whether named files must exist.
-FOLDER = "folder"
+DIRECTORY = "directory"
 FILES = "files"
 
 
@@ -63,7 +63,7 @@ def _read_subnet(value: object) -> IPv4Network:
 
 def absolute(text: str, info: ValidationInfo) -> str:
     """Resolve a path against the configuration's directory, if that is known."""
-    directory = info.context.get(FOLDER) if isinstance(info.context, dict) else None
+    directory = info.context.get(DIRECTORY) if isinstance(info.context, dict) else None
     # expanduser() of os.path leaves the "~name" of an unknown user as it is; pathlib would raise.
     return str(directory / os.path.expanduser(text)) if isinstance(directory, Path) else text  # noqa: PTH111 - see above
 

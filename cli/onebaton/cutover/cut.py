@@ -474,7 +474,7 @@ class CutoverRun:
         now = self.ctx.clock.now()
         served = replace(record, phase=CutoverPhase.SERVED, served_at=now)
         self.ctx.cutover_note.save(served)
-        self.ctx.reporter.note(f"writes were out for {now - record.began_at:.1f} s at most")
+        self.ctx.reporter.note(f"write downtime: {now - record.began_at:.1f} s at most")
         return served
 
     def _time_left(self, record: CutoverRecord) -> float:

@@ -269,7 +269,7 @@ def prepare(situation: Situation) -> Choice | None:
     return (
         Prepare(source_name(situation, _first(situation)), targets),
         f"migrated to schema {situation.desired.image.schema} while the zone serves, and kept "
-        "level",
+        "in sync",
     )
 
 
@@ -279,7 +279,7 @@ def hold(situation: Situation) -> Choice | None:
         return None
     return (
         Hold(first.name, source_name(situation, first), _completed(situation, first.name)),
-        "so that the time without writes includes neither its start nor the migration",
+        "so that the write downtime includes neither its start nor the migration",
     )
 
 

@@ -299,7 +299,7 @@ def under_way(case: DoctorInputs) -> Iterator[Result]:
         yield blocker("a run is under way", change.run, remedy)
     for found in change.against_rollout(case.situation.desired, world):
         yield blocker(found.what, found.evidence, found.way_out)
-    yield seen(change.describe(world) or "nothing is half-done")
+    yield seen(change.describe(world) or "nothing is unfinished")
 
 
 @check("seeds", because="the leader keeps only LOG_RETENTION records, and sends no snapshot")

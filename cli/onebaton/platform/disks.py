@@ -14,7 +14,7 @@ from onebaton.ports import Reporter
 from onebaton.shell import script
 
 #: Directory of the disks under ``local``. The catalogue may use ``images`` there.
-FOLDER = "disks"
+DIRECTORY = "disks"
 #: A disk takes half a minute on two cores.
 DISK_TIMEOUT_S = 1800.0
 MOUNT_TIMEOUT_S = 60.0

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from onebaton.config.schema import AwsConfig, ClusterConfig, KvmConfig, ModuleConfig, PodmanConfig
 from onebaton.node.ssh import Ssh
-from onebaton.platform.disks import FOLDER, DiskBuild
+from onebaton.platform.disks import DIRECTORY, DiskBuild
 from onebaton.platform.kvm import KvmPlatform, as_module
 from onebaton.platform.module import ModulePlatform
 from onebaton.platform.podman import PodmanPlatform
@@ -88,7 +88,7 @@ def make_build(config: ClusterConfig, reporter: Reporter, clock: Clock) -> "Plat
     build = config.image.base, Podman(local / "podman"), local / "bake", reporter
     if isinstance(settings, PodmanConfig):
         return PodmanBuild(*build)
-    return DiskBuild(*build, kind=settings.kind, images=local / FOLDER)
+    return DiskBuild(*build, kind=settings.kind, images=local / DIRECTORY)
 
 
 def _choose_backend(

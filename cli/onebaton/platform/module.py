@@ -188,7 +188,7 @@ class ModulePlatform(TerraformPlatform):
         self._network = network
         self._interface = interface
         self._ssh_port = ssh_port
-        self._images = state / disks.FOLDER
+        self._images = state / disks.DIRECTORY
         self._podman = podman
         self._vanished: tuple[float, frozenset[str]] | None = None
 

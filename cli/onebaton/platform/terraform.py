@@ -146,7 +146,7 @@ class Terraform:
     ) -> None:
         self._name = program
         self._module = module
-        self._folder = folder
+        self._directory = folder
         self._reporter = reporter
         self._backend = backend
         self._prepared = False
@@ -180,12 +180,12 @@ class Terraform:
 
     def prepare(self) -> None:
         """Copy the module to the working directory, and run ``terraform init`` there once."""
-        is_initialised = self._prepared and self._folder.is_dir()
+        is_initialised = self._prepared and self._directory.is_dir()
         self._copy_module()
         if is_initialised:
             return
         if (self._module / LOCK_FILE).is_file():
-            shutil.copy(self._module / LOCK_FILE, self._folder)
+            shutil.copy(self._module / LOCK_FILE, self._directory)
         try:
             # ``reconfigure``: use the configured backend, even if another one was used before.
             self._run("init", timeout_s=PLAN_TIMEOUT_S, input=False, reconfigure=_FLAG)
@@ -200,20 +200,20 @@ class Terraform:
         self._prepared = True
 
     def _copy_module(self) -> None:
-        self._folder.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(parents=True, exist_ok=True)
         delivered = _files_below(self._module)
         # Another run may be using the copy, so unchanged files are left alone.
         kept = {Path(BACKEND)} if self._backend is not None else set()
-        for name in _files_below(self._folder) - delivered - kept:
-            (self._folder / name).unlink(missing_ok=True)
+        for name in _files_below(self._directory) - delivered - kept:
+            (self._directory / name).unlink(missing_ok=True)
         for name in delivered:
-            source, target = self._module / name, self._folder / name
+            source, target = self._module / name, self._directory / name
             if not target.is_file() or target.read_bytes() != source.read_bytes():
                 target.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(source, target)
         if self._backend is not None:
             settings = json.dumps(self._backend.settings())
-            (self._folder / BACKEND).write_text(settings, "utf-8")
+            (self._directory / BACKEND).write_text(settings, "utf-8")
 
     def resources(self) -> tuple[Resource, ...]:
         """Parse the stored state: ``terraform show`` would start the provider (seconds on AWS)."""
@@ -231,12 +231,12 @@ class Terraform:
     def _stored(self) -> str:
         # Terraform caches its backend here, and would keep reading the old one after a change in
         # cluster.yaml, so it is initialised again.
-        backend_file = self._folder / ".terraform" / "terraform.tfstate"
+        backend_file = self._directory / ".terraform" / "terraform.tfstate"
         if self._backend is not None or backend_file.exists():
             self.prepare()
             return self._pull()
         try:
-            content = (self._folder / "terraform.tfstate").read_bytes()
+            content = (self._directory / "terraform.tfstate").read_bytes()
         except FileNotFoundError:
             return ""
         # Every observation reads the state. OpenTofu may have encrypted the file.
@@ -266,7 +266,7 @@ class Terraform:
         :param read_only: the plan is never applied, so it takes no lock.
         :raises LockedError: if another run holds the state's lock.
         """
-        blocks = self._folder / "imports.tf.json"
+        blocks = self._directory / "imports.tf.json"
         with tempfile.TemporaryDirectory(prefix="onebaton-plan-") as temporary:
             # Both files hold the variables; the temporary directory is private.
             file = Path(temporary) / "plan"
@@ -319,7 +319,7 @@ class Terraform:
                 self._argv(command, *args, no_color=_FLAG, **options),
                 timeout_s=timeout_s,
                 env=self._env,
-                cwd=self._folder,
+                cwd=self._directory,
                 what=f"terraform {command}",
                 on_line=on_line,
             )
@@ -353,7 +353,7 @@ class Terraform:
 
     def _locked(self, text: str) -> LockedError:
         # A local state's lock ends with its process, and never needs removal.
-        return locked(text, None if self._backend is None else self._folder)
+        return locked(text, None if self._backend is None else self._directory)
 
 
 def _files_below(directory: Path) -> set[Path]:

@@ -261,7 +261,7 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
             "same command again: new servers take its place anyway."
         )
     if situation.new and situation.old:
-        # In a half-done rollout nothing can be replaced.
+        # In an unfinished rollout nothing can be replaced.
         return (
             "Start opennebula.service there. If the machine is lost: delete it on the platform, "
             "and run the same command again to re-create it."
@@ -475,7 +475,7 @@ def revoked(situation: Situation) -> Finding:
         f"the image {image.short} was revoked",
         situation.desired.revoked,
         f"Bake {image.version} again (`onebaton bake`), or choose another version. To undo a "
-        "half-done rollout to it, run `onebaton abort`.",
+        "unfinished rollout to it, run `onebaton abort`.",
     )
 
 

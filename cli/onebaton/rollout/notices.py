@@ -53,7 +53,7 @@ class Webhook:
     _waiting: queue.Queue[Notice | None] = field(default_factory=queue.Queue)
     _thread: threading.Thread = field(init=False)
 
-    def tell(self, notice: Notice) -> None:
+    def send(self, notice: Notice) -> None:
         if notice.event in self.events:
             self._waiting.put(notice)
 

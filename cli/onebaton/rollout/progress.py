@@ -1,7 +1,7 @@
 """Records of unfinished changes, kept with the cluster's state.
 
 A rollout records its image before its first step, and deletes the record after its last. The record
-alone decides nothing: a rollout is half-done only if nodes of that image exist beside servers of
+alone decides nothing: a rollout is unfinished only if nodes of that image exist beside servers of
 another one. It has to be finished or aborted before another image is rolled out.
 """
 
@@ -98,7 +98,7 @@ class PendingChanges:
     run: str = ""
 
     def half_done(self, world: World) -> str:
-        """Describe what is half-done and how to resume it; empty if nothing is."""
+        """Describe what is unfinished and how to resume it; empty if nothing is."""
         goal, last_cutover = self.goal, world.last_cutover
         if last_cutover is not None and world.cutting:
             if last_cutover.served_at is not None:
@@ -166,13 +166,13 @@ AT_REST = PendingChanges()
 
 def _half_done(what: str, forward: str, back: str = "") -> str:
     or_back = f", `onebaton {back}` undoes it while that is safe" if back else ""
-    return f"{what} is half-done: `onebaton {forward}` resumes it{or_back}"
+    return f"{what} is unfinished: `onebaton {forward}` resumes it{or_back}"
 
 
 def conflicting_rollout(
     desired: DesiredState, world: World, goal: RolloutRecord | None
 ) -> Iterator[Finding]:
-    """Refuse during a half-done rollout to another image, or a change from or to ``swap``."""
+    """Refuse during an unfinished rollout to another image, or a change from or to ``swap``."""
     nodes = half_done(goal, world)
     if goal is None or not nodes:
         return
@@ -181,7 +181,7 @@ def conflicting_rollout(
             yield Finding(
                 f"the rollout was begun as {goal.strategy}, and rollout.strategy is "
                 f"{desired.strategy}",
-                f"to {short_name(goal.image)}, half-done",
+                f"to {short_name(goal.image)}, unfinished",
                 f"Set rollout.strategy to {goal.strategy} until it is done, or undo it "
                 "(`onebaton abort`).",
             )
@@ -195,7 +195,7 @@ def conflicting_rollout(
         if names
     ]
     yield Finding(
-        f"a rollout to {short_name(goal.image)} is half-done, and {desired.image.short} is wanted",
+        f"a rollout to {short_name(goal.image)} is unfinished, and {desired.image.short} is wanted",
         f"nodes of {goal.digest}: {'; '.join(seen)}",
         f"Resume it (`onebaton rollout --version {goal.version}`), or undo it (`onebaton abort`).",
     )

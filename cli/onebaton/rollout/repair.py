@@ -99,7 +99,7 @@ def find_member(world: World, name: str) -> Member:
     )
 
 
-# Abort: a half-done rollout returns to its original generation.
+# Abort: an unfinished rollout returns to its original generation.
 #
 # Servers on the image that is abandoned (the same digest, whatever its name) are new; all others
 # are old, and are not touched. The new servers leave one at a time: first those that are down, then
@@ -120,7 +120,7 @@ def plan_abort(given_up: DesiredState, world: World) -> Plan:
 
 
 def plan_swap_back(former: DesiredState, world: World) -> Plan:
-    """Plan to undo a half-done swap, by a swap to the image that it began with.
+    """Plan to undo an unfinished swap, by a swap to the image that it began with.
 
     The old machines are gone, so there is no other rollback. It is safe whichever server leads, and
     however many were swapped.
@@ -136,7 +136,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
 
 
 def former_digest(given_up: DesiredState, world: World) -> str:
-    """Digest of a half-done swap's original image, which the unswapped machines still run."""
+    """Digest of an unfinished swap's original image, which the unswapped machines still run."""
     found = {m.node.spec.image_digest for m in world.members if m.node is not None}
     former = found - {given_up.image.digest}
     if len(former) != 1:
@@ -408,7 +408,7 @@ def begin_replacement(world: World, name: str, goal: RolloutRecord | None) -> Re
     new = [n.spec.name for n in half_done(goal, world) if n.spec.address in listed]
     if goal is not None and new:
         raise RefusedError(
-            f"a rollout to {short_name(goal.image)} is half-done",
+            f"a rollout to {short_name(goal.image)} is unfinished",
             details=[f"its servers: {', '.join(new)}"],
             resolution="Finish it (`onebaton rollout`) or undo it (`onebaton abort`) first.",
         )

@@ -76,11 +76,11 @@ class Itinerary:
         text = f"meanwhile the zone runs on {len(world.members)} servers: {world.quorum}"
         match self.over[-1:]:
             case ("held",):
-                return f"{text}; the stand-by is held and may wait, its copy is brought level again"
+                return f"{text}; the stand-by is held and may wait, its copy catches up later"
             case ("prepared" | "provisioned",):
                 return f"{text}; the new nodes wait outside of it"
             case ("cut",):
-                return f"{text}; go on at once, it has no other server that could take over"
+                return f"{text}; resume at once: no other server could take over"
         return text
 
 

@@ -1,14 +1,12 @@
 """``support``: packs what a bug report needs into one archive, without secrets."""
 
 import io
-import json
 import os
 import platform
 import sys
 import tarfile
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import asdict, is_dataclass
 from pathlib import Path
 
 from onebaton import __version__, process
@@ -19,7 +17,7 @@ from onebaton.errors import OnebatonError, UsageError
 from onebaton.model import Secret
 from onebaton.node.oned_log import read_logs
 from onebaton.report import kept
-from onebaton.report.console import error_block
+from onebaton.report.console import error_block, to_json
 from onebaton.state import journal
 from onebaton.state.secrets import hide
 from onebaton.usecases.doctor import examine
@@ -58,7 +56,8 @@ def pack_support(context: Context, out: Path | None) -> str:
     for name, read in parts.items():
         context.reporter.progress(f"collecting {name}")
         try:
-            texts[name] = hide(_to_text(read()), secrets)
+            found = read()
+            texts[name] = hide(found if isinstance(found, str) else to_json(found), secrets)
         except OnebatonError as error:
             texts[f"{name}.error.txt"] = hide(error_block(error), secrets)
     path = out or Path(time.strftime("onebaton-support-%Y%m%d-%H%M%S.tar.gz"))
@@ -80,13 +79,6 @@ def _read_secrets(context: Context) -> Iterator[Secret]:
         yield from (secret, Secret(f"{config.zone.credentials.user}:{secret.reveal()}"))
 
 
-def _to_text(found: object) -> str:
-    if isinstance(found, str):
-        return found
-    plain = asdict(found) if is_dataclass(found) and not isinstance(found, type) else found
-    return json.dumps(plain, indent=2, ensure_ascii=False)
-
-
 def _read_versions() -> str:
     lines = [f"onebaton {__version__}", f"Python {sys.version}", platform.platform()]
     for words in map(str.split, TOOLS):
@@ -101,8 +93,8 @@ def _read_versions() -> str:
 def _read_runs(context: Context) -> list[dict[str, object]]:
     return [
         {
-            "report": asdict(kept.load(context.store, run)),
-            "journal": [asdict(entry) for entry in journal.read(context.store, run)],
+            "report": kept.load(context.store, run),
+            "journal": [*journal.read(context.store, run)],
         }
         for run in journal.runs(context.store)[-RUNS:]
     ]

@@ -373,7 +373,7 @@ def test_a_half_done_rollout_is_drift_that_is_expected():
     told, _ = view(ctx, under_way=PendingChanges(goal_of(ctx.goal, 1.0)))
     assert {row.place for row in told.rows if row.area == "nodes"} == {"z-b1", "z-b2", "z-b3"}
     (note,) = told.notes
-    assert "with the new nodes z-b1, z-b2, z-b3, is half-done: `onebaton rollout` resumes" in note
+    assert "with the new nodes z-b1, z-b2, z-b3, is unfinished: `onebaton rollout` resumes" in note
     assert "drift is expected until its end" in note
     assert "onebaton abort" in note
 
@@ -382,7 +382,7 @@ def test_a_machine_that_is_being_replaced_is_named():
     ctx = at_rest()
     replacement = Replacement("z-a2", "10.0.0.12", "i2", OLD.digest)
     told, _ = view(ctx, under_way=PendingChanges(replacement=replacement))
-    assert "the replacement of the machine z-a2 is half-done" in told.notes[0]
+    assert "the replacement of the machine z-a2 is unfinished" in told.notes[0]
 
 
 def cut_over() -> Place:

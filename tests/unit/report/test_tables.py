@@ -235,12 +235,14 @@ def test_drift_is_reported_by_area_with_the_remedy():
         Drift("vip", "10.0.0.100/24", "on z-a1", "on z-a2", "Take it off."),
     )
     shown = io.StringIO()
-    tables.print_tables(DriftView("cloud", "6.10.5", 0.0, rows, ("a rollout is half-done",)), shown)
+    tables.print_tables(
+        DriftView("cloud", "6.10.5", 0.0, rows, ("a rollout is unfinished",)), shown
+    )
     text = shown.getvalue()
     assert text.count("\nnodes\n") == 1
     places = [text.index(word) for word in ("nodes", "z-a2", "stopped [off]", "Start it.", "vip")]
     assert places == sorted(places)
-    assert "A rollout is half-done." in text
+    assert "A rollout is unfinished." in text
     assert text.startswith("zone cloud: 3 differences from the configuration\n")
     shown = io.StringIO()
     tables.print_tables(DriftView("cloud", "6.10.5", 0.0, ()), shown)
@@ -308,7 +310,7 @@ def wide_views():
         rows = [Diagnosis(c.id, verdict, False, c.condition, seen, c.because, "-") for c in CHECKS]
         yield DoctorView("demo", "6.10.5", 0.0, False, tuple(rows))
     found = Drift("configuration", "oned.conf of demo-a1", "LOG", "no LOG at all " * 9, "Mend it.")
-    yield DriftView("demo", "6.10.5", 0.0, (found,), ("a rollout is half-done",))
+    yield DriftView("demo", "6.10.5", 0.0, (found,), ("a rollout is unfinished",))
     yield REHEARSAL
     schema = Schema("6.10.0", "6.10.0")
     baked = ("podman", "mmdebstrap:bookworm", f"sha256:{'ab' * 32}", "2026-01-01T00:00:00Z")

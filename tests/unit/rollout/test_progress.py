@@ -1,4 +1,4 @@
-"""What a rollout goes to is noted, and another one is refused while its work is half-done."""
+"""What a rollout goes to is noted, and another one is refused while its work is unfinished."""
 
 import json
 from dataclasses import replace

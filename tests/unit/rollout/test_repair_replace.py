@@ -172,7 +172,7 @@ def test_a_roll_is_finished_first():
     lab = zone(desired(3))
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
-    with pytest.raises(RefusedError, match="half-done"):
+    with pytest.raises(RefusedError, match="unfinished"):
         begin_replacement(lab.observe(), "z-a2", goal_of(lab.desired, 0.0))
     # The same without a note of it: the image is that of the machine to be replaced.
     lab.desired = desired(3, of=image("6.10.0"))
