@@ -94,7 +94,7 @@ def zone(lab: Lab, machines: int, body_bytes: int) -> Iterator[None]:
             statement = FILL.format(size=body_bytes, last=machines - 1)
             for address in lab.addresses("a"):
                 subprocess.run(
-                    by_hand.sh(lab, address, "mariadb opennebula"),
+                    by_hand.ssh(lab, address, "mariadb opennebula"),
                     input=statement,
                     text=True,
                     check=True,

@@ -162,7 +162,7 @@ def test_a_clone_of_three_is_made_and_cut_over_and_production_does_not_notice(pr
 
         status = run(lab.command("status", "--clone", "try"))
         status.show("status of the clone")
-        assert "this is the clone try of the zone cln, made at" in unfolded(status.out)
+        assert "this is the clone try of the zone cln, created" in unfolded(status.out)
         checked = run(lab.command("clone", "check", "try"))
         checked.show("clone check")
         assert checked.status == 0, checked.err
