@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from onebaton.config.schema import Cut, Stage
 
 DEFAULT_CONFIG = Path("cluster.yaml")
+#: File in the local directory that holds the zone's machines as last observed.
+MACHINES = "machines.json"
 #: Commands that take ``--accept-loss``, besides those that roll.
 _MAY_LOSE = {*"plan rehearse rollback restore replace unpark abort verify finalize".split()}  # noqa: SIM905
 

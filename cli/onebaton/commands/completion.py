@@ -19,7 +19,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from onebaton.commands.framework import new_app, print_lines
-from onebaton.model import MACHINES, short_name
+from onebaton.options import MACHINES
 from onebaton.templates import part
 
 app = new_app()
@@ -129,6 +129,8 @@ def _names(what: str | None, state: Path, local: Path) -> Iterator[str]:
     if what == "NODE":
         yield from (one["name"] for one in json.loads((local / MACHINES).read_text())["note"])
     elif what == "IMAGE":
+        from onebaton.model import short_name  # a fifth of the time of a completion
+
         yield from (short_name(unquote(path.stem)) for path in (state / "images").glob("*.json"))
     elif what == "RUN":
         yield "last"

@@ -28,7 +28,6 @@ from onebaton.model.facts import (
 )
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema, short_name
 from onebaton.model.node import (
-    MACHINES,
     ClonePhase,
     Node,
     NodeSpec,

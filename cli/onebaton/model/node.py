@@ -21,10 +21,6 @@ class SshTarget:
     identity: str = ""
 
 
-#: File in the local directory that holds the zone's machines as last observed.
-MACHINES = "machines.json"
-
-
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
     name: str
