@@ -342,7 +342,7 @@ def test_a_rollout_says_by_its_status_whether_it_waits_for_somebody(ending, stat
     seen = []
     report = ReportView("t", (), ending=ending)
     monkeypatch.setattr(
-        rollout, "roll_out", lambda given, **_: seen.append(given.options) or report
+        rollout, "roll_out", lambda given, _show: seen.append(given.options) or report
     )
     losses = ["--accept-loss", "document_pool", "--accept-loss", "vm_import"]
     words = ["--config", "x.yaml", "--cut", "plain", *losses, "--until", "joined"]

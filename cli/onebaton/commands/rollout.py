@@ -1,17 +1,21 @@
 """``plan``, ``rollout``, ``continue`` and ``abort``."""
 
+import contextlib
 import os
 import sys
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 from typer import Option
 
 from onebaton import usecases
 from onebaton.commands.framework import Answer, Call, command, new_app, pending_if
 from onebaton.errors import InterruptedRunError
-from onebaton.report.console import is_live
+from onebaton.report.console import is_live, show
 from onebaton.views import ReportView
+
+if TYPE_CHECKING:
+    from onebaton.report.tables import Shown
 
 app = new_app()
 ROLLING = ("version", "cut", "accept_loss", "plan", "until", "break_lock", "json")
@@ -55,8 +59,15 @@ def rollout(call: Call) -> Answer:
     cut-over: it must have been rehearsed, and the old generation is kept until `onebaton finalize`.
     After ^C or a kill, run it again to resume. The status is 3 if it waits for `onebaton continue`.
     """
-    prompt = not call.meta["yes"] and is_live(os.environ, sys.stdin, sys.stderr)
-    return _answer(usecases.rollout.roll_out(call.obj, prompt=prompt))
+    is_interactive = not call.meta["yes"] and is_live(os.environ, sys.stdin, sys.stderr)
+    return _answer(usecases.rollout.roll_out(call.obj, _show_plan if is_interactive else None))
+
+
+def _show_plan(view: "Shown") -> None:
+    """On standard error, like the prompt: standard output is for the result alone."""
+    with contextlib.redirect_stdout(sys.stderr):
+        show(view)
+        sys.stdout.write("\n")
 
 
 @command(app, *ROLLING, name="continue")

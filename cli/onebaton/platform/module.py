@@ -39,7 +39,7 @@ from onebaton.platform.nodes import (
 )
 from onebaton.platform.podman import PodmanTrial, boot_container
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
-from onebaton.platform.terraform import S3Backend, SavedPlan
+from onebaton.platform.terraform import S3Backend, SavedPlan, find_executable
 from onebaton.ports import Clock, Reporter
 
 #: The checkable rules of the contract, as in docs/platforms.md.
@@ -387,7 +387,8 @@ class ModulePlatform(TerraformPlatform):
                 "the zone has machines that Terraform's state does not record",
                 details=[f"{name} exists" for name in inventory.unknown],
                 resolution="Restore Terraform's state from a backup, or add the machines with "
-                f"terraform -chdir={self._directory} import. Remove them if they are unused.",
+                f"{find_executable(self._program)} -chdir={self._directory} import. Remove them if "
+                "they are unused.",
             )
         # An inventory may be wrong, and reusing a running node's address would be fatal.
         gone = {n for n, node in inventory.lost.items() if node.state is NodeState.VANISHED}

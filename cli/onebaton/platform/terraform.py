@@ -528,7 +528,7 @@ def locked(text: str, directory: Path | None) -> LockedError:
     if directory is not None:
         resolution += (
             " If it has died and no other run works on this cluster, remove its lock with "
-            f"terraform -chdir={directory} force-unlock and the lock's ID."
+            f"{find_executable()} -chdir={directory} force-unlock and the lock's ID."
         )
     return LockedError(
         "Terraform's state is locked by another run",

@@ -1,8 +1,7 @@
 """How a rollout's plan was approved: as a reviewed file, or at the prompt."""
 
 import contextlib
-import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import asdict, replace
 
 import onebaton
@@ -10,8 +9,7 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model import World
-from onebaton.planner import plan_roll
-from onebaton.report.console import show
+from onebaton.planner import PlanView, plan_roll
 from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, essence
 from onebaton.review.guard import PlanGuard, PlanInputs
@@ -91,16 +89,16 @@ def guard_plan(context: Context, file: PlanFile | None, world: World) -> PlanGua
     return guard
 
 
-def confirm_plan(context: Context, decision: Decision) -> Decision:
+def confirm_plan(
+    context: Context, decision: Decision, show: Callable[[PlanView], None]
+) -> Decision:
     """Show the plan and ask, unless its next step must not wait; ask again if it has changed."""
     desired = decision.desired
     while decision.plan.steps:
         if itinerary(decision.world, decision.plan, desired.image.digest).must_continue:
             break
         context.reporter.progress("")
-        with contextlib.redirect_stdout(sys.stderr):
-            show(decision.describe())
-        sys.stderr.write("\n")
+        show(decision.describe())
         context.confirm("carry out this plan", "")
         agreed, world = decision.plan, observe(context, with_rate=True)
         decision = replace(decision, world=world, plan=plan_roll(desired, world))

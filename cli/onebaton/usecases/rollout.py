@@ -4,14 +4,14 @@ import contextlib
 import getpass
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from onebaton.config.schema import Event
 from onebaton.context import Context
 from onebaton.cutover.cut import CutReport
 from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.planner import plan_roll
+from onebaton.planner import PlanView, plan_roll
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import Run, StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
@@ -25,19 +25,19 @@ from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_pla
 from onebaton.views import ReportView
 
 
-def roll_out(context: Context, *, prompt: bool = False) -> ReportView:
+def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:
     """Carry out a rollout; with a reviewed plan, exactly that one.
 
-    :param prompt: show a plan that was not reviewed, and ask before it is carried out.
+    :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
-    with open_plan_file(context) as (context, file), begin_change(context, "rollout") as change:  # noqa: PLR1704
+    with open_plan_file(given) as (context, file), begin_change(context, "rollout") as change:
         world = observe(context, with_rate=True)
         guard = guard_plan(context, file, world)
         decision = decide(context, change.target.desired, world)
         decision = replace(decision, plan=guard.decided(world, decision.plan))
         _require_stage(context, decision)
-        if prompt and file is None:
-            decision = confirm_plan(context, decision)
+        if show_plan is not None and file is None:
+            decision = confirm_plan(context, decision, show_plan)
         rollout = Rollout(change, decision, guard)
         if not rollout.has_work():
             return rollout.report_nothing()
