@@ -337,7 +337,7 @@ _DATABASE_ERROR = re.compile(r"ERROR (1045|1064|1698)\b")
 def machines_inspected(situation: Situation) -> Iterator[Finding]:
     """All machines answer over ssh: one that does not may hold the VIP, and cannot be stopped."""
     for member in situation.world.members:
-        # A condemned server that does not lead is removed by destroying its machine.
+        # A follower that is being replaced is removed by destroying its machine.
         is_leaving = situation.desired.replaces(member.node) and not member.is_leader
         if member.facts is None and situation.counts(member) and not is_leaving:
             why = situation.world.why_uninspected(member.host)

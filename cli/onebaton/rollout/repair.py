@@ -433,8 +433,8 @@ def plan_replace(desired: DesiredState, world: World) -> Plan:
     return _plan(situation, lambda now: first_of(REPLACEMENT, now), (), again)
 
 
-def remove_condemned(situation: Situation) -> Choice | None:
-    member = _condemned(situation)
+def remove_replaced(situation: Situation) -> Choice | None:
+    member = _find_replaced(situation)
     if member is None or member.is_leader:
         return None
     if member.facts is None:
@@ -446,11 +446,11 @@ def remove_condemned(situation: Situation) -> Choice | None:
 
 
 def move_leadership(situation: Situation) -> Choice | None:
-    """Have a condemned leader hand over; other servers may need a restart before that."""
+    """Hand over if the machine to replace leads; other servers may need a restart first."""
     return (restart(situation) or hand_over(situation)) if situation.old_leads else None
 
 
-def destroy_condemned(situation: Situation) -> Choice | None:
+def destroy_replaced(situation: Situation) -> Choice | None:
     gone = [node for node in situation.leftovers if situation.desired.replaces(node)]
     return destroy_nodes(gone, "its place is for the new machine")
 
@@ -458,17 +458,17 @@ def destroy_condemned(situation: Situation) -> Choice | None:
 #: In the order in which they apply; most are those of a roll.
 REPLACEMENT: tuple[Rule, ...] = (
     finish_hand_over,
-    remove_condemned,
+    remove_replaced,
     heal_member,
     move_leadership,
-    destroy_condemned,
+    destroy_replaced,
     prepare_and_join,
     restart,
     restore,
 )
 
 
-def _condemned(situation: Situation) -> Member | None:
+def _find_replaced(situation: Situation) -> Member | None:
     return next(
         (
             m
@@ -480,7 +480,7 @@ def _condemned(situation: Situation) -> Member | None:
 
 
 def _of_one_image(situation: Situation) -> Iterator[Finding]:
-    others = [m.server.name for m in situation.old if m is not _condemned(situation)]
+    others = [m.server.name for m in situation.old if m is not _find_replaced(situation)]
     if others and not situation.cutting:
         yield Finding(
             "not all servers run on nodes of one image, in their places",
@@ -491,11 +491,11 @@ def _of_one_image(situation: Situation) -> Iterator[Finding]:
 
 
 def others_healthy(situation: Situation) -> Iterator[Finding]:
-    """No other server is down while the condemned one is removed.
+    """No other server is down while the replaced one is removed.
 
-    While the condemned one leads, another may be restarting for the hand-over.
+    While the replaced one leads, another may be restarting for the hand-over.
     """
-    member = _condemned(situation)
+    member = _find_replaced(situation)
     if member is None or member.is_leader or situation.leader is None:
         return
     if len(situation.down) == 1 and situation.down[0] is not member:
@@ -508,11 +508,11 @@ def others_healthy(situation: Situation) -> Iterator[Finding]:
 
 
 def vip_on_leader(situation: Situation) -> Iterator[Finding]:
-    """The leader's machine holds the virtual IP, and no other but the condemned one does.
+    """The leader's machine holds the virtual IP, and no other but the replaced one does.
 
     A leader that was killed keeps it (docs/opennebula.md, "Stopping a server") until its machine is
     stopped or destroyed.
     """
-    two = {m.host.name for m in (_condemned(situation), situation.leader) if m is not None}
+    two = {m.host.name for m in (_find_replaced(situation), situation.leader) if m is not None}
     if len(two) == 1 or set(situation.world.vip_holders) != two:
         yield from one_vip(situation)

@@ -119,11 +119,11 @@ class DesiredState:
     syncs_hypervisors: bool = False
 
     def replaces(self, node: Node | None, address: str = "") -> bool:
-        """Whether this is the condemned machine; ``address`` decides if the node is gone."""
-        condemned = self.replacement
-        if condemned is None or node is None:
-            return condemned is not None and address == condemned.address
-        return (node.spec.address, node.instance) == (condemned.address, condemned.instance)
+        """Whether this is the machine to replace; ``address`` decides if the node is gone."""
+        replacement = self.replacement
+        if replacement is None or node is None:
+            return replacement is not None and address == replacement.address
+        return (node.spec.address, node.instance) == (replacement.address, replacement.instance)
 
     def specs(self, slot: str) -> tuple[NodeSpec, ...]:
         """The desired nodes if this slot is used: ``zone-a1`` at its first address, and so on."""
