@@ -154,7 +154,7 @@ class Rollout:
     def finish(self) -> ReportView:
         self._forget()
         self._notes += (
-            f"{name} is no node of this cluster: it stays as it is, stopped and masked"
+            f"{name} is not a node of this cluster: it stays as it is, stopped and masked"
             for name in (() if self._is_cut_over else self._record.strangers)
         )
         return self._change.report(self._title, notes=self._notes)
