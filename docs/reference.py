@@ -135,7 +135,7 @@ def _messages() -> Iterator[str]:
     yield "`onebaton doctor` reports each failed check with its remedy.\n"
     yield "| requirement | reason | blocks a rollout |\n|---|---|---|"
     for check in CHECKS:
-        yield f"| {check.is_so} | {check.because} | {'yes' if check.blocks else ''} |"
+        yield f"| {check.condition} | {check.because} | {'yes' if check.blocks else ''} |"
     kinds = {
         name: kind
         for name, kind in vars(errors).items()

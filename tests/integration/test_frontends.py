@@ -515,7 +515,7 @@ def test_another_user_works_through_sudo(lab, two):
             ssh.run(two, "echo why >&2; exit 3", stdin="hunter2", timeout_s=20, what="failing")
     shown = "\n".join([caught.value.message, *caught.value.details])
     assert "why" in shown
-    assert "ops@" in shown
+    assert two.name in shown
     assert "hunter2" not in shown
 
 
