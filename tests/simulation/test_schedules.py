@@ -30,6 +30,11 @@ PLAYED, BATCH = 120, 40
 FOUND_OUT_WITHIN = 300
 
 
+@pytest.mark.parametrize("seed", [380, 15795, 16848, 16986])
+def test_a_failed_server_that_waits_to_rejoin_during_a_swap_may_be_started_again(seed: int) -> None:
+    assert play(drawn(seed)).end == "rolled"
+
+
 @pytest.mark.parametrize("first", range(0, PLAYED, BATCH))
 def test_whatever_falls_on_it_no_rollout_endangers_its_zone(first: int) -> None:
     for seed in range(first, first + BATCH):

@@ -165,6 +165,8 @@ class StormyCluster(SimulatedCluster):
         self._starts_at: dict[str, float] = {}
         self._recovering: set[str] = set()
         self._remade: set[str] = set()
+        #: Servers that a fault took down, and that have had no vote since.
+        self._unadmitted: set[str] = set()
         self._listed: tuple[Server, ...] = ()
         self._votes: dict[str, tuple[int, int]] = {}
         self._without: dict[str, FakeDatabase | None] = {}
@@ -254,6 +256,8 @@ class StormyCluster(SimulatedCluster):
     # Machines
 
     def started(self, host: SshTarget) -> None:
+        if host.name in self.struck or host.name in self._remade:
+            self._unadmitted.add(host.name)
         super().started(host)
         oned = self.raft.oneds[host.name]
         term, voted_for = self._votes.get(host.name, (0, -1))
@@ -411,6 +415,9 @@ class StormyCluster(SimulatedCluster):
             if name not in listed and can_win(oned.database):
                 since = self._stray_since.setdefault(name, now)
                 insist(now - since < STRAY_S, f"oned runs on {name}, outside of the zone")
+        # A waiting server takes no part in Raft, so starting it again takes no vote away.
+        voters = {name for name in self.raft.oneds if self.machines[name].waiting is None}
+        self._unadmitted -= voters
         stopped_member = [s.name for s in servers.values() if self._put_down(s)]
         insist(
             len(stopped_member) <= 1,
@@ -423,7 +430,7 @@ class StormyCluster(SimulatedCluster):
     def _put_down(self, server: Server) -> bool:
         name = self._machine_of(server)
         fallen = name in self.struck or name in self.gone or server.name in self._remade
-        return name not in self.raft.oneds and not fallen
+        return name not in self.raft.oneds and not fallen and name not in self._unadmitted
 
     def _holds(self) -> bool:
         """A majority runs, as far as the tool could see when it looked last."""
