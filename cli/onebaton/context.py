@@ -76,7 +76,7 @@ class Context(contextlib.ExitStack):
             given.config, version=given.version, state=given.state, warn=self.reporter.warn
         )
         if given.clone is not None:
-            own = config.local_directory / "clones" / given.clone / CONFIG_FILE
+            own = config.clones_directory / given.clone / CONFIG_FILE
             if not own.is_file():
                 raise UsageError(
                     f"there is no clone {given.clone!r} here",

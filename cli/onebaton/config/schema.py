@@ -819,5 +819,10 @@ class ClusterConfig(Section):
         return self.seed.bucket or self.state
 
     @property
+    def clones_directory(self) -> Path:
+        """Holds a directory for each clone, on this machine."""
+        return self.local_directory / "clones"
+
+    @property
     def local_directory(self) -> Path:
         return Path(self.local or self.state)

@@ -85,7 +85,7 @@ def remove_clone(context: Context, name: str) -> None:
     # The note goes last: with it, the rest is found again if this run is killed.
     for key in sorted(context.store.keys(prefix), key=lambda key: key == f"{prefix}{NOTE}"):
         context.store.delete(key)
-    shutil.rmtree(cloning.locate(context, name), ignore_errors=True)
+    shutil.rmtree(context.config.clones_directory / name, ignore_errors=True)
     if "://" not in context.config.state:
         shutil.rmtree(Path(context.config.state) / PREFIX / name, ignore_errors=True)
 

@@ -82,7 +82,7 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
     if clone is None or clone.phase is ClonePhase.MAKING:
         clone = _plan_clone(context, settings, request, clone, world)
         write_config(context, clone)
-        password = locate(context, clone.name) / clones.PASSWORD_FILE
+        password = context.config.clones_directory / clone.name / clones.PASSWORD_FILE
         password.touch(mode=0o600)
         password.write_text(f"{secrets.token_urlsafe(PASSWORD_BYTES)}\n")
         note.save(clone)
@@ -200,7 +200,7 @@ def _open_source(context: Context, clone: Clone, world: World | None) -> Iterato
         from onebaton.state.s3 import fetch
 
         config = context.config
-        fetched = locate(context, clone.name) / f"fetched-{clone.dump.rpartition('/')[2]}"
+        fetched = config.clones_directory / clone.name / f"fetched-{clone.dump.rpartition('/')[2]}"
         try:
             context.reporter.progress(f"fetching {clone.dump}")
             fetch(clone.dump, config.s3, fetched, timeout_s=config.rollout.timeouts.seed_s)
@@ -257,13 +257,8 @@ def make_builder(context: Context, copy: Context, world: World | None) -> CloneB
     )
 
 
-def locate(context: Context, name: str) -> Path:
-    """The clone's directory on this machine."""
-    return context.config.local_directory / "clones" / name
-
-
 def write_config(context: Context, clone: Clone) -> None:
-    directory = locate(context, clone.name)
+    directory = context.config.clones_directory / clone.name
     directory.mkdir(parents=True, exist_ok=True)
     directory.chmod(0o700)
     head = f"Written by `onebaton clone`: {clone.name}, a copy of {clone.of}."

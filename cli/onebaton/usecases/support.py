@@ -71,7 +71,7 @@ def _read_secrets(context: Context) -> Iterator[Secret]:
     for name in ("AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"):
         yield Secret(os.environ.get(name, ""))
     config = context.config
-    for path in (config.local_directory / "clones").glob(f"*/{PASSWORD_FILE}"):
+    for path in config.clones_directory.glob(f"*/{PASSWORD_FILE}"):
         yield Secret(path.read_text().strip())
     for key, source in secrets_in(config):
         secret = context.read_secret(source, key)
