@@ -18,7 +18,7 @@ from onebaton.cutover.standby import SshStandBy
 from onebaton.cutover.trial_copy import Migrations
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import CutoverPhase, Secret, SshTarget
+from onebaton.model import CutoverPhase, Secret, SshTarget, xmlrpc_endpoint
 from onebaton.node.facts import Examiner
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.hypervisors import SshHypervisors
@@ -97,7 +97,7 @@ class Context(contextlib.ExitStack):
         return session_of(self.config.zone.credentials.user, self.password)
 
     def endpoint(self, address: str) -> str:
-        return f"http://{address}:{self.config.zone.port}/RPC2"
+        return xmlrpc_endpoint(address, self.config.zone.port)
 
     @property
     def vip_endpoint(self) -> str:

@@ -4,8 +4,10 @@ Every error that a user can meet is an :class:`OnebatonError`. Only ``main`` tur
 message and an exit status.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from enum import IntEnum
+from pathlib import Path
 from typing import ClassVar
 
 
@@ -113,3 +115,19 @@ class InterruptedRunError(OnebatonError):
     """The operator stopped the run, or answered no."""
 
     status = Status.INTERRUPTED
+
+
+@contextmanager
+def writing(path: Path) -> Iterator[None]:
+    """Turn a failure to write ``path`` into a UsageError."""
+    try:
+        yield
+    except OSError as error:
+        if isinstance(error, FileExistsError) and path.exists():
+            raise UsageError(
+                f"{path} already exists", resolution="Name another file, or pass --force."
+            ) from None
+        raise UsageError(
+            f"{path} cannot be written: {error.strerror}",
+            resolution="Make its directory writable, or name another path.",
+        ) from None

@@ -11,7 +11,8 @@ from pathlib import Path
 from onebaton.adoption.inventory import by_name, describe
 from onebaton.adoption.item import Item
 from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
-from onebaton.config.starter import LINE, render_value, writing
+from onebaton.config.starter import LINE, render_value
+from onebaton.errors import writing
 from onebaton.model import SshTarget
 from onebaton.node.carried import read_paths
 from onebaton.node.ssh import Ssh

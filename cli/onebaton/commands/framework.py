@@ -1,6 +1,7 @@
 """What all commands share: their common options, the prompt, and how a result is shown."""
 
 import contextlib
+import functools
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -118,10 +119,15 @@ class Answer:
 
 
 def _shared_command() -> TyperCommand:
-    """Built for each use: typer's callback remembers the values of its last call."""
+    """Built for each call: typer's callback remembers the values of its last one."""
     app = typer.Typer(add_completion=False)
     app.command()(_shared)
     return typer.main.get_command(app)  # type: ignore[return-value] # its base class is private
+
+
+@functools.cache
+def _shared_options() -> list[Any]:
+    return _shared_command().params
 
 
 def command(app: typer.Typer, *shared: str, name: str | None = None) -> Callable[[F], F]:
@@ -134,7 +140,7 @@ def command(app: typer.Typer, *shared: str, name: str | None = None) -> Callable
     class Command(TyperCommand):
         def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - typer's
             super().__init__(*args, **settings)
-            self.params += [option for option in _shared_command().params if option.name in names]
+            self.params += [option for option in _shared_options() if option.name in names]
 
         def invoke(self, ctx: Any) -> None:  # noqa: ANN401 - its class differs between releases
             given = {option: ctx.params.pop(option) for option in names}

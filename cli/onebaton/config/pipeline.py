@@ -8,11 +8,10 @@ from typing import Literal
 
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
-from onebaton.config.starter import writing
 from onebaton.config.types import (
     secrets_in,
 )
-from onebaton.errors import UsageError
+from onebaton.errors import UsageError, writing
 from onebaton.templates import part, render_template
 
 System = Literal["github", "gitlab"]

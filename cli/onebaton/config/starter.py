@@ -4,7 +4,6 @@ import json
 import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -19,7 +18,7 @@ from onebaton.config.types import (
     kind_of,
     sections_in,
 )
-from onebaton.errors import UsageError
+from onebaton.errors import UsageError, writing
 from onebaton.templates import part, render_template
 
 #: Texts that need no quotes in YAML, except for a few words.
@@ -81,22 +80,6 @@ def write_module(directory: Path) -> Path:
             directory.mkdir()
             file.write_text(part("templates", "module.tf").read_text("utf-8"), "utf-8")
     return file
-
-
-@contextmanager
-def writing(path: Path) -> Iterator[None]:
-    """Turn a failure to write ``path`` into a UsageError."""
-    try:
-        yield
-    except OSError as error:
-        if isinstance(error, FileExistsError) and path.exists():
-            raise UsageError(
-                f"{path} already exists", resolution="Name another file, or pass --force."
-            ) from None
-        raise UsageError(
-            f"{path} cannot be written: {error.strerror}",
-            resolution="Make its directory writable, or name another path.",
-        ) from None
 
 
 def render_config(choices: Choices) -> str:

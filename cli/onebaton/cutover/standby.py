@@ -37,6 +37,7 @@ from onebaton.model import (
     SshTarget,
     VirtualMachine,
     WritesSinceCut,
+    xmlrpc_endpoint,
 )
 from onebaton.node import object_xml, oned_conf, raft_log
 from onebaton.node.mariadb import Rows, Session, sql, standby_names
@@ -414,7 +415,7 @@ class SshRpcTransport:
     def __init__(self, nodes: NewNodes, host: SshTarget) -> None:
         self._nodes = nodes
         self._host = host
-        self.endpoint = f"http://{host.name}:{nodes.port}/RPC2"
+        self.endpoint = xmlrpc_endpoint(host.name, nodes.port)
         self.reached = False
 
     def post(self, endpoint: str, body: bytes) -> bytes:  # noqa: ARG002 - one node

@@ -59,4 +59,5 @@ from onebaton.model.zone import (
     majority,
     supports_grpc,
     version_key,
+    xmlrpc_endpoint,
 )

@@ -94,6 +94,10 @@ class World:
         return leaders[0] if len(leaders) == 1 else None
 
     @property
+    def leader_first(self) -> list[Member]:
+        return sorted(self.members, key=lambda member: not member.is_leader)
+
+    @property
     def quorum(self) -> Quorum:
         healthy = sum(member.health is Health.HEALTHY for member in self.members)
         return Quorum(len(self.members), healthy)

@@ -207,6 +207,10 @@ def supports_grpc(version: str) -> bool:
     return version_key(version) >= (7, 2)
 
 
+def xmlrpc_endpoint(address: str, port: int) -> str:
+    return f"http://{address}:{port}/RPC2"
+
+
 def grpc_endpoint(endpoint: str, version: str) -> str:
     """The gRPC endpoint beside an XML-RPC endpoint; empty if this version has none."""
     return f"{urlsplit(endpoint).hostname}:{GRPC_PORT}" if supports_grpc(version) else ""

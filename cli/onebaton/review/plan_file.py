@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_public_key,
 )
 
-from onebaton.errors import ConfigError, RefusedError, UnreadableError, UsageError
+from onebaton.errors import ConfigError, RefusedError, UnreadableError, writing
 from onebaton.model import Secret
 from onebaton.review.artefact import Artefact, Envelope, Signature, plain
 from onebaton.state.store import canonical, digest_of, read_json
@@ -45,7 +45,7 @@ def write(path: Path, artefact: Artefact, key: Secret | None) -> str:
 
 def write_text(path: Path, text: str) -> None:
     """Write a world-readable file atomically; ``UsageError`` if that fails."""
-    try:
+    with writing(path):
         handle, name = tempfile.mkstemp(prefix=".onebaton-", dir=path.parent)
         temporary = Path(name)
         try:
@@ -56,10 +56,6 @@ def write_text(path: Path, text: str) -> None:
             temporary.replace(path)
         finally:
             temporary.unlink(missing_ok=True)
-    except OSError as error:
-        raise UsageError(
-            f"{path} cannot be written: {error.strerror}", resolution="Name another file."
-        ) from None
 
 
 def read(path: Path) -> "PlanFile":

@@ -32,6 +32,7 @@ from onebaton.model import (
     Schema,
     World,
     node_at,
+    xmlrpc_endpoint,
 )
 from onebaton.views import RehearsalView
 
@@ -141,7 +142,7 @@ class DesiredState:
         }
 
     def endpoint(self, address: str) -> str:
-        return f"http://{address}:{self.port}/RPC2"
+        return xmlrpc_endpoint(address, self.port)
 
 
 # Facts about one member or machine, independent of the desired state
@@ -197,8 +198,7 @@ def identity(spec: NodeSpec) -> tuple[str, str, str]:
 
 
 def schema_of(world: World) -> Schema | None:
-    ordered = sorted(world.members, key=lambda m: (not m.is_leader, m.server.id))
-    seen = (m.facts.schema for m in ordered if m.facts is not None)
+    seen = (m.facts.schema for m in world.leader_first if m.facts is not None)
     return next((schema for schema in seen if schema is not None), None)
 
 

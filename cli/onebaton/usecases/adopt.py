@@ -45,7 +45,7 @@ def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> It
 
 
 def propose_inventory(context: Context, *, fetch: bool) -> Update:
-    hosts = [m.host for m in sorted(observe(context).members, key=lambda m: not m.is_leader)]
+    hosts = [member.host for member in observe(context).leader_first]
     directory = context.options.config.absolute().parent
     update = update_section(context.ssh, hosts, context.config, directory, fetch=fetch)
     for path in update.fetched:

@@ -50,8 +50,7 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     config = context.config
     if config.clone is not None:
         return ()
-    members = sorted(world.members, key=lambda member: not member.is_leader)
-    hosts = [member.host for member in members if member.facts is not None]
+    hosts = [member.host for member in world.leader_first if member.facts is not None]
     files = context.catalogue.configuration(desired.image) if desired.image.digest else None
     of_image = review_image(config, files, tuple(host.name for host in hosts))
     return (*review(context.take_inventory(hosts), config), *of_image)

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from onebaton.context import Context
-from onebaton.errors import UsageError
+from onebaton.errors import UsageError, writing
 from onebaton.report import kept
 from onebaton.views import ReportView
 
@@ -33,10 +33,6 @@ def read_report(
     content = kept.load_text(context.store, run, form)
     if out is None:
         return content
-    try:
+    with writing(out):
         out.write_bytes(content)
-    except OSError as error:
-        raise UsageError(
-            f"{out} cannot be written: {error.strerror}", resolution="Name another file."
-        ) from None
     return None

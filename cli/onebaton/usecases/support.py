@@ -13,7 +13,7 @@ from onebaton import __version__, process
 from onebaton.clone.clone import PASSWORD_FILE
 from onebaton.config.types import secrets_in
 from onebaton.context import Context
-from onebaton.errors import OnebatonError, UsageError
+from onebaton.errors import OnebatonError, writing
 from onebaton.model import Secret
 from onebaton.node.oned_log import read_logs
 from onebaton.report import kept
@@ -109,17 +109,13 @@ def _read_logs(context: Context) -> str:
 
 def _pack(path: Path, texts: dict[str, str]) -> None:
     """Write an archive that only its owner may read, with all files in one directory."""
-    try:
-        with (
-            os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file,
-            tarfile.open(fileobj=file, mode="w:gz") as archive,
-        ):
-            for name, text in texts.items():
-                content = text.encode()
-                member = tarfile.TarInfo(f"{path.name.partition('.')[0]}/{name}")
-                member.size, member.mtime = len(content), int(time.time())
-                archive.addfile(member, io.BytesIO(content))
-    except OSError as error:
-        raise UsageError(
-            f"{path} cannot be written: {error.strerror}", resolution="Name another file: --out"
-        ) from None
+    with (
+        writing(path),
+        os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file,
+        tarfile.open(fileobj=file, mode="w:gz") as archive,
+    ):
+        for name, text in texts.items():
+            content = text.encode()
+            member = tarfile.TarInfo(f"{path.name.partition('.')[0]}/{name}")
+            member.size, member.mtime = len(content), int(time.time())
+            archive.addfile(member, io.BytesIO(content))

@@ -32,6 +32,7 @@ from onebaton.model import (
     Vip,
     World,
     machine_of,
+    xmlrpc_endpoint,
 )
 from onebaton.ports import Clock, FrontEnds, Platform, Reporter, StandBy, ZoneApi
 from onebaton.rollout.situation import Situation, seeding_s
@@ -80,7 +81,7 @@ class StepContext:
     watch: Callable[[], None] = lambda: None
 
     def endpoint(self, address: str) -> str:
-        return f"http://{address}:{self.port}/RPC2"
+        return xmlrpc_endpoint(address, self.port)
 
     @property
     def vip_endpoint(self) -> str:
@@ -264,9 +265,8 @@ def host_named(world: World, name: str) -> SshTarget:
 
 def inventory_sources(world: World, besides: Container[SshTarget] = ()) -> list[SshTarget]:
     """The machines that carried files are read from: those of healthy servers, the leader first."""
-    healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
-    members = sorted(healthy, key=lambda member: not member.is_leader)
-    return [member.host for member in members if member.host not in besides]
+    healthy = (m for m in world.leader_first if m.health is Health.HEALTHY and m.facts is not None)
+    return [member.host for member in healthy if member.host not in besides]
 
 
 def host_of(world: World, server: Server) -> SshTarget:
