@@ -148,25 +148,24 @@ def networks() -> list[str]:
     return sorted(name for name in done.stdout.split() if name.startswith("onebaton-cln"))
 
 
-def test_a_clone_of_three_is_made_and_cut_over_and_production_does_not_notice(production: Lab):
+def test_a_clone_is_isolated_and_scrubbed_and_production_does_not_notice(production: Lab):
     lab = production
     with unnoticed(lab):
-        made = run(lab.command("clone", "try", "--size", "3", "--json"))
-        made.show("clone try")
-        assert made.status == 0, made.err
-        told = json.loads(made.out)
-        assert told["clone"]["version"] == OLD
-        assert told["clone"]["source"].startswith("cln-a")
-        assert machines("try") == ["cln-try-a1", "cln-try-a2", "cln-try-a3"]
-        assert_apart(lab, told["endpoint"])
-
+        assert_apart(lab, create_clone(lab, size=1))
         status = run(lab.command("status", "--clone", "try"))
         status.show("status of the clone")
         assert "this is the clone try of the zone cln, created" in unfolded(status.out)
         checked = run(lab.command("clone", "check", "try"))
         checked.show("clone check")
         assert checked.status == 0, checked.err
+        destroy_without_trace(lab)
 
+
+@pytest.mark.long
+def test_a_clone_of_three_is_cut_over_and_production_does_not_notice(production: Lab):
+    lab = production
+    with unnoticed(lab):
+        create_clone(lab, size=3)
         cut = in_clone(lab, NEXT_SCHEMA, "--accept-loss", "document_pool")
         assert cut["verdict"] == "cut-over"
         assert {row["version"] for row in status_of(lab, "try")["members"]} == {NEXT_SCHEMA}
@@ -176,14 +175,29 @@ def test_a_clone_of_three_is_made_and_cut_over_and_production_does_not_notice(pr
         assert plan.status == CHANGES, plan.err
         assert "in the clone try" in unfolded(plan.out)
         assert f"{cut['measured_s']:.1f} s" in unfolded(plan.out)
+        destroy_without_trace(lab)
 
-        key = private_key(lab)
-        assert_nowhere(lab, "try", key, lab.session.partition(":")[2], USER_PASSWORD)
-        secret = session_of(lab, "try").partition(":")[2]
-        gone = run(lab.command("clone", "destroy", "try", "--yes"))
-        gone.show("clone destroy")
-        assert gone.status == 0, gone.err
-        assert_gone(lab, "try", secret)
+
+def create_clone(lab: Lab, size: int) -> str:
+    """Create the clone ``try``; returns its endpoint."""
+    made = run(lab.command("clone", "try", "--size", str(size), "--json"))
+    made.show("clone try")
+    assert made.status == 0, made.err
+    result = json.loads(made.out)
+    assert result["clone"]["version"] == OLD
+    assert result["clone"]["source"].startswith("cln-a")
+    assert machines("try") == [f"cln-try-a{number}" for number in range(1, size + 1)]
+    return result["endpoint"]
+
+
+def destroy_without_trace(lab: Lab) -> None:
+    """The clone held no secret of production, and nothing of it is left."""
+    assert_nowhere(lab, "try", private_key(lab), lab.session.partition(":")[2], USER_PASSWORD)
+    secret = session_of(lab, "try").partition(":")[2]
+    gone = run(lab.command("clone", "destroy", "try", "--yes"))
+    gone.show("clone destroy")
+    assert gone.status == 0, gone.err
+    assert_gone(lab, "try", secret)
 
 
 def unfolded(text: str) -> str:

@@ -107,6 +107,7 @@ def lose_everything(lab: Lab) -> None:
     shutil.rmtree(lab.folder / "state")
 
 
+@pytest.mark.long
 def test_a_zone_without_a_machine_is_restored_from_its_backup(kept: Lab):
     wait_whole(kept)
     before, after = kept.traffic(), kept.traffic()

@@ -117,7 +117,7 @@ def test_another_password_another_zone_and_no_repository(tmp_path: Path, restic:
         repository(tmp_path / "elsewhere", "lab").snapshots()
 
 
-@pytest.mark.parametrize("harm", ["altered", "cut off"])
+@pytest.mark.parametrize("harm", ["altered", pytest.param("cut off", marks=pytest.mark.long)])
 def test_harm_is_found(tmp_path: Path, restic: Restic, harm: str):
     dump = "head -c 300000 /dev/urandom | base64; printf -- '-- Dump completed\\n'"
     store(restic, "whole", time.time(), (10, 12), dump=dump)

@@ -32,7 +32,7 @@ from tests.standin.harness import (
     zone,
 )
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.long]
 
 _NOWHERE = "http://127.0.0.1:1/RPC2"
 _NOT_FEDERATED = "18446744073709551615"

@@ -31,7 +31,7 @@ from tests.standin.harness import (
     zone,
 )
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.long]
 
 _NOT_FEDERATED = "18446744073709551615"
 
