@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from onebaton.adoption.draft import Draft, describe, platform_of
+from onebaton.adoption.document import Draft
+from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, survey_zone

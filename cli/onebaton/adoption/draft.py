@@ -1,60 +1,30 @@
 """Drafts the ``cluster.yaml`` of an existing zone, marking guesses and listing losses."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from ipaddress import IPv4Interface
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from onebaton.adoption import proposal
-from onebaton.adoption.foreign import ForeignMachine, Repository
+from onebaton.adoption.document import Draft
+from onebaton.adoption.foreign import ForeignMachine
+from onebaton.adoption.image import draft_image
 from onebaton.adoption.item import Item
 from onebaton.adoption.network import bound_directory
-from onebaton.adoption.software import IMPLIED_PACKAGES
 from onebaton.adoption.survey import ForeignZone, own_address, vips_of
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import (
     GENERATIONS,
-    KEY_LINE,
     PLATFORMS,
     interface_of,
-    render_short,
-    vendors_repository,
 )
 from onebaton.model import VENDOR_HOOK, is_same_charset
 
 #: The platform to suggest, by the output of `systemd-detect-virt`.
 _PLATFORMS: Mapping[str, str] = {"amazon": "aws", "kvm": "kvm", "qemu": "kvm", "podman": "podman"}
-LOGIN_FILE = "repository_login"
-
-
-@dataclass(slots=True)
-class Draft:
-    """The contents of a ``cluster.yaml``.
-
-    :ivar remarks: comments to write above settings, by their dotted keys.
-    :ivar losses: what cannot be carried over.
-    :ivar missing: commands that create the files that it names.
-    :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
-    """
-
-    title: str
-    settings: dict[str, dict[str, object]]
-    remarks: dict[str, str] = field(default_factory=dict)
-    losses: list[str] = field(default_factory=list)
-    missing: list[str] = field(default_factory=list)
-    key: str = ""
-    proposals: list[proposal.Proposal] = field(default_factory=list)
-
-    @property
-    def text(self) -> str:
-        settings = render_short(self.title, self.settings, self.remarks, self.missing)
-        return settings + proposal.render(self.proposals)
-
-    def guess(self, key: str, text: str) -> None:
-        self.remarks[key] = f"GUESS: {text}"
 
 
 def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
@@ -69,7 +39,7 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
         {key: {} for key in ("zone", "image", "platform", "network", "ssh", "database", "oned")},
     )
     draft.settings["zone"] = _zone(draft, found, platform, base)
-    draft.settings["image"] = _image(draft, machine)
+    draft.settings["image"] = draft_image(draft, machine)
     draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
     draft.guess("platform", _reason(machine.virtualisation, platform))
     draft.settings["network"] = _network(draft, found, platform)
@@ -185,68 +155,6 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
         credentials = {"user": access.user, **credentials}
     settings["credentials"] = credentials
     return settings
-
-
-def _image(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
-    distribution, release, name = machine.system
-    source = _choose(machine.repositories)
-    settings: dict[str, object] = {"version": machine.version}
-    if source is None or distribution != "debian":
-        settings["repository"] = vendors_repository(machine.version)
-        draft.missing.append(KEY_LINE)
-        where = f"from {source.url}" if source is not None else "from an unknown source"
-        draft.guess(
-            "image.repository",
-            f"new nodes run Debian 12. The old servers run {distribution} {release}, with packages "
-            f"{where}.",
-        )
-    else:
-        repository: dict[str, object] = {"url": source.url, "suite": source.suite}
-        if source.components:
-            repository["components"] = list(source.components)
-        if source.url.startswith("http"):
-            draft.key = next((key for key in (source.signed_by, *machine.keys) if _is_key(key)), "")
-            repository["key"] = "opennebula.asc"
-            if not draft.key:
-                draft.missing.append(KEY_LINE)
-        else:
-            text = "a directory on the old servers: set its path on this machine."
-            draft.guess("image.repository", text)
-        settings["repository"] = repository
-        if name not in ("bookworm", ""):
-            settings["base"] = f"mmdebstrap:{name}"
-    if source is not None and source.needs_login:
-        _ask_for_login(draft, settings, source)
-    packages = [name for name in machine.packages if not IMPLIED_PACKAGES.fullmatch(name)]
-    settings["packages"] = packages or ["opennebula"]
-    return settings
-
-
-def _ask_for_login(draft: Draft, image: dict[str, object], source: Repository) -> None:
-    """The login is not copied from the old servers: name a file for it."""
-    repository = image["repository"]
-    if isinstance(repository, dict) and repository["url"].startswith("http"):
-        # On another distribution, the address is a guess, but its server is that of the login.
-        parts = urlsplit(repository["url"])
-        repository["url"] = parts._replace(netloc=urlsplit(source.url).netloc).geturl()
-        repository["login"] = {"file": LOGIN_FILE}
-        draft.missing.append(f"(umask 077; cat > {LOGIN_FILE})  # type USER:PASSWORD")
-    draft.losses.append(
-        f"the login of the package repository {source.url}: write it into {LOGIN_FILE} "
-        "(image.repository.login), as USER:PASSWORD"
-    )
-
-
-def _is_key(text: str) -> bool:
-    """Whether this is a key or its path, and not only its fingerprint."""
-    return text.startswith(("/", "-----BEGIN"))
-
-
-def _choose(repositories: Sequence[Repository]) -> Repository | None:
-    """OpenNebula's repository: by its name, or else the last that is not the distribution's."""
-    named = [repo for repo in repositories if "opennebula" in repo.url.lower()]
-    others = [repo for repo in repositories if not re.search(r"debian\.|ubuntu\.", repo.url)]
-    return next(iter((*named, *reversed(others))), None)
 
 
 def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
