@@ -95,6 +95,9 @@ class ZoneConfig(Section):
     Default: raft/vip.sh."""
     monitor_address: Address | None = None
     """Address to which hypervisors send monitoring data. Default: zone.vip."""
+    single_server: Address | None = None
+    """Own address of an adopted single front-end, which runs without Raft and is in no server
+    list. Remove it after `onebaton finalize`."""
     credentials: Credentials
     port: Port = 2633
     """Port of oned's XML-RPC API."""

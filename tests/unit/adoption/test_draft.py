@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.adoption.draft import Draft, describe, platform_of
+from onebaton.adoption.document import Draft
+from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import Repository, parse, parse_sources
 from onebaton.adoption.inventory import Inventory
 from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
