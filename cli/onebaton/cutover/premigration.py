@@ -17,7 +17,6 @@ compared with the zone's.
 # ruff: noqa: S608 - names are the server's own, of tables and columns, or the configuration's
 
 import hashlib
-import re
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -32,6 +31,7 @@ from onebaton.model import OnedbRun, SshTarget
 from onebaton.node import object_xml
 from onebaton.node.mariadb import Names, Rows, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.tables import Table, Tables, read_tables
 from onebaton.zone.api import DOCUMENT_TYPE
 
 #: A table with at most this many rows goes through the migrator whole.
@@ -60,67 +60,6 @@ _DOCUMENTS = "document_pool"
 _CHUNK = 1000
 #: Columns that differ between healthy servers.
 _LOCAL_COLUMNS = {"logdb": frozenset({"timestamp", "applied"})}
-_NUMBER = re.compile(r"(?:tiny|small|medium|big)?int\b", re.IGNORECASE)
-
-
-@dataclass(frozen=True, slots=True)
-class Column:
-    name: str
-    type: str
-    nullable: bool
-    is_generated: bool
-
-
-@dataclass(frozen=True, slots=True)
-class Table:
-    """A table, with the names of its primary key's columns (empty without a key)."""
-
-    name: str
-    columns: tuple[Column, ...]
-    key: tuple[str, ...]
-
-    @property
-    def names(self) -> tuple[str, ...]:
-        return tuple(column.name for column in self.columns if not column.is_generated)
-
-    @property
-    def shape(self) -> dict[str, Column]:
-        return {column.name: column for column in self.columns}
-
-
-Tables = dict[str, Table]
-
-
-def read_tables(session: Session, *databases: str) -> list[Tables]:
-    # Each database has its own statements: the server finds a schema fast only by a constant name.
-    statements = [sql("cutover/tables.sql", database=name) for name in databases]
-    rows = session.rows(";\n".join(statements), what="reading the tables' columns")
-    return [parse_tables(rows, name) for name in databases]
-
-
-def parse_tables(rows: Rows, database: str) -> Tables:
-    """The tables of one database; a key that covers only parts of columns counts as none."""
-    columns: dict[str, list[Column]] = {}
-    keys: dict[str, list[str]] = {}
-    partial = set()
-    for kind, schema, table, name, what, nullable, extra in rows:
-        if schema != database:
-            continue
-        if kind == "t":
-            columns[table], keys[table] = [], []
-        elif table not in columns:
-            pass  # a view
-        elif kind == "c":
-            is_generated = "GENERATED" in extra.upper()
-            columns[table].append(Column(name, what, nullable == "YES", is_generated))
-        else:
-            keys[table].append(name)
-            if what:
-                partial.add(table)
-    return {
-        name: Table(name, tuple(columns[name]), () if name in partial else tuple(keys[name]))
-        for name in columns
-    }
 
 
 # Statements
@@ -462,7 +401,7 @@ class Premigration:
             return
         # The keys become literals: numbers as they are, texts as bytes.
         values = ", ',', ".join(
-            f"`{name}`" if _NUMBER.match(table.shape[name].type) else f"'0x', HEX(`{name}`)"
+            f"`{name}`" if table.shape[name].is_number else f"'0x', HEX(`{name}`)"
             for name in table.key
         )
         rows = self.session.rows(

@@ -15,12 +15,13 @@ from xml.etree import ElementTree
 
 from onebaton import shell
 from onebaton.cutover.new_nodes import NewNodes, response_body
-from onebaton.cutover.premigration import VERSIONS, Premigration, Table, delete_sql
+from onebaton.cutover.premigration import VERSIONS, Premigration, delete_sql
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of
+from onebaton.node.tables import Table
 from onebaton.zone.api import FailedCallError, decode, encode
 
 #: For dropping large databases, and for reading a whole pool.

@@ -3,18 +3,12 @@
 import pytest
 
 from onebaton.cutover import trial_copy
-from onebaton.cutover.premigration import (
-    Column,
-    Table,
-    digest_sql,
-    exchange_sql,
-    parse_tables,
-    trigger_name,
-)
+from onebaton.cutover.premigration import digest_sql, exchange_sql, trigger_name
 from onebaton.model import Server
 from onebaton.node import object_xml
 from onebaton.node.mariadb import rehearsal_names, standby_names
 from onebaton.node.raft_log import OWN_ATTRIBUTE, Contents
+from onebaton.node.tables import Column, Table, parse_tables
 
 OWN = Server(7, "n7", "http://10.0.0.7:2633/RPC2", "10.0.0.7:2634")
 BODY = (
