@@ -250,6 +250,7 @@ class Context(contextlib.ExitStack):
             vips=" ".join(vip.address for vip in self.config.zone.vips),
             port=self.config.zone.port,
             ssh_port=self.config.ssh.port,
+            solo_address=self.config.zone.solo_address,
         )
 
     @cached_property

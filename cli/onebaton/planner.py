@@ -58,8 +58,8 @@ class PlanView:
 def plan_roll(desired: DesiredState, world: World) -> Plan:
     """Plan the remaining steps of a rollout.
 
-    If the wanted image has another database schema, the plan is a cut-over
-    (:mod:`onebaton.cutover.rules`), which keeps the old generation.
+    If the wanted image has another database schema, or the zone is a single server, the plan is a
+    cut-over (:mod:`onebaton.cutover.rules`), which keeps the old generation.
 
     :raises RefusedError: with the findings of all gates, or if a step would lose the quorum.
     """
@@ -70,7 +70,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
     refuse_if_any(desired.zone, [*same_schema_only(situation)], again="onebaton plan")
     if situation.cutting:
         cutover.require_continuable(situation)
-    elif situation.changes_schema:
+    elif situation.needs_cut_over:
         require_gates(situation, but=ROLL_GATES, also=CUT_GATES)
     else:
         require_gates(situation)
@@ -79,7 +79,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
 
 def next_step(situation: Situation) -> Choice | None:
     """The next step; ``None`` if the zone is as desired."""
-    if situation.cutting or situation.changes_schema:
+    if situation.cutting or situation.needs_cut_over:
         return first_of(cutover.RUNBOOK, situation)
     return next_in_roll(situation)
 
@@ -90,7 +90,7 @@ def describe_roll(
     """Describe a plan; ``dated`` gives dates instead of ages, for texts that are read later."""
     situation = Situation(desired, world)
     rollback = kept_generation(world.last_cutover)
-    if situation.cutting or situation.changes_schema:
+    if situation.cutting or situation.needs_cut_over:
         reason = _cut_reason(situation, dated=dated)
         view = _view(desired, world, plan, f"cut zone {desired.zone} over", reason)
         way = next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
@@ -156,6 +156,8 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
             f"{last_cutover.node}, and is resumed or rolled back"
         )
     text = f"the database schema changes from {situation.schema} to {image.schema}"
+    if not situation.changes_schema:
+        text = "a single server cannot be rolled"
     cut = situation.desired.cut
     found = cut.rehearsal
     if found is None:
@@ -185,6 +187,13 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
     if cut.way == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"
         yield f"offline migration is used, as the rehearsal did not prove the stand-by: {doubts}"
+    single = situation.single
+    if single is not None and single.facts is not None and single.facts.local_datastores:
+        place = "shared storage" if situation.desired.size > 1 else "the new node"
+        yield (
+            f"the images on the disk of {single.host.name} are copied to {place} after the seed; "
+            "only their last changes are copied in the downtime"
+        )
     if situation.desired.size > 1:
         yield (
             "after the cut the zone is one server until the second has joined: it survives no "

@@ -30,6 +30,7 @@ from onebaton.model import (
     StateIdentity,
     Transients,
     Unknown,
+    Vip,
     VirtualMachine,
     WritesSinceCut,
     Zone,
@@ -255,6 +256,10 @@ class FrontEnds(Protocol):
 
         No ``oned`` may run on the target, except a waiting server that is not admitted yet: that
         reads its log again when it hears its first leader.
+
+        A source without Raft has no log, and its index never changes. Rows are compared instead,
+        and count as records; ``up_to`` then means that it has stopped. The same holds for
+        :meth:`StandBy.follow`.
 
         :param up_to: last record to ship; by default, the last applied one.
         :param keep_list: leave the target's server list as it is.
@@ -513,6 +518,31 @@ class StandBy(Protocol):
         Used by an offline migration, and for a released server that has stopped.
 
         :raises RefusedError: if the old servers were allowed to restart.
+        """
+
+    # A single front-end as the old generation.
+
+    def assign_vips(self, old: SshTarget, vips: Sequence[Vip]) -> None:
+        """Give the virtual IPs to a front-end without Raft, now and at each start of its ``oned``.
+
+        :raises RefusedError: if another machine has one of them; nothing is changed then.
+        """
+
+    def copy_images(
+        self,
+        source: SshTarget,
+        node: SshTarget,
+        *,
+        is_shared: bool,
+        is_last: bool,
+        progress: Callable[[str], None],
+        timeout_s: float,
+    ) -> None:
+        """Make the node's datastores equal to those on the source's own disk, if it has any.
+
+        :param is_shared: they must not be on the node's own disk.
+        :param is_last: the source is stopped, so no file may vanish; slow checks are left out.
+        :raises RefusedError: if one is unreadable, does not fit, or would replace other files.
         """
 
     # If the run that cuts over dies, one generation resumes service automatically. The new node

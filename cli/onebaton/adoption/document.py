@@ -14,6 +14,7 @@ class Draft:
 
     :ivar remarks: comments to write above settings, by their dotted keys.
     :ivar losses: what cannot be carried over.
+    :ivar notes: what else the operator has to know.
     :ivar missing: commands that create the files that it names.
     :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
     """
@@ -22,6 +23,7 @@ class Draft:
     settings: dict[str, dict[str, object]]
     remarks: dict[str, str] = field(default_factory=dict)
     losses: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     key: str = ""
     proposals: list[proposal.Proposal] = field(default_factory=list)

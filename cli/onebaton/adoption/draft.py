@@ -14,6 +14,7 @@ from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.image import draft_image
 from onebaton.adoption.item import Item
 from onebaton.adoption.network import bound_directory
+from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, own_address, vips_of
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import (
@@ -58,6 +59,11 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
         draft.settings["rollout"] = {"steered_election_timeout_ms": 2 * broadcast_ms}
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += _losses(found)
+    if found.has_local_images and len(zone.servers) == 1:
+        draft.notes.append(
+            f"the images on the disk of {found.host.name} will be copied: for more than one server, "
+            "declare shared storage at /var/lib/one/datastores (docs/single.md)"
+        )
     draft.proposals = proposal.propose(_place_items(draft, found, platform))
     return draft
 
@@ -110,9 +116,11 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
             f"OpenNebula calls the zone {found.zone.name}. Node names derive from this setting "
             f"({name}-a1), which cannot be changed later.",
         )
-    if found.size != len(found.zone.servers):
-        draft.guess("zone.size", "the zone has one server less, and needs an odd number.")
     vips = vips_of(machine)
+    if found.solo is not None:
+        vips = [(interface_of(platform), found.solo.vip)]
+    elif found.size != len(found.zone.servers):
+        draft.guess("zone.size", "the zone has one server less, and needs an odd number.")
     at = urlsplit(access.endpoint).hostname
     subnet = own_address(machine, found.host.address).network
     # First the virtual IP from the command line, then those in the servers' subnet.
@@ -137,13 +145,21 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
     settings["vip"] = first
     if more:
         settings["more_vips"] = more
+    if found.solo is not None:
+        settings["single_server"] = str(found.solo.address)
+        _describe_solo(draft, found.solo)
     monitored_at = machine.settings.get("NETWORK/MONITOR_ADDRESS", "auto")
     own = {str(address.ip) for _, address in machine.addresses} - {str(vip.ip) for _, vip in vips}
     if monitored_at not in ("auto", str(vips[0][1].ip), *own):
         settings["monitor_address"] = monitored_at
     hook = machine.hook("leader")
     options = hook.arguments[1 + 2 * len(hook.vips) :]
-    if hook.command is not None and (hook.command, options) != (VENDOR_HOOK, ()):
+    # Without Raft no hook has ever run.
+    if (
+        found.solo is None
+        and hook.command is not None
+        and (hook.command, options) != (VENDOR_HOOK, ())
+    ):
         settings["hook"] = [hook.command, *options]
         draft.guess(
             "zone.hook",
@@ -155,6 +171,24 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
         credentials = {"user": access.user, **credentials}
     settings["credentials"] = credentials
     return settings
+
+
+def _describe_solo(draft: Draft, solo: Solo) -> None:
+    draft.guess("zone.size", "three servers survive a failure. One and five are possible too.")
+    if solo.has_vip:
+        draft.notes.append(
+            f"{solo.vip.ip} becomes the zone's virtual IP: remove it from the network settings of "
+            "the old front-end, which must not take it again after a reboot"
+        )
+    else:
+        draft.guess(
+            "zone.vip",
+            "nothing answers at this address now. The rollout's first step adds it to the old "
+            "front-end, and the cut-over moves it.",
+        )
+    for found in solo.references:
+        remedy = found.remedy or "The cut-over moves it to the virtual IP."
+        draft.notes.append(f"points at {solo.address}: {found.what}. {remedy}")
 
 
 def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
@@ -202,14 +236,16 @@ def _losses(found: ForeignZone) -> Iterator[str]:
     mode = settings.get("FEDERATION/MODE", "STANDALONE")
     if mode.upper() != "STANDALONE":
         yield f"the federation (MODE {mode}): federated zones are not supported"
-    if settings.get("DB/BACKEND", "sqlite").lower() == "sqlite":
-        yield "the database in SQLite: move it to MariaDB first (`onedb sqlite2mysql`)"
+    backend = settings.get("DB/BACKEND", "sqlite").lower()
+    if backend == "sqlite":
+        if found.solo is None:
+            yield "the database in SQLite: move it to MariaDB first (`onedb sqlite2mysql`)"
+    elif backend != "mysql":
+        yield f"the database in {backend}: only SQLite and MariaDB are supported"
     elif (server := settings.get("DB/SERVER", "localhost")) not in ("localhost", "127.0.0.1"):
         yield f"the database on {server}: every server needs a local MariaDB"
     else:
         yield from _database_losses(found.machine)
-    if len(found.zone.servers) == 1:
-        yield "a single server: replacing it without downtime needs two more"
     for name, why in found.unread.items():
         yield f"the machine of {name}, which ssh does not reach: {why}"
     for name, machine in found.machines.items():
@@ -219,5 +255,5 @@ def _losses(found: ForeignZone) -> Iterator[str]:
             yield f"the virtual IPv6 address of {name}: only IPv4 is moved"
     for name, why in found.inventory.unread.items():
         yield f"what was added to {name}, which could not be inventoried: {why}"
-    if found.facts is not None and found.facts.local_datastores:
+    if found.has_local_images and len(found.zone.servers) > 1:
         yield f"images on the disk of {found.host.name}: move the datastores to shared storage"

@@ -10,9 +10,23 @@ from urllib.parse import urlsplit
 from onebaton.adoption import foreign
 from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.inventory import Inventory, take
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import FrontEndFacts, RaftState, Server, SshTarget, Unknown, Zone
+from onebaton.adoption.solo import Solo, survey_solo
+from onebaton.cutover.rules import too_old
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.model import (
+    CORRUPTION_REMEDY,
+    OLDEST_RELEASE,
+    SOLO_ID,
+    FrontEndFacts,
+    RaftState,
+    Server,
+    SshTarget,
+    Unknown,
+    Zone,
+    version_key,
+)
 from onebaton.node.facts import facts_script, parse_facts, query_each
+from onebaton.node.mariadb import CORRUPT
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter, ZoneApi
 
@@ -44,6 +58,7 @@ class ForeignZone:
     :param host: the machine that the configuration is taken from: the leader's, if it was read.
     :param facts: of this machine; ``None`` without a MariaDB there.
     :param free: addresses for new nodes, beside those of the servers.
+    :param solo: ``None`` unless it is a single front-end without Raft.
     """
 
     access: Access
@@ -55,6 +70,7 @@ class ForeignZone:
     facts: FrontEndFacts | None
     free: tuple[IPv4Address, ...]
     inventory: Inventory
+    solo: Solo | None = None
 
     @property
     def hosts(self) -> list[SshTarget]:
@@ -67,18 +83,25 @@ class ForeignZone:
         return self.machines[self.host.name]
 
     @property
+    def has_local_images(self) -> bool:
+        return self.facts is not None and self.facts.local_datastores
+
+    @property
     def size(self) -> int:
-        """The number of servers, or one more if it is even."""
+        """The number of servers, or one more if it is even; three for one without Raft."""
+        if self.solo is not None:
+            return 3
         count = len(self.zone.servers)
         return count if count % 2 else count + 1
 
 
 def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
     zone = api.zone(access.endpoint)
-    if not zone.servers:
-        # A server without Raft is in no list.
+    is_solo = api.raft_status(access.endpoint).state is RaftState.SOLO
+    if is_solo or not zone.servers:
+        # A server without Raft is in no list, or in one that it ignores.
         address = urlsplit(access.endpoint).hostname or ""
-        zone = Zone(zone.id, zone.name, zone.enabled, (Server(-1, address, access.endpoint),))
+        zone = Zone(zone.id, zone.name, zone.enabled, (Server(SOLO_ID, address, access.endpoint),))
     leader = next((server for server in zone.servers if _leads(api, server)), None)
     reporter.progress("reading the machines")
     hosts = [SshTarget(server.name, server.address) for server in zone.servers]
@@ -96,10 +119,17 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
     machine = machines[host.name]
+    if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
+        found = too_old(host.name, machine.version)
+        raise RefusedError(found.what, details=[found.evidence], resolution=found.way_out)
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = " ".join(str(vip.ip) for _, vip in vips_of(machine)) or "192.0.2.100"
     script = facts_script(vips=vips, database=database)
     done = ssh.run(host, script, timeout_s=30, what="inspecting the machine", check=False)
+    if done.status == CORRUPT:
+        raise RefusedError(
+            f"the SQLite file of {host.name} is corrupt", resolution=CORRUPTION_REMEDY
+        )
     reporter.progress("searching for free addresses")
     own = own_address(machine, host.address)
     after = max(_address(other) or own.ip for other in hosts)
@@ -108,6 +138,8 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     for other in machines.values():
         taken |= {address.ip for _, address in (*other.addresses, *vips_of(other))}
     taken |= {address for address in map(_address, hosts) if address is not None}
+    free = [address for address in addresses if address not in taken]
+    solo = survey_solo(ssh, host, machine, own, free) if is_solo else None
     reporter.progress("taking the inventory of the machines")
     return ForeignZone(
         access=access,
@@ -117,14 +149,15 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
         unread=unread,
         host=host,
         facts=parse_facts(done.stdout) if done.status == 0 else None,
-        free=tuple(address for address in addresses if address not in taken),
+        free=tuple(address for address in free if solo is None or address != solo.vip.ip),
+        solo=solo,
         inventory=take(ssh, sorted(read, key=host.__ne__)),
     )
 
 
 def _leads(api: ZoneApi, server: Server) -> bool:
     with contextlib.suppress(OnebatonError):
-        return api.raft_status(server.endpoint).state is RaftState.LEADER
+        return server.leads_in(api.raft_status(server.endpoint).state)
     return False
 
 

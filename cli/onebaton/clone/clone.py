@@ -127,7 +127,7 @@ def derive_config(
     data["zone"] |= {"name": clone.zone, "size": clone.size}
     data["zone"]["vip"]["address"] = f"{vip}/{subnet.prefixlen}"
     # A clone would take production's additional addresses, and its hook may act on production.
-    for key in ("more_vips", "hook", "monitor_address"):
+    for key in ("more_vips", "hook", "monitor_address", "single_server"):
         data["zone"].pop(key, None)
     data["zone"]["credentials"]["password"] = {"file": str(directory / PASSWORD_FILE)}
     data["image"]["version"] = clone.version

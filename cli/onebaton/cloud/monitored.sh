@@ -4,7 +4,7 @@
 # A host's state is not enough: it stays "on" when the leader changes. Only the leader writes the
 # tables of the monitoring. A host reports on itself every 2 minutes, and on its VMs every 30 s.
 : "${database:?}" "${window_s:?}"
-source ../node/sql.sh
+source ../node/sqlite.sh
 
 started=$(date +%s -d "$(systemctl show -p InactiveExitTimestamp --value opennebula.service)")
 since=$(( $(date +%s) - window_s ))

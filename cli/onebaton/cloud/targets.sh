@@ -2,7 +2,7 @@
 # Print what the cloud depends on, from this front-end's database: a kind and its fields a line.
 # Offline hosts (state 8) and hosts without a real machine are omitted.
 : "${database:?}"
-source ../node/sql.sh
+source ../node/sqlite.sh
 
 sql "$database" <<'SQL'
 SELECT 'host', name, cid, state FROM host_pool WHERE state <> 8

@@ -63,6 +63,14 @@ def _duplicate_addresses(config: ClusterConfig) -> Iterator[Conflict]:
                 yield key, f"{address} is already the zone's virtual IP ({vip_key}.address)"
 
 
+def _single_server(config: ClusterConfig) -> Iterator[Conflict]:
+    own = config.zone.single_server
+    vips = ((f"{key}.address", vip.address.ip) for key, vip in _vips(config))
+    for key, address in (*node_addresses(config), *vips):
+        if address == own:
+            yield key, f"{address} is zone.single_server, which keeps it for a rollback"
+
+
 def _vips(config: ClusterConfig) -> Iterator[tuple[str, VipConfig]]:
     yield "zone.vip", config.zone.vip
     yield from entries("zone.more_vips", config.zone.more_vips)
@@ -217,6 +225,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _sizes,
     _duplicate_addresses,
     _duplicate_vips,
+    _single_server,
     _addresses_in_subnet,
     _vip_in_subnet,
     _steered_after_broadcasts,

@@ -108,6 +108,10 @@ class ZoneConfig(Section):
         return tuple(vip.to_model() for vip in (self.vip, *self.more_vips))
 
     @property
+    def solo_address(self) -> str:
+        return str(self.single_server or "")
+
+    @property
     def monitored_at(self) -> str:
         """MONITOR_ADDRESS of ``monitord.conf``."""
         return str(self.monitor_address or self.vip.address.ip)

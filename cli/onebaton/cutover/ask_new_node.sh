@@ -1,9 +1,16 @@
 # shellcheck shell=bash
-# On an old server: run the script from standard input as oneadmin on the new node.
+# On an old server: log in to the new node as oneadmin.
 : "${address:?}" "${ssh_port:?}"
+host_keys=/var/lib/onebaton-cut/host-keys
 
+ssh_options() {
+  echo "-T -F /dev/null -p $ssh_port -o BatchMode=yes -o StrictHostKeyChecking=yes" \
+    "-o HostKeyAlias=new-node -o UserKnownHostsFile=$host_keys"
+}
+
+# Run the script from standard input there.
 ask() {
-  runuser -u oneadmin -- timeout 10 ssh -T -F /dev/null -p "$ssh_port" \
-    -o BatchMode=yes -o StrictHostKeyChecking=yes -o HostKeyAlias=new-node \
-    -o UserKnownHostsFile=/var/lib/onebaton-cut/host-keys "oneadmin@$address" bash -euo pipefail
+  # shellcheck disable=SC2046 # several words
+  runuser -u oneadmin -- timeout "${ask_s:-10}" ssh $(ssh_options) "oneadmin@$address" \
+    bash -euo pipefail
 }

@@ -31,6 +31,7 @@ from onebaton.cutover.rollback import (
     stop_and_mask_all,
     wait_first_write,
 )
+from onebaton.cutover.single import ImageCopy
 from onebaton.errors import (
     DeadlineError,
     OnebatonError,
@@ -105,6 +106,7 @@ class CutOver(Step):
 
     :param way: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
     :param others: new nodes whose copies are also migrated ahead, and completed afterwards.
+    :param size: of the new zone when it is complete.
     """
 
     stage = "cut"
@@ -112,6 +114,7 @@ class CutOver(Step):
     node: str
     way: CutWay
     others: tuple[str, ...] = field(compare=False, default=())
+    size: int = field(compare=False, default=1)
 
     @property
     def id(self) -> str:
@@ -207,6 +210,7 @@ class CutoverRun:
     """One cut-over, from the old generation to the new ``server`` on ``host``.
 
     :param last_cutover: the record of the old generation; a killed run may have written it.
+    :param images: ``None`` unless the old generation is a single server.
     """
 
     ctx: StepContext
@@ -216,15 +220,18 @@ class CutoverRun:
     last_cutover: CutoverRecord
     old: OldServers
     others: tuple[SshTarget, ...]
+    images: ImageCopy | None
 
     @classmethod
     def of(cls, step: CutOver, ctx: StepContext, world: World) -> "CutoverRun":
         host, last_cutover = host_named(world, step.node), record_cutover(world, step)
         server = future_server(ctx, host, last_cutover.zone, world)
         others = tuple(host_named(world, name) for name in step.others)
-        return cls(
-            ctx, step.way, host, server, last_cutover, old_servers(last_cutover, world), others
-        )
+        old, images = old_servers(last_cutover, world), None
+        if len(old) == 1:
+            # Another node if possible: the stand-by's fence blocks its network file systems.
+            images = ImageCopy(ctx, *old.values(), (*others, host)[0], is_shared=step.size > 1)
+        return cls(ctx, step.way, host, server, last_cutover, old, others, images)
 
     @property
     def leader(self) -> Server:
@@ -257,12 +264,19 @@ class CutoverRun:
     def prepare(self) -> None:
         """Do all slow work while the old generation still serves."""
         ctx, source = self.ctx, self.source
-        if self.way == "stand-by":
-            require_warm_parity(ctx, source, self.host)
-        else:
+        if self.images is not None:
+            self.images.catch_up(self.allowed_s)
+        if self.way == "plain":
             # This creates the database's user: the migrator needs it, and a seed lacks it.
             ctx.configure(self.host, self.server.id, (self.server,), steered=True)
             ship_until_caught_up(ctx, source, self.host)
+        if self.leader.is_solo:
+            # Without a log, its tables can only be compared once it has stopped. A rollback needs
+            # the addresses that it has now.
+            ctx.standby.assign_vips(source, ctx.vips)
+        elif self.way == "stand-by":
+            require_warm_parity(ctx, source, self.host)
+        else:
             require_parity_before_start(ctx, source, self.host)
         # Passwords may have changed since the new nodes were seeded, and the other servers reject a
         # leader that uses an old one.
@@ -335,9 +349,16 @@ class CutoverRun:
         if self.way == "stand-by":
             self._migrate_last_batch(record, index)
         else:
-            self._migrate_offline(record, index)
+            with meanwhile(partial(self._copy_last_images, record)) as copied:
+                self._migrate_offline(record, index)
+                copied.result()
         self._time_left(record)
         return record
+
+    def _copy_last_images(self, record: CutoverRecord) -> None:
+        if self.images is not None:
+            with self._timed("last images copied"):
+                self.images.copy(is_last=True, timeout_s=self._time_left(record))
 
     def _last_index(self) -> int:
         """Index of the old leader's last applied record, which covers all acknowledged writes."""
@@ -359,7 +380,12 @@ class CutoverRun:
 
     def _migrate_last_batch(self, record: CutoverRecord, index: int) -> None:
         ctx, source = self.ctx, self.source
-        with self._timed("last records migrated"), meanwhile(self._unfence) as unfenced:
+
+        def unfence_and_copy() -> None:
+            self._unfence()
+            self._copy_last_images(record)
+
+        with self._timed("last records migrated"), meanwhile(unfence_and_copy) as unfenced:
             try:
                 batch = ctx.standby.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)
@@ -558,7 +584,9 @@ class CutoverRun:
 
     def _has_written(self, record: CutoverRecord, facts: FrontEndFacts) -> bool:
         """Whether the new server has led: its database holds records that the old ones lack."""
-        if facts.database is None or record.cut_index is None or facts.schema == record.schema:
+        # Only a single server is cut over to the same schema.
+        is_unmigrated = facts.schema == record.schema and len(self.old) > 1
+        if facts.database is None or record.cut_index is None or is_unmigrated:
             return False
         led = self.way == "plain" or self._is_released(facts)
         return led and facts.database.last_index > record.cut_index

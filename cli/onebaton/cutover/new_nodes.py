@@ -31,13 +31,17 @@ RESUME = "Run the same command again to resume."
 
 @dataclass(frozen=True, slots=True)
 class NewNodes:
-    """The new nodes of one cluster. A fenced node must hold none of ``vips`` (space-separated)."""
+    """The new nodes of one cluster. A fenced node must hold none of ``vips`` (space-separated).
+
+    :param solo_address: of an adopted front-end without Raft; empty if there is none.
+    """
 
     ssh: Ssh
     database: DatabaseConfig
     vips: str
     port: int
     ssh_port: int
+    solo_address: str = ""
 
     def run(
         self,
@@ -51,7 +55,7 @@ class NewNodes:
         """Run a script and return its output; an error names ``what`` and explains the status."""
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
         if done.status != 0:
-            raise _failure(done, host, what)
+            raise explain_failure(done, host, what)
         return done.stdout
 
     def own(self, host: SshTarget) -> NodeDatabase:
@@ -115,7 +119,7 @@ class NewNodes:
                 "there.",
             )
         if done.status != 0:
-            raise _failure(done, host, what)
+            raise explain_failure(done, host, what)
 
     def start_fenced(
         self, host: SshTarget, text: str, *, stdin: bytes | None = None, timeout_s: float
@@ -127,7 +131,7 @@ class NewNodes:
         if done.status == 0:
             return done.stdout
         if done.status not in (service.ENDED, service.START_TIMED_OUT):
-            raise _failure(done, host, what)
+            raise explain_failure(done, host, what)
         details = service.explain_exit(self.run(host, service.LOG_SCRIPT, "reading oned.log"))
         resolution = (
             f"Read /var/log/one/oned.log on {host.name} (a rehearsal with --keep leaves it): the "
@@ -185,8 +189,11 @@ def response_body(answer: str) -> bytes:
     return body.encode()
 
 
-def _failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
+def explain_failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
     name, stderr = host.name, done.stderr.strip()
+    if done.status == 80:  # the script names the problem, then its remedy
+        *_, problem, remedy = ["", "", *stderr.splitlines()]
+        return RefusedError(f"{what} on {name} is refused: {problem}", resolution=remedy)
     known: dict[int, OnebatonError] = {
         83: RefusedError(
             f"{name} holds no complete seed to set aside",

@@ -18,10 +18,9 @@ compared with the zone's.
 
 import hashlib
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import Self
 
 from onebaton.cutover.migrator import Migrator, start_migrator
@@ -29,8 +28,9 @@ from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, SshTarget
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Names, Rows, Session, identifiers, literal, sql
+from onebaton.node.mariadb import Names, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.row_sync import MariaDbReader
 from onebaton.node.tables import Table, Tables, read_tables
 from onebaton.zone.api import DOCUMENT_TYPE
 
@@ -470,11 +470,16 @@ class Premigration:
 
     @contextmanager
     def _keeping_rows(self, database: str) -> Iterator[None]:
-        query = partial(self.session.rows, what="counting rows")
-        before = count_rows(query, database) if self.accepted is not None else {}
+        def count() -> dict[str, int]:
+            self.session.rows(f"USE `{database}`", what="counting rows")
+            counts = count_rows(MariaDbReader(self.session))
+            self.session.rows(f"USE `{self.names.warm}`", what="counting rows")
+            return counts
+
+        before = count() if self.accepted is not None else {}
         yield
         if self.accepted is not None:
-            require_rows_kept(before, count_rows(query, database), self.accepted, self.host)
+            require_rows_kept(before, count(), self.accepted, self.host)
 
     def _require_same_shape(self, name: str, result: Tables, migrated: Tables) -> None:
         one, other = result.get(name), migrated.get(name)
@@ -490,19 +495,14 @@ class Premigration:
         )
 
 
-def count_rows(query: Callable[[str], Rows], database: str) -> dict[str, int]:
+def count_rows(reader: MariaDbReader) -> dict[str, int]:
     """Row counts that a migrator must preserve: without local tables and the probe's documents."""
-    tables = query(
-        "SELECT table_name FROM information_schema.tables "
-        f"WHERE table_schema = '{database}' AND table_type = 'BASE TABLE'"
-    )
     kept = {_DOCUMENTS: f" WHERE type <> {DOCUMENT_TYPE}"}
     counting = " UNION ALL ".join(
-        f"SELECT '{name}', COUNT(*) FROM `{database}`.`{name}`{kept.get(name, '')}"
-        for (name,) in tables
-        if name not in LOCAL_TABLES and name != SETTINGS
+        f"SELECT '{name}', COUNT(*) FROM `{name}`{kept.get(name, '')}"
+        for name in sorted(reader.list_tables() - {*LOCAL_TABLES, SETTINGS})
     )
-    return {name: int(count) for name, count in query(counting)} if counting else {}
+    return {name: int(count) for name, count in reader.query(counting)} if counting else {}
 
 
 def require_rows_kept(

@@ -7,6 +7,7 @@ from functools import partial
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError
 from onebaton.model import (
+    SOLO_ID,
     FrontEndFacts,
     PremigratedCopy,
     PremigrationStage,
@@ -22,7 +23,6 @@ from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
 from onebaton.rollout.steps.step import (
-    SOLO_ID,
     Step,
     StepContext,
     host_named,

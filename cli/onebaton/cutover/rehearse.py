@@ -20,10 +20,20 @@ from dataclasses import asdict, dataclass, field, replace
 
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.cutover.premigration import VERSIONS
-from onebaton.cutover.rules import refuse_losses
+from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Image, Member, NodeSpec, NodeState, OnedbRun, SshTarget, World, is_table
+from onebaton.model import (
+    SOLO_ID,
+    Image,
+    Member,
+    NodeSpec,
+    NodeState,
+    OnedbRun,
+    SshTarget,
+    World,
+    is_table,
+)
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.gates import large_enough, require_gates, same_schema
@@ -37,7 +47,6 @@ from onebaton.rollout.situation import (
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import (
-    SOLO_ID,
     Step,
     StepContext,
     Stopwatch,
@@ -89,7 +98,7 @@ class Rehearsal:
         try:
             source, host = self._create_and_seed(situation, spec)
             self._catch_up(source.host, host, "log shipped until in sync")
-            view = self._check_schema(source, host, began_at)
+            view = self._check_schema(situation, source, host, began_at)
             if view.verdict == "cut-over":
                 view = self._migrate_copies(source, host, accepted, view)
         except (OnebatonError, KeyboardInterrupt):
@@ -122,7 +131,9 @@ class Rehearsal:
             )
         if self._clear_leftovers(situation):
             situation = Situation(desired, self.ctx.observe())
-        require_gates(situation, but=(same_schema, large_enough), again=self.again)
+        require_gates(
+            situation, but=(same_schema, large_enough), also=(not_too_old,), again=self.again
+        )
         if situation.new:
             raise RefusedError(
                 f"servers of this image are in the zone already: "
@@ -239,7 +250,9 @@ class Rehearsal:
         records = ship_until_caught_up(self.ctx, source, host)
         self._watch.since(begin, f"{what} ({records} records)")
 
-    def _check_schema(self, source: Member, host: SshTarget, began_at: float) -> RehearsalView:
+    def _check_schema(
+        self, situation: Situation, source: Member, host: SshTarget, began_at: float
+    ) -> RehearsalView:
         image, facts = self.desired.image, source.facts
         schema = facts.schema if facts is not None else None
         status, output = self.migrations.ask_version(host)
@@ -256,7 +269,7 @@ class Rehearsal:
                 details=[f"its schema is {schema}", *output[-5:]],
                 resolution="OpenNebula cannot downgrade: bake a release of this schema or later.",
             )
-        is_roll = status == SAME_SCHEMA
+        is_roll = status == SAME_SCHEMA and situation.single is None
         return RehearsalView(
             title=f"rehearsal of zone {self.desired.zone} on OpenNebula {image.version}",
             verdict="roll" if is_roll else "cut-over",

@@ -29,7 +29,6 @@ from onebaton.model import (
     Node,
     NodeState,
     Quorum,
-    RaftState,
     RaftStatus,
     Server,
     SshTarget,
@@ -104,10 +103,11 @@ def plan_finalize(world: World, size: int) -> Plan:
     if last_cutover.phase is CutoverPhase.SERVED:
         seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
         found += _incomplete(world, last_cutover, size)
+        # The cut-over has copied the images of a single server.
         found += [
             local_images_finding(name)
             for name, facts in seen.items()
-            if facts and facts.local_datastores
+            if facts and facts.local_datastores and len(last_cutover.zone.servers) > 1
         ]
         why = "the new zone is complete and healthy; after this no rollback is possible"
         steps.append((Finalize(last_cutover.zone.servers), why))
@@ -512,7 +512,7 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
     "Elections").
     """
     statuses = _raft_statuses(ctx, started)
-    if not statuses or any(status.state is RaftState.LEADER for status in statuses.values()):
+    if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
         return
     newest = max(
         statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
@@ -526,7 +526,7 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
 
 def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
     seen = _raft_statuses(ctx, servers)
-    leaders = [server for server, status in seen.items() if status.state is RaftState.LEADER]
+    leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
     if len(leaders) == 1:
         return leaders[0]
     states = (

@@ -1,7 +1,7 @@
 """Plan a cut-over: gates that have to be open before it, and rules that choose its steps.
 
-A cut-over changes the database schema, so old and new servers cannot share a zone. The new nodes
-are created, seeded and, for the held stand-by, migrated ahead while the old generation serves. One
+A cut-over changes the database schema, so that old and new servers cannot share a zone, or replaces
+a single server, which has no majority to hand over to. The new nodes are created, seeded and, for the held stand-by, migrated ahead while the old generation serves. One
 step, ``CutOver``, stops the old generation and lets one new node lead a zone of its own. The other
 new nodes join it by the rules of a roll.
 
@@ -22,7 +22,8 @@ from collections.abc import Collection, Iterator
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.model import NodeSpec, PremigrationStage, version_key
+from onebaton.cutover.single import AssignVip
+from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, version_key
 from onebaton.rollout.gates import (
     Finding,
     Gate,
@@ -82,13 +83,28 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
         )
 
 
+def not_too_old(situation: Situation) -> Iterator[Finding]:
+    for member in situation.old:
+        if member.version and version_key(member.version) < version_key(OLDEST_RELEASE):
+            yield too_old(member.server.name, member.version)
+
+
+def too_old(name: str, version: str) -> Finding:
+    return Finding(
+        f"{name} runs OpenNebula {version}",
+        f"the public packages have no migrators for databases before {OLDEST_RELEASE}",
+        f"Upgrade it to {OLDEST_RELEASE} or later by the vendor's procedure first.",
+    )
+
+
 def rehearsed(situation: Situation) -> Iterator[Finding]:
     cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal
     again = f"Rehearse it: `onebaton rehearse --version {image.version}`."
     if found is None:
+        change = f"the change of the schema to {image.schema}"
         yield Finding(
-            f"the change of the schema to {image.schema} was never rehearsed",
+            f"{change if situation.changes_schema else 'the cut-over'} was never rehearsed",
             f"the zone's is {situation.schema}, and there is no rehearsal of {image.short}",
             again,
         )
@@ -192,6 +208,7 @@ CUT_GATES: tuple[Gate, ...] = (
     one_schema,
     catalogue_consistent,
     not_newer,
+    not_too_old,
     rehearsed,
     losses_accepted,
     standby_proven,
@@ -240,10 +257,18 @@ def finish_cut(situation: Situation) -> Choice | None:
     if last_cutover is None or not situation.cutting:
         return None
     way: CutWay = "plain" if last_cutover.way == "plain" else "stand-by"
+    others = _completed(situation, last_cutover.node)
     return (
-        CutOver(last_cutover.node, way, _completed(situation, last_cutover.node)),
+        CutOver(last_cutover.node, way, others, situation.desired.size),
         "an earlier run began it: it is finished, or rolled back if that is impossible",
     )
+
+
+def assign_vip(situation: Situation) -> Choice | None:
+    solo = situation.world.solo
+    if solo is None or solo.facts is None or (solo.facts.holds_vip and not solo.facts.lacks_vips):
+        return None
+    return AssignVip(solo.host.name), "clients can move there now; the cut moves it on"
 
 
 def provision_all(situation: Situation) -> Choice | None:
@@ -286,15 +311,18 @@ def hold(situation: Situation) -> Choice | None:
 def cut(situation: Situation) -> Choice | None:
     first = _first(situation)
     others = _completed(situation, first.name) if situation.way == "stand-by" else ()
-    return (
-        CutOver(first.name, situation.way, others),
+    why = (
         f"servers of schema {situation.schema} and of {situation.desired.image.schema} cannot "
-        "serve one zone; the old ones are kept, stopped and masked",
+        "serve one zone; the old ones are kept, stopped and masked"
     )
+    if not situation.changes_schema:
+        why = "a single server cannot hand over; it is kept, stopped and masked"
+    return CutOver(first.name, situation.way, others, situation.desired.size), why
 
 
 RUNBOOK: tuple[Rule, ...] = (
     finish_cut,
+    assign_vip,
     destroy_blocking,
     provision_all,
     seed_all,

@@ -12,10 +12,10 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
-from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
+from onebaton.cutover.images import SshImages
 from onebaton.cutover.migrator import Migrator
 from onebaton.cutover.new_nodes import (
     LONG_TIMEOUT_S,
@@ -35,11 +35,12 @@ from onebaton.model import (
     Secret,
     Server,
     SshTarget,
+    Vip,
     VirtualMachine,
     WritesSinceCut,
     xmlrpc_endpoint,
 )
-from onebaton.node import object_xml, oned_conf, raft_log
+from onebaton.node import object_xml, oned_conf, raft_log, row_sync
 from onebaton.node.mariadb import Rows, Session, sql, standby_names
 from onebaton.zone import api
 from onebaton.zone.api import FailedCallError, OneZone
@@ -60,7 +61,7 @@ _COUNTERS = "pool_control"
 _DECISION = shell.script("cutover/decision.sh")
 
 
-class SshStandBy:
+class SshStandBy(SshImages):
     """Stand-bys over ssh (the port ``StandBy``). ``session`` returns ``user:password``.
 
     :param accepted: tables of which the migrator may drop rows.
@@ -74,7 +75,7 @@ class SshStandBy:
         warn: Callable[[str], None],
         accepted: Collection[str],
     ) -> None:
-        self._nodes = nodes
+        super().__init__(nodes)
         self._names = standby_names(nodes.database.name)
         self._session = session
         self._warn = warn
@@ -110,9 +111,7 @@ class SshStandBy:
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
         with self._both(source, host, timeout_s) as (session, copy):
-            records = raft_log.ship(
-                session, copy.session, warn=self._warn, up_to=up_to, timeout_s=copy.left_s
-            )
+            records = self._update_warm(source, session, copy, up_to)
             rows, migrator_s = copy.bring(self._migrators.pop(host, None))
             reached = raft_log.position(copy.session)
             self._require_in_sync(host, copy.session, reached)
@@ -128,12 +127,23 @@ class SshStandBy:
             with self._both(source, host, timeout_s) as (session, copy):
                 migrator = primed.enter_context(copy.start_migrator())
                 migrator.wait_loaded()
-                raft_log.ship(session, copy.session, warn=self._warn, timeout_s=copy.left_s)
+                self._update_warm(source, session, copy, None)
             self._migrators[host] = migrator
             primed.callback(self._migrators.pop, host, None)
             yield
 
+    def _update_warm(
+        self, source: SshTarget, session: Session, copy: Premigration, up_to: int | None
+    ) -> int:
+        if source.address == self._nodes.solo_address:
+            return row_sync.sync(session, copy.session, is_stopped=up_to is not None)
+        return raft_log.ship(
+            session, copy.session, warn=self._warn, up_to=up_to, timeout_s=copy.left_s
+        )
+
     def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
+        if source.address == self._nodes.solo_address:
+            return ()  # the last follow() has compared all rows, and fails if any differs
         with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
             return copy.differing_rows(session)
 
@@ -203,9 +213,7 @@ class SshStandBy:
         return run
 
     def _count_rows(self, host: SshTarget) -> dict[str, int]:
-        own = self._nodes.own(host)
-        ask = partial(own.rows, what="counting rows", timeout_s=LONG_TIMEOUT_S)
-        return count_rows(ask, own.name)
+        return count_rows(row_sync.open_reader(self._nodes.own(host)))
 
     def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         records, times, objects, purged = 0, [], Counter[str](), False
@@ -320,6 +328,12 @@ class SshStandBy:
     def start(self, host: SshTarget) -> None:
         start = shell.script("node/start.sh", address=host.address)
         self._nodes.run(host, f"{_DECISION}decide_released\n{start}", "starting oned")
+
+    # A single front-end
+
+    def assign_vips(self, old: SshTarget, vips: Sequence[Vip]) -> None:
+        text = shell.script("cutover/assign_vips.sh", cidrs=" ".join(vip.cidr for vip in vips))
+        self._nodes.run(old, text, "adding the virtual IP")
 
     # Which generation serves if the run dies
 

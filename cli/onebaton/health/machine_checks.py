@@ -24,13 +24,14 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
-from onebaton.model import HOOKS, VENDOR_HOOK, Examination, RaftHook, Unknown
+from onebaton.model import CORRUPTION_REMEDY, HOOKS, VENDOR_HOOK, Examination, RaftHook, Unknown
 from onebaton.rollout import gates
 
 #: With less free disk space, a database is about to stop.
 LEAST_FREE_BYTES = 256 << 20
 #: Maximum clock skew between two machines.
 CLOCK_S = 2.0
+NO_HOOKS = "a front-end without Raft runs no hook"
 
 
 @check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
@@ -47,6 +48,9 @@ def machines(case: DoctorInputs) -> Iterator[Result]:
 @check("hooks", because="a hook with a wrong interface leaves the zone without its address")
 def hooks(case: DoctorInputs) -> Iterator[Result]:
     """The Raft hooks exist and move the virtual IP."""
+    if case.situation.world.solo is not None:
+        yield seen(NO_HOOKS)
+        return
     foreign = {member.host.name for member in case.members if member.node is None}
     commands, silent = set(), []
     for name, machine in case.machines.items():
@@ -131,6 +135,9 @@ def _hook_mismatch(
 @check("hook-rights", because="the leader's hook needs `sudo -n ip address` for the virtual IP")
 def hook_permissions(case: DoctorInputs) -> Iterator[Result]:
     """The user oneadmin may change addresses."""
+    if case.situation.world.solo is not None:
+        yield seen(NO_HOOKS)
+        return
     addresses = ", ".join(address for _, address in case.hook.vips)
     for name, machine in case.machines.items():
         if not machine.may_change_addresses:
@@ -184,8 +191,56 @@ def disk(case: DoctorInputs) -> Iterator[Result]:
 def datastores(case: DoctorInputs) -> Iterator[Result]:
     """No machine holds images that exist only there."""
     yield from from_gate(gates.no_local_datastores(case.situation))
+    single = case.situation.single
+    if single is not None and (machine := case.machines.get(single.host.name)) is not None:
+        yield from _uncopyable(single.host.name, machine)
     yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
-    yield seen("no files on the local disks of machines to be replaced")
+    if single is not None and single.facts is not None and single.facts.local_datastores:
+        yield seen(f"the cut-over copies those on {single.host.name}")
+    else:
+        yield seen("no files on the local disks of machines to be replaced")
+
+
+def _uncopyable(name: str, machine: Examination) -> Iterator[Result]:
+    if machine.unreadable:
+        yield blocker(
+            f"a datastore on {name} cannot be copied",
+            f"oneadmin cannot read {machine.unreadable}",
+            "Give oneadmin permission to read it, or remove it.",
+        )
+    if machine.exported:
+        yield blocker(
+            f"{name} is the file server of its datastores",
+            f"it exports {machine.exported} by NFS, so VMs would keep using the old files",
+            "Declare that export as a mount of the new nodes, and move the files on the old "
+            "front-end behind a link, so that they are not copied (docs/single.md).",
+        )
+
+
+@check("sqlite", because="rows that cannot be read would be missing from the copy")
+def sqlite(case: DoctorInputs) -> Iterator[Result]:
+    """No SQLite file is corrupt."""
+    for name, machine in case.machines.items():
+        if machine.corruption:
+            yield blocker(
+                f"the SQLite file of {name} is corrupt", machine.corruption, CORRUPTION_REMEDY
+            )
+    yield from not_examined(case)
+    yield seen("there is none, or all of its rows were read")
+
+
+@check("old-address", because="no server has a single front-end's address afterwards", blocks=False)
+def old_address(case: DoctorInputs) -> Iterator[Result]:
+    """Nothing depends on the own address of a single front-end."""
+    moved = []
+    for name, machine in case.machines.items():
+        for found in machine.references:
+            if found.remedy:
+                yield warning(f"something still points at {name}", found.what, found.remedy)
+            else:
+                moved.append(found.what)
+    yield from not_examined(case)
+    yield seen(f"the cut-over moves {' and '.join(moved)}" if moved else "nothing was found")
 
 
 @check("clock", because="a clock that jumps by more than the election timeout starts an election")
@@ -225,7 +280,8 @@ def clock(case: DoctorInputs) -> Iterator[Result]:
 def monitor_address(case: DoctorInputs) -> Iterator[Result]:
     """The hosts send their monitoring to an address that stays."""
     for name, machine in case.machines.items():
-        if machine.monitor_address != case.monitored_at:
+        # A cut-over moves that of a front-end without Raft: see the check old-address.
+        if machine.monitor_address != case.monitored_at and case.situation.world.solo is None:
             yield warning(
                 f"{name} gives the hosts a monitoring address other than {case.monitored_at}",
                 f"MONITOR_ADDRESS is {machine.monitor_address or 'not set'} in its monitord.conf",

@@ -43,6 +43,8 @@ def leader(case: DoctorInputs) -> Iterator[Result]:
     found = case.situation.leader
     if found is None or found.raft is None:
         yield seen("a hand-over by onebaton is under way")
+    elif found.server.is_solo:
+        yield seen(f"{found.server.name} is a single front-end without Raft")
     else:
         yield seen(f"{found.server.name} leads in term {found.raft.term}")
 
@@ -160,7 +162,8 @@ def vip(case: DoctorInputs) -> Iterator[Result]:
     silent = [m.host.name for m in case.members if m.facts is None]
     silent += [name for name in nodes if name not in listed and name not in world.node_facts]
     yield from unknown(silent, "it could not be examined, and may hold the address")
-    yield seen(f"{', '.join(a for _, a in case.hook.vips)} on {', '.join(world.vip_holders)}")
+    holders = ", ".join(world.vip_holders) or "no machine until the rollout's first step"
+    yield seen(f"{', '.join(a for _, a in case.hook.vips)} on {holders}")
 
 
 @check("secrets", because="a wrong one_auth yields term 4294967295, which deposes the leader")
@@ -241,7 +244,7 @@ def versions(case: DoctorInputs) -> Iterator[Result]:
 @check("grpc", because="followers refuse gRPC if the leader has no ENDPOINT_GRPC", blocks=False)
 def grpc(case: DoctorInputs) -> Iterator[Result]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
-    speaking = [member for member in case.members if supports_grpc(member.version or "")]
+    speaking = [m for m in case.members if supports_grpc(m.version or "") and not m.server.is_solo]
     for member in speaking:
         if not member.server.grpc:
             yield warning(
@@ -281,7 +284,7 @@ def size(case: DoctorInputs) -> Iterator[Result]:
     """One server can stop without stopping the zone."""
     yield from from_gate(gates.large_enough(case.situation))
     listed, desired = len(case.members), case.situation.desired.size
-    if listed < desired:
+    if listed < desired and case.situation.single is None:
         yield warning(
             f"the zone has {listed} of {desired} servers",
             str(case.situation.quorum),
@@ -357,7 +360,7 @@ def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
     yield from from_gate(gates.settings_known(case.situation))
     timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
     for name, timeout_ms in timeouts.items():
-        if timeout_ms == 0:
+        if timeout_ms == 0 and case.situation.world.solo is None:
             yield blocker(
                 f"oned on {name} would wait for a dead server for ever",
                 "XMLRPC_TIMEOUT_MS is 0 in its oned.conf",

@@ -12,6 +12,7 @@ from onebaton.model.cutover import (
     is_table,
 )
 from onebaton.model.facts import (
+    CORRUPTION_REMEDY,
     HOOKS,
     VENDOR_HOOK,
     ConfigChange,
@@ -39,11 +40,14 @@ from onebaton.model.node import (
     machine_of,
     node_at,
 )
+from onebaton.model.references import Reference, read_references
 from onebaton.model.secret import Secret
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import (
     EMPTY_LOG_INDEX,
     GRPC_PORT,
+    OLDEST_RELEASE,
+    SOLO_ID,
     Hypervisor,
     OnedSettings,
     Quorum,

@@ -10,11 +10,16 @@ from itertools import takewhile
 from pathlib import PurePosixPath
 
 from onebaton.model.image import Schema
+from onebaton.model.references import Reference
 
 #: Where ``oned`` looks for commands of hooks that are not absolute.
 HOOKS = "/var/lib/one/remotes/hooks"
 #: The vendor's hook. It takes a role, then interface and address of each virtual IP.
 VENDOR_HOOK = "raft/vip.sh"
+CORRUPTION_REMEDY = (
+    "Stop opennebula.service there, and restore /var/lib/one/one.db from a backup, or repair it "
+    "with the command .recover of sqlite3. Then run `onedb fsck`."
+)
 #: An address, usually with its prefix length.
 _ADDRESS = re.compile(r"[0-9a-fA-F]*[.:][0-9a-fA-F.:]*(/\d+)?")
 
@@ -206,6 +211,10 @@ class Examination:
     :param encoding: DB/ENCODING of its ``oned.conf``; empty if it is not set.
     :param database_charset: the default character set of its database; empty if it is unknown.
     :param secret_files: a digest of each shared secret in ``/var/lib/one/.one``, by its name.
+    :param references: what points at its own address, if it is a front-end without Raft.
+    :param corruption: SQLite's error if its file is corrupt.
+    :param unreadable: a path in a datastore on its own disk that oneadmin cannot read.
+    :param exported: a directory with such a datastore that it exports by NFS.
     """
 
     clock_offset_s: float
@@ -226,6 +235,10 @@ class Examination:
     encoding: str = ""
     database_charset: str = ""
     secret_files: Mapping[str, str] = field(default_factory=dict, repr=False)
+    references: tuple[Reference, ...] = ()
+    corruption: str = ""
+    unreadable: str = ""
+    exported: str = ""
 
 
 def is_same_charset(one: str, other: str) -> bool:

@@ -41,7 +41,7 @@ class Member:
 
     @property
     def is_leader(self) -> bool:
-        return self.raft is not None and self.raft.state is RaftState.LEADER
+        return self.raft is not None and self.server.leads_in(self.raft.state)
 
     @property
     def version(self) -> str | None:
@@ -92,6 +92,11 @@ class World:
         """The leader; ``None`` unless there is exactly one."""
         leaders = [m for m in self.members if m.is_leader]
         return leaders[0] if len(leaders) == 1 else None
+
+    @property
+    def solo(self) -> Member | None:
+        """The front-end without Raft, if the zone is one."""
+        return next((member for member in self.members if member.server.is_solo), None)
 
     @property
     def leader_first(self) -> list[Member]:

@@ -12,6 +12,10 @@ from urllib.parse import urlsplit
 GRPC_PORT = 2634
 #: The index of an empty Raft log.
 EMPTY_LOG_INDEX = -1
+#: FEDERATION/SERVER_ID of a server that runs alone, outside of any Raft group.
+SOLO_ID = -1
+#: The oldest release whose database the public migrators can upgrade.
+OLDEST_RELEASE = "6.0"
 
 
 class RaftState(IntEnum):
@@ -54,6 +58,15 @@ class Server:
     @property
     def address(self) -> str:
         return _host_of(self.endpoint)
+
+    @property
+    def is_solo(self) -> bool:
+        """Whether it is a single front-end without Raft, which writes no log and runs no hook."""
+        return self.id == SOLO_ID
+
+    def leads_in(self, state: RaftState) -> bool:
+        """Whether this server accepts the zone's writes in this state."""
+        return state is (RaftState.SOLO if self.is_solo else RaftState.LEADER)
 
     @property
     def known_as(self) -> str:

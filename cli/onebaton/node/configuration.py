@@ -9,6 +9,7 @@ The files may hold passwords: they are never shown, and stay in memory.
 
 import hashlib
 import io
+import re
 import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -35,6 +36,12 @@ _ONED_CONF = "etc/one/oned.conf"
 _STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.oned_conf.merge` begins with (``packaged_conf.sh``).
 _BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
+#: How the lines begin that hold an address of OneGate or OneFlow, by file.
+_SERVICE_ADDRESSES = {
+    _BASIS[_ONED_CONF]: "ONEGATE_ENDPOINT",
+    "etc/one/onegate-server.conf": ":",
+    "etc/one/oneflow-server.conf": ":",
+}
 #: Read by the migrators of the next release, which does not ship them.
 FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
@@ -183,6 +190,17 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
     for source, place, *_ in map(str.split, edited.mounts):
         changes.append(ConfigChange(MOUNTS, f"{source} at {place}"))
     return Inheritance(tuple(changes), files, tuple(removed))
+
+
+def move_services(files: Files, old: str, new: str) -> Files:
+    """Replace a single front-end's own address where OneGate and OneFlow use or announce it."""
+    address = rf"(?<![\d.]){re.escape(old)}(?![\d.])"
+    moved = dict(files)
+    for name, setting in _SERVICE_ADDRESSES.items():
+        if name in files:
+            line = re.compile(rf"^([ \t]*{setting}[^#\n]*){address}", re.MULTILINE | re.IGNORECASE)
+            moved[name] = files[name].with_text(line.sub(rf"\g<1>{new}", files[name].text))
+    return moved
 
 
 def _carry(

@@ -4,14 +4,17 @@
 # `onedb backup` would lock tables for the whole dump. A single transaction does not, and reads all
 # tables at the same moment. Everything runs with low priority, because this machine serves clients.
 #
-# Exit status: 93 a request of curl failed, 95 no target is left to take the dump.
+# Exit status: 90 an SQLite file is corrupt, 93 a request of curl failed, 95 no target is left to take the dump.
 : "${database:?}" "${packer:?}"
 : "${part_bytes:?}"  # 0: on standard output
 : "${pause_s:?}"     # after each 256 KiB, before they are packed; 0: as fast as it goes
 source parts.sh
-renice -n 19 $$ >/dev/null
+source sqlite.sh
+# A slow reader of SQLite would block oned.
+uses_sqlite || renice -n 19 $$ >/dev/null
 
 dump() {
+  if uses_sqlite; then sqlite dump; return; fi
   local program=mariadb-dump; command -v "$program" >/dev/null || program=mysqldump
   HOME=/root "$program" --single-transaction --quick --hex-blob --no-tablespaces \
     --max-allowed-packet=1G --default-character-set=utf8mb4 "$database"

@@ -1,10 +1,11 @@
 # shellcheck shell=bash
 # Print what `onebaton doctor` checks on a machine, as key=value lines; the time comes last.
 : "${vips:?}" "${database:?}" "${port:?}"
-source sql.sh
 source unit.sh
-source read_conf.sh
 source secret_digest.sh
+source datastores.sh
+source sqlite.sh
+source references.sh
 
 conf=/etc/one/oned.conf
 as_oneadmin() { runuser -u oneadmin -- "$@" </dev/null >/dev/null 2>&1; }
@@ -44,7 +45,15 @@ echo "records=$(sql "$database" -e 'SELECT COUNT(*) FROM logdb' 2>/dev/null || t
 sizes=$(sql -e "SELECT COALESCE(SUM(IF(table_name = 'logdb', data_length + index_length, 0)), 0),
   COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables
   WHERE table_schema = '$database'" 2>/dev/null || true)
+if uses_sqlite; then
+  sizes="0 $(stat -L -c %s $sqlite_file)"
+  # The seed reads a file that is too large for this deadline.
+  echo "corruption=$(sqlite check 15 2>&1 | sed -n 's/^ERROR 11 (SQLite): //p' || true)"
+fi
 echo "sizes=$sizes"
+echo "unreadable=$(find_unreadable)"
+echo "exported=$(find_export)"
+[ -z "$old_address" ] || list_references
 echo "charset=$(sql "$database" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
 secret_files | sed -E 's,^(\w+)  \./(.*),secret_\2=\1,'
 timeout 5 timedatectl show -p NTPSynchronized 2>/dev/null || true

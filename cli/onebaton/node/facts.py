@@ -23,6 +23,7 @@ from onebaton.model import (
     SshTarget,
     Unknown,
     WaitingState,
+    read_references,
 )
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import sql, standby_names
@@ -88,6 +89,7 @@ def facts_script(*, vips: str, database: str) -> str:
         "node/facts.sh",
         vips=vips,
         questions=questions,
+        sqlite_questions=sql("node/facts_sqlite.sql"),
         warm_database=standby_names(database).warm,
         position=POSITION_SQL,
     )
@@ -160,13 +162,16 @@ class Examiner:
             vips=" ".join(f"{vip.cidr},{vip.interface}" for vip in zone.vips),
             database=self.config.database.name,
             port=zone.port,
+            old_address=host.address if host.address == zone.solo_address else "",
         )
         done = self.ssh.run(host, script, timeout_s=30, what="examining the machine")
         now = self.clock.now()
-        return understand(host.name, lambda: parse_examination(done.stdout, now=now))
+        return understand(
+            host.name, lambda: parse_examination(done.stdout, now=now, vip=zone.vips[0].address)
+        )
 
 
-def parse_examination(output: str, *, now: float) -> Examination:
+def parse_examination(output: str, *, now: float, vip: str = "") -> Examination:
     """Read the output of ``examine.sh``; ``now`` is this machine's time when it arrived."""
     values = _pairs(output)
     conf = _settings(values["config"]) | _settings(values["network"], "monitord.conf")
@@ -194,6 +199,10 @@ def parse_examination(output: str, *, now: float) -> Examination:
         encoding=conf.get("DB/ENCODING", ""),
         database_charset=values.get("charset", ""),
         secret_files={key[7:]: text for key, text in values.items() if key.startswith("secret_")},
+        references=tuple(read_references(values, vip)),
+        corruption=values.get("corruption", ""),
+        unreadable=values.get("unreadable", ""),
+        exported=values.get("exported", ""),
     )
 
 

@@ -5,10 +5,11 @@
 : "${vips:?}"
 # SQL for the data directory and one key=value a row; and for the log position of the warm
 # database, which only a stand-by has.
-: "${questions:?}" "${warm_database:?}" "${position:?}"
+: "${questions:?}" "${sqlite_questions:?}" "${warm_database:?}" "${position:?}"
 source unit.sh
 source secret_digest.sh
-source read_conf.sh
+source datastores.sh
+source sqlite.sh
 
 note() {
   local content=
@@ -35,12 +36,11 @@ note parked /var/lib/onebaton/parked
 note known /var/lib/onebaton/known-servers
 note next /var/lib/onebaton/known-servers.next
 echo "config=$(section /etc/one/oned.conf 'FEDERATION|RAFT' | base64 -w 0)"
-# File systems of other kinds are shared storage, and are not searched. Hidden files are the
-# drivers' own marks, such as .monitor.
-own=(-false)
-for kind in ext2 ext3 ext4 xfs btrfs zfs overlay; do own+=(-o -fstype "$kind"); done
-images=$(find -H /var/lib/one/datastores \( ! \( "${own[@]}" \) -o -name '.*' \) -prune -o -type f -print -quit 2>/dev/null || true)
-if [ -n "$images" ]; then echo stores=local; else echo stores=none; fi
+if has_local_files $datastores; then echo stores=local; else echo stores=none; fi
+if uses_sqlite; then
+  echo "size=$(stat -L -c %s $sqlite_file)"
+  questions=$sqlite_questions
+fi
 said=$(sql <<< "$questions")
 read -r blocks size < <(stat -f -c '%a %S' "${said%%$'\n'*}")
 echo "free=$(( blocks * size ))"

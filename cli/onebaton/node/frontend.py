@@ -16,7 +16,7 @@ from onebaton.model import (
     Unknown,
     Zone,
 )
-from onebaton.node import carried, object_xml, raft_log
+from onebaton.node import carried, object_xml, raft_log, row_sync
 from onebaton.node.declared import apply_declared
 from onebaton.node.facts import facts_script, parse_facts, query_each, understand
 from onebaton.node.inherit import ConfigurationCopier
@@ -152,6 +152,9 @@ class SshFrontEnds(OnedService, FrontEnds):
     ) -> int:
         warn = self.reporter.warn
         with self._db(target).write_session(timeout_s=SHIP_TIMEOUT_S) as session:
+            if source.address == self.config.zone.solo_address:
+                with self._db(source).session(timeout_s=SHIP_TIMEOUT_S) as reading:
+                    return row_sync.sync(reading, session, is_stopped=up_to is not None)
             return raft_log.ship(
                 self._db(source), session, warn=warn, up_to=up_to, keep_list=keep_list
             )

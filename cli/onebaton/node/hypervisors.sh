@@ -3,7 +3,7 @@
 # release, and its name. Left out are hosts that are offline (state 8), and clouds of other vendors,
 # which `onehost sync` skips too.
 : "${database:?}"
-source sql.sh
+source sqlite.sh
 
 tail -n 1 /var/lib/one/remotes/VERSION
 sql "$database" -e "SELECT oid, EXTRACTVALUE(body, '/HOST/TEMPLATE/VERSION[1]'), name

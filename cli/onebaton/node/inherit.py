@@ -86,12 +86,13 @@ class ConfigurationCopier:
             )
         if not found.files and not found.removed:
             return
+        files, zone = found.files, self.config.zone
+        if zone.solo_address:
+            files = configuration.move_services(files, zone.solo_address, zone.vips[0].address)
         script = shell.script("node/write_configuration.sh", removed="\n".join(found.removed))
         for target in targets:
             what = "writing configuration files"
-            self.ssh.run(
-                target, script, stdin=pack_files(found.files), timeout_s=TIMEOUT_S, what=what
-            )
+            self.ssh.run(target, script, stdin=pack_files(files), timeout_s=TIMEOUT_S, what=what)
         for change in found.changes:
             if not change.conflict:
                 self.reporter.note(f"carried over to {names}: {change}")

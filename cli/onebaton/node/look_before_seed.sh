@@ -2,13 +2,16 @@
 # Before a seed: print missing tools as "no NAME", and on the source its database's character
 # set, collation and size. On a target, exit with 97 if oned runs.
 : "${source_database?}"  # empty on a target
-source sql.sh
 source unit.sh
+source sqlite.sh
 
 for name in zstd curl openssl; do
   command -v "$name" >/dev/null || echo "no $name"
 done
-if [ -n "$source_database" ]; then
+if [ -n "$source_database" ] && uses_sqlite; then
+  # As in SQLite, names that differ only in case are different.
+  printf 'utf8mb4\tutf8mb4_bin\t%d\n' "$(stat -L -c %s $sqlite_file)"
+elif [ -n "$source_database" ]; then
   sql information_schema -e "SELECT default_character_set_name, default_collation_name,
     (SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables
      WHERE table_schema = '$source_database')

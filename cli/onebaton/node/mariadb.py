@@ -15,12 +15,16 @@ from functools import cache
 from typing import NoReturn, Protocol
 
 from onebaton import shell
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import SshTarget
+from onebaton.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.model import CORRUPTION_REMEDY, SshTarget
 from onebaton.node.ssh import ONED_RUNS, Ssh, explain_status
 from onebaton.process import Completed, Pipe, ProgramError
 
 _SQL = shell.script("node/sql.sh")
+#: The same, but on a front-end with SQLite it reads that.
+_READER = shell.script("node/sqlite.sh")
+#: Exit status of ``sqlite.rb`` for a corrupt file.
+CORRUPT = 90
 
 #: What the client escapes in ``--batch`` output.
 _ESCAPES = {"0": "\0", "t": "\t", "n": "\n", "\\": "\\"}
@@ -150,7 +154,7 @@ class NodeDatabase(Database):
         self.place = host.name
 
     def rows(self, statements: str, *, what: str, timeout_s: float) -> Rows:
-        script = f"{_SQL}sql {self.name}"
+        script = f"{_READER}sql {self.name}"
         return self._run(script, statements, what, timeout_s, private=False)
 
     def change(self, statements: str, *, what: str, timeout_s: float) -> Rows:
@@ -160,7 +164,7 @@ class NodeDatabase(Database):
 
     @contextlib.contextmanager
     def session(self, *, timeout_s: float) -> Iterator[Session]:
-        script = f"{_SQL}sql --unbuffered {self.name}"
+        script = f"{_READER}sql --unbuffered {self.name}"
         with self._ssh.pipe(self._host, script, stdin=True, timeout_s=timeout_s) as pipe:
             yield Session(pipe, self.place)
 
@@ -209,6 +213,8 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
             tuple(_unescape(field) for field in line.split("\t"))
             for line in done.stdout.split("\n")[:-1]
         ]
+    if done.status == CORRUPT:
+        raise RefusedError(f"{what}: the SQLite file is corrupt", resolution=CORRUPTION_REMEDY)
     found = _ERROR.search(done.stderr)
     if found is None:
         # The client itself failed, because it is missing or was killed.

@@ -142,7 +142,9 @@ def read_zone(database: Database) -> Zone:
             servers.append(Server(int(number), name, endpoint, grpc))
         else:
             texts[element.path] = element.text.decode("utf-8", "replace")
-    return Zone(oid, texts.get("/ZONE/NAME", ""), texts[_STATE] == "0", tuple(sorted(servers)))
+    return Zone(
+        oid, texts.get("/ZONE/NAME", ""), texts.get(_STATE, "0") == "0", tuple(sorted(servers))
+    )
 
 
 def _read_row(database: Database) -> tuple[int, bytes]:
@@ -203,11 +205,11 @@ def _exchange(body: bytes, own: Mapping[str, bytes]) -> bytes:
 
 
 def _own_parts(body: bytes) -> list[Element]:
-    """The elements of a zone that differ between nodes: its state and its server list."""
+    """The elements of a zone that differ between nodes: its server list, and from 6.2 its state."""
     try:
         found = [element for element in elements(body) if element.path in (_STATE, _POOL)]
     except ValueError:
         found = []
-    if len(found) != 2:
-        raise ValueError("a zone without a state or a server list")
+    if [element.path for element in found].count(_POOL) != 1:
+        raise ValueError("a zone without a server list")
     return found

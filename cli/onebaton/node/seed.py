@@ -14,8 +14,8 @@ from typing import Literal, Protocol
 
 from onebaton import shell
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model import SshTarget
-from onebaton.node.mariadb import harmless
+from onebaton.model import CORRUPTION_REMEDY, SshTarget
+from onebaton.node.mariadb import CORRUPT, harmless
 from onebaton.node.raft_log import POSITION_SQL
 from onebaton.node.ssh import ONED_RUNS, Ssh
 from onebaton.parallel import on_all
@@ -24,6 +24,7 @@ from onebaton.process import Pipe, ProgramError
 #: Exit statuses of ``node/dump.sh`` and ``node/load.sh``.
 NOT_A_DUMP, BUSY, TRANSFER_FAILED, DAMAGED, TRUNCATED = 91, 92, 93, 94, 95
 _REASONS = {
+    CORRUPT: f"its SQLite file is corrupt. {CORRUPTION_REMEDY}",
     NOT_A_DUMP: "it is not a dump of an OpenNebula database",
     BUSY: "an earlier seed still runs there after 120 s",
     DAMAGED: "a part is not the one that was sent (SHA-256 differs): it was not used",

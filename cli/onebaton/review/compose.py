@@ -53,7 +53,7 @@ def compose(
 ) -> Artefact:
     situation = Situation(desired, world)
     view = describe_roll(desired, world, plan, dated=True)
-    cuts = situation.cutting or situation.changes_schema
+    cuts = situation.cutting or situation.needs_cut_over
     found = desired.cut.rehearsal if cuts else None
     image = desired.image
     return Artefact(

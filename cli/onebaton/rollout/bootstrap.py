@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from onebaton.model import (
+    SOLO_ID,
     NodeState,
     OnedSettings,
     Server,
@@ -44,7 +45,6 @@ from onebaton.rollout.plan import (
 from onebaton.rollout.situation import DesiredState, Situation, parked
 from onebaton.rollout.steps.proof import wait_leads_alone
 from onebaton.rollout.steps.step import (
-    SOLO_ID,
     Step,
     StepContext,
     booted,

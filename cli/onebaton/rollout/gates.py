@@ -12,7 +12,15 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
-from onebaton.model import UNKNOWN_SCHEMA, Health, Member, Node, machine_of, version_key
+from onebaton.model import (
+    CORRUPTION_REMEDY,
+    UNKNOWN_SCHEMA,
+    Health,
+    Member,
+    Node,
+    machine_of,
+    version_key,
+)
 from onebaton.rollout.situation import (
     Situation,
     is_machine_gone,
@@ -64,6 +72,12 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
             "One of them is partitioned from the others: repair the network, and wait until it "
             "follows.",
         )
+    elif not situation.world.members:
+        yield Finding(
+            "the zone lists no server",
+            "its front-end runs without Raft",
+            "Set zone.single_server to that machine's own address, as `onebaton adopt` does.",
+        )
     elif not leaders and situation.handing_over is None:
         answers = [
             f"{m.server.name} {m.raft.state.name.lower() if m.raft else 'does not answer'}"
@@ -71,7 +85,7 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
         ]
         yield Finding(
             "the zone has no leader",
-            ", ".join(answers) or "no server is listed",
+            ", ".join(answers),
             "Start the servers that are down, and wait for an election."
             f"{_how_to_unmask(situation)}",
         )
@@ -116,7 +130,7 @@ def settings_known(situation: Situation) -> Iterator[Finding]:
                 "one.system.config gave no answer",
                 "Use oneadmin's credentials: no other user may make this call.",
             )
-    elif settings.xmlrpc_timeout_ms == 0:
+    elif settings.xmlrpc_timeout_ms == 0 and situation.world.solo is None:
         yield Finding(
             "a dead server would block the others forever",
             "XMLRPC_TIMEOUT_MS is 0",
@@ -140,13 +154,15 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
     # After the old leader has stopped, no machine holds it until the new leader's hook has run.
     is_stopped = any(m is situation.interrupted for m in situation.old)
     changing = situation.handing_over is not None or (is_stopped and not situation.old_leads)
+    # A front-end without Raft gets it in the first step.
+    is_unassigned = situation.world.solo is not None
     if len(holders) > 1:
         yield Finding(
             "more than one machine holds the virtual IP",
             ", ".join(holders),
             "Remove it from all machines but the leader's (`ip address del …`).",
         )
-    elif not holders and not changing:
+    elif not holders and not (changing or is_unassigned):
         yield Finding(
             "no machine holds the virtual IP",
             f"{len(situation.world.members)} members and {len(situation.world.node_facts)} further "
@@ -159,7 +175,7 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
             f"{holders[0]} holds it, {leader.host.name} leads",
             "Check the Raft hooks in oned.conf on both machines.",
         )
-    elif situation.world.missing_vips:
+    elif situation.world.missing_vips and not is_unassigned:
         yield Finding(
             f"the leader lacks the virtual IP {', '.join(situation.world.missing_vips)}",
             f"{holders[0]} leads and holds another one",
@@ -178,16 +194,16 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
 
 def large_enough(situation: Situation) -> Iterator[Finding]:
     listed, desired = len(situation.world.members), situation.desired.size
-    if situation.growing or situation.swaps:
-        # For a swap, in_place checks the size.
+    if situation.growing or situation.swaps or situation.single is not None:
+        # For a swap, in_place checks the size. A single server is cut over.
         return
     if min(listed, desired) == 1 and (situation.old or listed != desired):
         yield Finding(
             "a zone of one server cannot be rolled",
             f"{listed} server{'s' * (listed != 1)} listed, {desired} wanted; of two voters both "
             "are needed, so if one stops, the other cannot be elected",
-            "A roll needs at least three servers, before and after it. A single server needs "
-            "planned downtime: stop it, move its database to the new node, and start that.",
+            "A roll needs at least three servers, before and after it. To grow a zone of one, bake "
+            "a new image (`onebaton bake --force`): a cut-over then replaces its server.",
         )
 
 
@@ -351,13 +367,16 @@ def machines_inspected(situation: Situation) -> Iterator[Finding]:
                     "Its database has to be MariaDB, not MySQL, and root has to log in to it "
                     "without being asked for a password: by the socket, or by /root/.my.cnf."
                 )
+            if "(SQLite)" in why:
+                remedy = f"If its SQLite file is corrupt: {CORRUPTION_REMEDY}"
             what = f"the machine of {member.server.name} cannot be inspected"
             yield Finding(what, why, remedy)
 
 
 def no_local_datastores(situation: Situation) -> Iterator[Finding]:
+    """A cut-over copies the images of a single server; of several, each may have other ones."""
     for member in situation.old:
-        if member.facts is not None and member.facts.local_datastores:
+        if member is not situation.single and member.facts and member.facts.local_datastores:
             yield local_images_finding(member.host.name)
 
 
@@ -530,7 +549,7 @@ def enough_addresses(situation: Situation) -> Iterator[Finding]:
 
 
 def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
-    if situation.changes_schema:  # then no_kept_generation refuses for every node that is kept
+    if situation.needs_cut_over:  # then no_kept_generation refuses for every node that is kept
         return
     names = {node.spec.name for node in situation.kept}
     taken = [
@@ -616,8 +635,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
             f"a zone of {'one server' if len(members) == 1 else 'two servers'} cannot be swapped",
             f"{len(members)} listed; while a machine is re-created its server is down, and the "
             "others have no majority",
-            "Grow the zone to three servers first, by another strategy. A single server needs "
-            "planned downtime: stop it, move its database to the new node, and start that.",
+            f"{OTHER_STRATEGY} A single server is then replaced by a cut-over.",
         )
     elif len(members) != size or len(situation.targets) < size:
         yield Finding(

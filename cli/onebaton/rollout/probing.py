@@ -7,7 +7,7 @@ from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.rollout.steps.step import Step
 from onebaton.views import GapRow
-from onebaton.zone.probe import Probe
+from onebaton.zone.probe import VIP_TARGET, Probe
 
 #: A silence this long is reported even for a server that got no request, in seconds.
 UNANSWERED_S = 1.0
@@ -19,9 +19,14 @@ class ServerProbe:
     def __init__(self, probe: Probe) -> None:
         self._probe = probe
         self._swapped: set[str] = set()
+        self._lacked_vip = False
 
     def seen(self, world: World) -> None:
         """Probe all members, even those that are down, except one that is being swapped."""
+        if self._lacked_vip:
+            # The time before a front-end without Raft gets the address is no downtime.
+            self._probe.reset(VIP_TARGET)
+        self._lacked_vip = world.solo is not None and not (world.vip_holders or world.cutting)
         healthy = {m.server.name for m in world.members if m.health is Health.HEALTHY}
         self._swapped -= healthy
         servers = (m.server for m in world.members if m.server.name not in self._swapped)

@@ -154,7 +154,7 @@ def stage_of(facts: FrontEndFacts) -> PremigrationStage | None:
 
 def answers(member: Member) -> bool:
     """Whether its ``oned`` answers, and as a member of the zone."""
-    return member.raft is not None and member.raft.state is not RaftState.SOLO
+    return member.raft is not None and (member.is_leader or member.raft.state is not RaftState.SOLO)
 
 
 def is_stopped_and_masked(member: Member) -> bool:
@@ -176,6 +176,11 @@ def passed_over(member: Member) -> int | None:
 
 
 def choose_source(world: World) -> Member:
+    if world.solo is not None:
+        raise RefusedError(
+            "a front-end without Raft has no log, which backups and clones need",
+            resolution="Use `onedb backup` there until `onebaton rollout` has replaced it.",
+        )
     healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
     able = [m for m in healthy if passed_over(m) is None]
     if not able:
@@ -353,6 +358,17 @@ class Situation:
         return required != UNKNOWN_SCHEMA and self.schema not in (None, required)
 
     @cached_property
+    def single(self) -> Member | None:
+        """The zone's only server, if it is to be replaced: no roll can do that with a quorum."""
+        is_single = len(self.old) == len(self.world.members) == 1
+        is_rolled = not self.swaps and self.desired.replacement is None
+        return self.old[0] if is_single and is_rolled else None
+
+    @property
+    def needs_cut_over(self) -> bool:
+        return self.changes_schema or self.single is not None
+
+    @cached_property
     def way(self) -> CutWay:
         cut = self.desired.cut
         if cut.way != "auto":
@@ -408,7 +424,7 @@ class Situation:
         """
         if self.exchanged:
             return self.exchanged[0]
-        if len(self.down) != 1 or self.changes_schema:
+        if len(self.down) != 1 or self.needs_cut_over:
             return None
         member = self.down[0]
         if self.desired.replaces(member.node, member.server.address):
@@ -499,7 +515,7 @@ class Situation:
         if facts is None or source is None or source.facts is None:
             return False
         if facts.ahead is not None and self.member_of(spec) is None:
-            return self.changes_schema and self._is_warm(facts)
+            return self.needs_cut_over and self._is_warm(facts)
         return shares_secrets_and_schema(facts, source.facts) and self._is_good(facts.database)
 
     def _is_good(self, position: LogPosition | None) -> bool:

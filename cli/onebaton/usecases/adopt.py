@@ -39,9 +39,12 @@ def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> It
         total = len(draft.proposals)
         yield f"{decisions} of {total} entries of its inventory need your decision (DECIDE:)"
     yield from (f"not taken over: {loss}" for loss in draft.losses)
+    yield from draft.notes
     yield "then, in this order:"
     named = "" if out == DEFAULT_CONFIG else f" --config {out}"
-    yield from (f"  onebaton {word}{named}" for word in ("config check", "doctor", "bake", "plan"))
+    is_single = "single_server" in draft.settings["zone"]
+    commands = ("config check", "doctor", "bake", *(["rehearse"] if is_single else []), "plan")
+    yield from (f"  onebaton {command}{named}" for command in commands)
 
 
 def propose_inventory(context: Context, *, fetch: bool) -> Update:

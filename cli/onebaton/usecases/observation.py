@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.model import NodeState, SshTarget, World, machine_of
+from onebaton.model import SOLO_ID, NodeState, Server, SshTarget, World, machine_of
 from onebaton.zone.observe import Observer, observe_nodes
 
 #: Seconds over which the log's growth is measured for a plan's forecast.
@@ -58,7 +58,13 @@ def list_endpoints(context: Context) -> tuple[str, ...]:
     """Where to ask for the zone, in order; an unfinished rollout has recorded the last ones."""
     generations, record = context.config.network.generations, context.notes.rollout.load()
     configured = (context.endpoint(str(address)) for _, group in generations for address in group)
-    return (context.vip_endpoint, *configured, *(record.endpoints if record else ()))
+    recorded, solo = record.endpoints if record else (), _solo_server(context)
+    return (context.vip_endpoint, *configured, *recorded, *([solo.endpoint] if solo else []))
+
+
+def _solo_server(context: Context) -> Server | None:
+    address = context.config.zone.solo_address
+    return Server(SOLO_ID, address, context.endpoint(address)) if address else None
 
 
 def _observer(context: Context) -> Observer:
@@ -70,6 +76,7 @@ def _observer(context: Context) -> Observer:
         max_lag_records=context.config.rollout.gates.max_lag_records,
         clock=context.clock,
         last_cutover=context.notes.cutover.load(),
+        solo=_solo_server(context),
     )
 
 

@@ -84,6 +84,8 @@ class Observer:
         IP is asked for the zone; if no server answers there, the recorded old zone is used.
     :param for_rollback: use the old zone also after the cut-over, if no new server answers: that
         may be the reason for the rollback.
+    :param solo: an adopted front-end without Raft. No zone lists it, so it is taken as the only
+        server whenever such a front-end answers at its endpoint or at the virtual IP.
     """
 
     api: ZoneApi
@@ -96,6 +98,7 @@ class Observer:
     rate_interval_s: float = 0.5
     last_cutover: CutoverRecord | None = None
     for_rollback: bool = False
+    solo: Server | None = None
 
     def observe(self) -> World:
         """Observe everything once.
@@ -150,6 +153,13 @@ class Observer:
             return replace(world, vip_problem=self._why_no_answer(vip))
         return world
 
+    def _read_zone(self, endpoint: str) -> Zone:
+        zone, solo = self.api.zone(endpoint), self.solo
+        if solo is None or endpoint not in (self.endpoints[0], solo.endpoint):
+            return zone
+        is_solo = self.api.raft_status(endpoint).state is RaftState.SOLO
+        return replace(zone, servers=(solo,)) if is_solo else zone
+
     def _why_no_answer(self, endpoint: str) -> str:
         answer = self._call_each({endpoint: partial(self.api.zone, endpoint)}).get(endpoint)
         if isinstance(answer, Zone):
@@ -179,7 +189,7 @@ class Observer:
         cutting = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
         first, *others = dict.fromkeys(self.endpoints)
         for endpoints in ([first], [] if cutting else others):
-            answers = self._call_each({e: partial(self.api.zone, e) for e in endpoints})
+            answers = self._call_each({e: partial(self._read_zone, e) for e in endpoints})
             for endpoint in endpoints:
                 answer = answers.get(endpoint)
                 if isinstance(answer, Zone):
@@ -272,7 +282,7 @@ class Observer:
         answer = ServerAnswer(read_at=self.clock.monotonic())
         try:
             answer = replace(answer, raft=self.api.raft_status(server.endpoint))
-            return replace(answer, zone=self.api.zone(server.endpoint))
+            return replace(answer, zone=self._read_zone(server.endpoint))
         except ZoneRefusal as error:
             differs = "it rejects the zone's user and password: its secrets differ"
             problem = differs if error.code == AUTHENTICATION else error.message
@@ -400,7 +410,7 @@ def _find_raft_problem(
             f"calls itself server {raft.server_id}, the zone knows it as {server.id}: "
             "its SERVER_ID is wrong"
         )
-    elif raft.state in (RaftState.SOLO, RaftState.CANDIDATE):
+    elif raft.state in (RaftState.SOLO, RaftState.CANDIDATE) and not server.is_solo:
         problem = f"is {'solo' if raft.state is RaftState.SOLO else 'a candidate'}"
     elif raft.term == TERM_OF_OTHER_SECRETS:
         problem = "is in term −1: a server with other secrets answered its call"
@@ -472,7 +482,7 @@ def _leaders(answers: Mapping[Server, ServerAnswer]) -> list[Server]:
     return [
         server
         for server, answer in answers.items()
-        if answer.raft is not None and answer.raft.state is RaftState.LEADER
+        if answer.raft is not None and server.leads_in(answer.raft.state)
     ]
 
 

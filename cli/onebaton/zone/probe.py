@@ -238,6 +238,14 @@ class Probe:
                 if lane.target == name:
                     lane.ledger.close(now)
 
+    def reset(self, name: str) -> None:
+        """Forget what was measured through a target."""
+        now = self._clock.monotonic()
+        with self._lock:
+            for lane in self._lanes:
+                if lane.target == name and lane.ledger.end is None:
+                    lane.ledger = Ledger(now, lane.ledger.worth_s)
+
     def gaps(self) -> tuple[GapRow, ...]:
         """The longest gaps, ordered as in ``ProbeResult``; an ongoing gap ends now."""
         now = self._clock.monotonic()

@@ -96,7 +96,7 @@ def _join(ports: Sequence[int]) -> str:
 
 def leads(ctx: StepContext, server: Server) -> bool:
     try:
-        return ctx.api.raft_status(server.endpoint).state is RaftState.LEADER
+        return server.leads_in(ctx.api.raft_status(server.endpoint).state)
     except (RefusedError, UnavailableError):
         return False
 

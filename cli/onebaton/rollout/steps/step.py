@@ -40,8 +40,6 @@ from onebaton.state.store import Note
 from onebaton.views import PartRow
 from onebaton.waiting import Pending, T, wait_for
 
-#: FEDERATION/SERVER_ID of a server that runs alone, outside of any Raft group.
-SOLO_ID = -1
 AGAIN = "Run the same command again to plan from the current state."
 
 
@@ -240,7 +238,7 @@ def leader_of(world: World) -> Member:
 
 def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:
     status = ctx.api.raft_status(leader.endpoint)
-    if status.state is not RaftState.LEADER:
+    if not leader.leads_in(status.state):
         raise RefusedError(
             f"{leader.name} was expected to lead and is now a {status.state.name.lower()}",
             resolution=AGAIN,

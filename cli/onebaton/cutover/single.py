@@ -1,0 +1,85 @@
+"""What a cut-over needs if the zone is a single front-end: a virtual IP, and a copy of its images.
+
+Several servers have both already: a Raft hook moves their address, and they share their datastores.
+"""
+
+from dataclasses import dataclass, replace
+
+from onebaton.errors import RefusedError
+from onebaton.model import SshTarget, World
+from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
+from onebaton.rollout.steps.step import Step, StepContext, host_named, with_facts
+
+#: Rounds of copying in which the changed images have to become few enough for the downtime.
+MAX_ROUNDS = 3
+#: The share of the allowed downtime that the last of them may take.
+LAST_ROUND_SHARE = 0.25
+#: For one round, which may be the first of terabytes. A stalled copy ends after two minutes.
+ROUND_TIMEOUT_S = 7 * 86400.0
+
+
+@dataclass(frozen=True, slots=True)
+class AssignVip(Step):
+    """Give the virtual IP to a front-end without Raft, so that clients can move there early."""
+
+    stage = "provisioned"
+    machine: str
+
+    @property
+    def id(self) -> str:
+        return f"assign-vip:{self.machine}"
+
+    def __str__(self) -> str:
+        return f"add the virtual IP to {self.machine}"
+
+    def world_after(self, situation: Situation) -> World:
+        return with_facts(
+            situation.world,
+            (self.machine,),
+            lambda facts: replace(facts, holds_vip=True, lacks_vips=()),
+        )
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        ctx.standby.assign_vips(host_named(world, self.machine), ctx.vips)
+
+    def verify(self, ctx: StepContext, world: World) -> None:
+        wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
+        wait_one_vip_holder(ctx, host_named(world, self.machine))
+
+
+@dataclass(frozen=True, slots=True)
+class ImageCopy:
+    """Copies the datastores on the own disk of ``source``, if it has any, to a new node.
+
+    :param is_shared: several servers will need them, so the node must have shared storage there.
+    """
+
+    ctx: StepContext
+    source: SshTarget
+    node: SshTarget
+    is_shared: bool
+
+    def copy(self, *, is_last: bool = False, timeout_s: float = ROUND_TIMEOUT_S) -> None:
+        self.ctx.standby.copy_images(
+            self.source,
+            self.node,
+            is_shared=self.is_shared,
+            is_last=is_last,
+            progress=self.ctx.reporter.progress,
+            timeout_s=timeout_s,
+        )
+
+    def catch_up(self, allowed_s: float) -> None:
+        """Copy in rounds, until one is short enough for a downtime of ``allowed_s``."""
+        for _ in range(MAX_ROUNDS):
+            begin = self.ctx.clock.monotonic()
+            self.copy()
+            if (took_s := self.ctx.clock.monotonic() - begin) <= LAST_ROUND_SHARE * allowed_s:
+                return
+        raise RefusedError(
+            f"the images on {self.source.name} change too fast to copy the rest in the downtime",
+            details=[f"the last of {MAX_ROUNDS} rounds took {took_s:.0f} s"],
+            resolution="Wait until uploads and other operations on images have ended, then run the "
+            "same command again.",
+        )

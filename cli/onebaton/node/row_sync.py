@@ -1,0 +1,184 @@
+"""Keeps a copy of a database current by comparison, if its server writes no log (no Raft).
+
+Each machine computes a digest of every row, and only rows whose digests differ are transferred.
+Nothing is remembered between two rounds, so each one repairs whatever an earlier one left, and a
+round after the source has stopped makes the copy equal to it. The source may use SQLite.
+"""
+# ruff: noqa: S608 - names are the servers' own, of tables and columns; values are numbers or hex
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.node.mariadb import Client, Session, identifiers
+from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.tables import Table, read_tables
+from onebaton.parallel import meanwhile
+
+#: Rows in one transfer.
+CHUNK_ROWS = 200
+#: Rows that one statement reads from SQLite, where a reader blocks ``oned``'s writes.
+PAGE_ROWS = 500
+_NULL = "-"
+_WHAT = "comparing rows"
+
+
+@dataclass(frozen=True, slots=True)
+class MariaDbReader:
+    """Reads a table's rows, or an *entry* for each: ``KEY:DIGEST``, with the key in hex."""
+
+    client: Client
+
+    def query(self, statement: str) -> list[tuple[str, ...]]:
+        return self.client.rows(statement, what=_WHAT, timeout_s=3600)
+
+    def list_tables(self) -> set[str]:
+        return {name for (name,) in self.query(self._tables_sql())}
+
+    def count(self, name: str, condition: str = "1") -> int:
+        return int(self.query(f"SELECT COUNT(*) FROM `{name}` WHERE {condition}")[0][0])
+
+    def entries(self, table: Table, keys: Sequence[str] | None = None) -> Iterator[str]:
+        chosen = _replicated(table) if keys is None else self.choose(table, keys)
+        rows = self.query(f"SELECT {self._entry(table)} FROM `{table.name}` WHERE {chosen}")
+        return (entry for (entry,) in rows)
+
+    def literals(self, table: Table, keys: Sequence[str]) -> Iterator[str]:
+        """The values of each row with one of these keys, for a statement."""
+        fields = ", ".join(
+            f"CASE WHEN `{name}` IS NULL THEN '{_NULL}' ELSE {self._hex(name)} END"
+            for name in table.names
+        )
+        rows = self.query(f"SELECT {fields} FROM `{table.name}` WHERE {self.choose(table, keys)}")
+        for row in rows:
+            yield ", ".join("NULL" if text == _NULL else _unhex(text) for text in row)
+
+    def choose(self, table: Table, keys: Sequence[str]) -> str:
+        """The condition for rows with these keys; for all rows of a table without a key."""
+        if not table.key:
+            return "1"
+
+        def equals(name: str, text: str) -> str:
+            is_number = table.shape[name].is_number
+            return f"`{name}` = {int(bytes.fromhex(text)) if is_number else self._text(text)}"
+
+        return " OR ".join(" AND ".join(map(equals, table.key, key.split(","))) for key in keys)
+
+    def _tables_sql(self) -> str:
+        return (
+            "SELECT table_name FROM information_schema.tables "
+            "WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE'"
+        )
+
+    def _hex(self, name: str) -> str:
+        return f"HEX(CAST(`{name}` AS BINARY))"
+
+    def _text(self, text: str) -> str:
+        return _unhex(text)
+
+    def _entry(self, table: Table) -> str:
+        key = ", ',', ".join(map(self._hex, table.key)) or "''"
+        # Each value is hashed separately: large ones together would be too long for the server.
+        parts = ", ".join(
+            f"COALESCE(MD5(CAST(`{name}` AS BINARY)), '{_NULL}')" for name in table.names
+        )
+        return f"CONCAT({key}, ':', LEFT(MD5(CONCAT({parts})), 16))"
+
+
+class SqliteReader(MariaDbReader):
+    """The same through ``sqlite.rb``."""
+
+    def entries(self, table: Table, keys: Sequence[str] | None = None) -> Iterator[str]:
+        if keys is not None:
+            yield from super().entries(table, keys)
+            return
+        rest = ""
+        while rows := self.query(
+            f"SELECT rowid, {self._entry(table)} FROM `{table.name}` "
+            f"WHERE {_replicated(table)} {rest} ORDER BY rowid LIMIT {PAGE_ROWS}"
+        ):
+            rest = f"AND rowid > {int(rows[-1][0])}"
+            yield from (entry for _, entry in rows)
+
+    def _tables_sql(self) -> str:
+        return "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite%'"
+
+    def _hex(self, name: str) -> str:
+        return f"HEX(`{name}`)"
+
+    def _text(self, text: str) -> str:
+        return f"CAST(X'{bytes.fromhex(text).hex()}' AS TEXT)"
+
+    def _entry(self, table: Table) -> str:
+        key = " || ',' || ".join(map(self._hex, table.key)) or "''"
+        return f"{key} || ':' || ROW_DIGEST({identifiers(table.names)})"
+
+
+def open_reader(client: Client) -> MariaDbReader:
+    version = client.rows("SELECT VERSION()", what=_WHAT, timeout_s=30)
+    return SqliteReader(client) if version == [("SQLite",)] else MariaDbReader(client)
+
+
+def sync(source: Session, target: Session, *, is_stopped: bool) -> int:
+    """Transfer the rows that differ, and return their number. The source is only read.
+
+    :param is_stopped: nothing writes to the source, so the result is checked to be equal to it.
+    :raises RefusedError: if the two have different tables.
+    :raises StepFailedError: if that check fails.
+    """
+    original, copy = open_reader(source), MariaDbReader(target)
+    (tables,) = read_tables(target, copy.query("SELECT DATABASE()")[0][0])
+    if others := original.list_tables() ^ tables.keys():
+        raise RefusedError(
+            f"{source.place} and its copy on {target.place} have different tables",
+            details=[f"only one has: {', '.join(sorted(others))}"],
+            resolution="Run `onebaton abort`, then the same command again to copy the database.",
+        )
+    compared = (table for name, table in tables.items() if name not in LOCAL_TABLES)
+    return sum(_sync_table(original, copy, table, is_stopped=is_stopped) for table in compared)
+
+
+def _sync_table(
+    original: MariaDbReader, copy: MariaDbReader, table: Table, *, is_stopped: bool
+) -> int:
+    with meanwhile(partial(copy.entries, table)) as reading:
+        surplus = Counter(original.entries(table))
+        total = surplus.total()
+        surplus.subtract(reading.result())
+    keys = [*dict.fromkeys(entry.partition(":")[0] for entry, count in surplus.items() if count)]
+    chunks = [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
+    for chunk in chunks:
+        # REPLACE, because a unique value may have moved here from a row of a later chunk.
+        into = f"REPLACE INTO `{table.name}` ({identifiers(table.names)}) VALUES"
+        statements = [
+            "START TRANSACTION",
+            f"DELETE FROM `{table.name}` WHERE {copy.choose(table, chunk)}",
+            *(f"{into} ({values})" for values in original.literals(table, chunk)),
+            "COMMIT",
+        ]
+        what = f"transferring rows of {table.name}"
+        copy.client.change(";\n".join(statements), what=what, timeout_s=3600)
+    if is_stopped and keys:
+        is_equal = copy.count(table.name, _replicated(table)) == total and all(
+            sorted(original.entries(table, chunk)) == sorted(copy.entries(table, chunk))
+            for chunk in chunks
+        )
+        if not is_equal:
+            raise StepFailedError(
+                f"after the last rows, {table.name} on {copy.client.place} differs from "
+                f"{original.client.place}",
+                resolution="Look for values in that table that MariaDB stores differently, such "
+                "as names that differ only in trailing blanks. Then run the same command again.",
+            )
+    return len(keys)
+
+
+def _replicated(table: Table) -> str:
+    """The condition for all rows but the one with a server's own term and vote."""
+    return f"name <> '{OWN_ATTRIBUTE}'" if table.name == "system_attributes" else "1"
+
+
+def _unhex(text: str) -> str:
+    return f"UNHEX('{bytes.fromhex(text).hex()}')"
