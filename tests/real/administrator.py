@@ -44,7 +44,13 @@ class Administrator:
         outcome = self._run(
             [
                 str(Path(sys.executable).parent / "onebaton"),
-                *("adopt", estate.vips[0], "--out", str(self.config), "--force"),
+                *(
+                    "adopt",
+                    estate.own_address or estate.vips[0],
+                    "--out",
+                    str(self.config),
+                    "--force",
+                ),
                 *("--password-file", str(estate.folder / "oneadmin_password")),
                 *("--ssh-key", str(estate.folder / "ssh_key")),
             ],
@@ -53,7 +59,7 @@ class Administrator:
         password = estate.folder / "backup_password"
         password.touch(0o600)
         password.write_text(secrets.token_hex(16))
-        with self._edit() as settings:
+        with self.edit() as settings:
             image = settings["image"]
             image["repository"] = self.packages.repository(image["version"])
             # A bake starts oned once, on the image's own configuration.
@@ -73,17 +79,18 @@ class Administrator:
 
     def choose_release(self, version: str) -> None:
         """Set the release and its repository."""
-        with self._edit() as settings:
+        with self.edit() as settings:
             settings["image"]["version"] = version
             settings["image"]["repository"] = self.packages.repository(version)
 
     def sync_drivers(self, *, sync: bool) -> None:
         """Say whether rollouts update the hypervisors' drivers."""
-        with self._edit() as settings:
+        with self.edit() as settings:
             settings["rollout"] = {"hypervisors": {"sync": sync}}
 
     @contextlib.contextmanager
-    def _edit(self) -> Iterator[dict]:
+    def edit(self) -> Iterator[dict]:
+        """Change ``cluster.yaml``."""
         yaml = YAML()
         yaml.indent(sequence=4, offset=2)
         settings = yaml.load(self.config)

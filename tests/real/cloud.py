@@ -76,8 +76,9 @@ class Cloud:
         host = ET.fromstring(self._call("one.host.info", 0, False))
         assert host.findtext("STATE") == MONITORED, host.findtext("TEMPLATE/ERROR")
         self.require_vms_running()
+        address = estate.own_address or estate.vips[0]
         for name, port in PORTS.items():
-            wait_until(f"{name} to answer", partial(_answers, estate.vips[0], port), timeout_s=60)
+            wait_until(f"{name} to answer", partial(_answers, address, port), timeout_s=60)
         estate.sh(leader, "ls /etc/cron.d/one-purge /etc/ceph/ceph.conf /etc/ceph/*.keyring")
 
     def require_drivers(self, version: str) -> None:

@@ -1,7 +1,7 @@
-"""One hand-built zone with a hypervisor for the whole suite. Only images outlive a run."""
+"""One hand-built zone with a hypervisor for each file of tests. Only images outlive a run."""
 
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -31,26 +31,32 @@ def packages() -> Packages:
         pytest.exit(str(error))
 
 
-@pytest.fixture(scope="session")
-def estate(packages: Packages) -> Iterator[Estate]:
+@pytest.fixture(scope="module")
+def build() -> Callable[[Estate, Packages], None]:
+    """Builds the machines; a file may have others."""
+    return build_zone
+
+
+@pytest.fixture(scope="module")
+def estate(packages: Packages, build, request: pytest.FixtureRequest) -> Iterator[Estate]:
     """The running hand-built machines. All machines are removed at the end."""
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     with alone(DIRECTORY / "suite-in-use"):
         remove_hand_built(NAME)
         with lab_of(DIRECTORY.name, NAME, NET, version=FIRST, bakes=()) as lab:
-            _clear_previous_run(lab.folder)
+            _clear_previous_run(lab.folder, LOGS / request.path.stem)
             made = Estate(lab.folder, lab.name, lab.net)
             try:
-                build_zone(made, packages)
+                build(made, packages)
                 yield made
             finally:
                 try:
-                    made.save_logs(LOGS)
+                    made.save_logs(LOGS / request.path.stem)
                 finally:
                     remove_hand_built(NAME)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
     """The zone, with one running virtual machine."""
     cloud = Cloud(estate)
@@ -59,9 +65,11 @@ def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
     return Zone(estate, cloud, pytestconfig.stash.setdefault(FIGURES, []))
 
 
-@pytest.fixture(scope="session")
-def administrator(estate: Estate, packages: Packages) -> Administrator:
-    return Administrator(estate, packages, LOGS / "commands.log")
+@pytest.fixture(scope="module")
+def administrator(
+    estate: Estate, packages: Packages, request: pytest.FixtureRequest
+) -> Administrator:
+    return Administrator(estate, packages, LOGS / request.path.stem / "commands.log")
 
 
 def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
@@ -71,11 +79,11 @@ def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
             terminalreporter.line(line)
 
 
-def _clear_previous_run(directory: Path) -> None:
+def _clear_previous_run(directory: Path, logs: Path) -> None:
     state = [path for path in directory.glob("state/*") if path.name not in CATALOGUE]
-    for path in (*state, directory / ".onebaton", directory / "backups", directory / "files", LOGS):
+    for path in (*state, directory / ".onebaton", directory / "backups", directory / "files", logs):
         if path.is_dir():
             shutil.rmtree(path)
         else:
             path.unlink(missing_ok=True)
-    LOGS.mkdir()
+    logs.mkdir(parents=True)

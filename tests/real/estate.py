@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from tests.e2e.containers import run_in, running_containers
-from tests.e2e.lab import Lab
+from tests.e2e.lab import LEADER, Lab
 from tests.real.images import SCRIPTS
 
 #: The generation of the front-ends that onebaton did not create.
@@ -13,10 +13,24 @@ HAND_BUILT = "hand-built"
 #: Host names, with the last number of their addresses.
 FRONT_ENDS = {"fe1": 5, "fe2": 6, "fe3": 7}
 MACHINES = {**FRONT_ENDS, "kvm1": 50}
+#: STATE of a server without Raft, and of a leader.
+LEADING = (0, LEADER)
 
 
 class Estate(Lab):
     """A lab whose methods also reach the machines that onebaton did not create."""
+
+    #: The address that clients use instead of the virtual IP, as long as there is none.
+    own_address = ""
+
+    @property
+    def vip(self) -> str:
+        return self.endpoint(self.own_address or self.vips[0])
+
+    def leader(self) -> str | None:
+        """A front-end without Raft counts as a leader."""
+        leading = [a for a in self.running() if (self.raft(a) or {}).get("STATE") in LEADING]
+        return leading[0] if len(leading) == 1 else None
 
     @property
     def hypervisor(self) -> str:

@@ -1,6 +1,7 @@
 """Builds the zone that the suite adopts, and its hypervisor, without onebaton."""
 
 import shutil
+from collections.abc import Iterable
 
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import wait_until
@@ -15,7 +16,7 @@ SHARED = "/mnt/shared"
 
 def build_zone(estate: Estate, packages: Packages) -> None:
     """Start the machines, and wait until the three servers have a leader."""
-    _start_machines(estate, packages)
+    _start_machines(estate, packages, MACHINES)
     first, *others = servers = estate.addresses(HAND_BUILT)
     estate.run_script(first, "make_certificate.sh")
     for address in others:
@@ -46,13 +47,27 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     )
 
 
+def build_single(estate: Estate, packages: Packages) -> None:
+    """Start one front-end as the packages set it up: SQLite, local images, no Raft, no VIP."""
+    _start_machines(estate, packages, ("fe1", "kvm1"))
+    estate.own_address = address = estate.addresses(HAND_BUILT)[0]
+    estate.run_script(address, "make_certificate.sh")
+    estate.run_script(address, "customise_front_end.sh", VIP=address, SHARED="")
+    estate.run_script(address, "set_password.sh", SESSION=estate.session)
+    estate.run_script(address, "start_server.sh", SERVER_ID=-1)
+    estate.run_script(address, "unfence.sh")
+    estate.sh(address, f"chown oneadmin: {SHARED}")
+    estate.sh(address, "systemctl enable --now --quiet opennebula-flow opennebula-gate")
+    estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
+
+
 def remove_hand_built(name: str) -> None:
     """Remove the machines of ``build_zone`` in the lab of this name, if they exist."""
     for machine in MACHINES:
         PODMAN.remove(f"{name}-{machine}")
 
 
-def _start_machines(estate: Estate, packages: Packages) -> None:
+def _start_machines(estate: Estate, packages: Packages, machines: Iterable[str]) -> None:
     front_end, hypervisor = (build_image(role, packages) for role in (FRONT_END, HYPERVISOR))
     # With this name and label, onebaton puts its nodes into the same network.
     network = f"onebaton-{estate.name}"
@@ -64,7 +79,7 @@ def _start_machines(estate: Estate, packages: Packages) -> None:
         ],
         timeout_s=30,
     )
-    addresses = {machine: f"{estate.net}.{number}" for machine, number in MACHINES.items()}
+    addresses = {machine: f"{estate.net}.{MACHINES[machine]}" for machine in machines}
     storage = estate.folder / "storage"
     shutil.rmtree(storage, ignore_errors=True)
     storage.mkdir()

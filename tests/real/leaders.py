@@ -6,8 +6,7 @@ import threading
 import time
 from dataclasses import dataclass
 
-from tests.e2e.lab import LEADER
-from tests.real.estate import Estate
+from tests.real.estate import LEADING, Estate
 
 INTERVAL_S = 0.25
 
@@ -58,6 +57,6 @@ class LeaderWatch:
             # A server that is killed may break off its answer.
             with contextlib.suppress(http.client.HTTPException):
                 status = self._estate.raft(address)
-                if status and status["STATE"] == LEADER:
+                if status and status["STATE"] in LEADING:
                     new = Leadership(address, status["TERM"], time.monotonic(), asked)
                     self._seen.setdefault((address, new.term), new).last_seen = asked

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import wait_until
 from tests.real.cloud import Cloud
-from tests.real.estate import Estate
+from tests.real.estate import HAND_BUILT, Estate
 from tests.real.figures import Figures
 from tests.real.leaders import Leadership, LeaderWatch
 from tests.real.writers import DOCUMENT_TYPE, Write, Writers
@@ -66,6 +66,16 @@ class Zone:
         self._require_writes(servers)
         self.cloud.require_working()
         self._require_same_leader()
+
+    def verify_single(self, *, led_by: list[str]) -> None:
+        """As :meth:`verify`, if the hand-built front-end without Raft must serve."""
+        estate = self.estate
+        servers = estate.addresses(HAND_BUILT)[:1]
+        assert [address for address in estate.running() if estate.raft(address)] == servers
+        assert estate.vip_holders() == ([] if estate.own_address else servers)
+        self._require_elections(led_by)
+        self._require_writes(servers)
+        self.cloud.require_working()
 
     def _require_servers(self, servers: list[str], version: str) -> None:
         estate = self.estate

@@ -61,8 +61,8 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
     draft.losses += _losses(found)
     if found.has_local_images and len(zone.servers) == 1:
         draft.notes.append(
-            f"the images on the disk of {found.host.name} will be copied: for more than one server, "
-            "declare shared storage at /var/lib/one/datastores (docs/single.md)"
+            f"the images on the disk of {found.host.name} will be copied: for more than one "
+            "server, declare shared storage at /var/lib/one/datastores (docs/single.md)"
         )
     draft.proposals = proposal.propose(_place_items(draft, found, platform))
     return draft

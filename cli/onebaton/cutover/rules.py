@@ -1,9 +1,10 @@
 """Plan a cut-over: gates that have to be open before it, and rules that choose its steps.
 
 A cut-over changes the database schema, so that old and new servers cannot share a zone, or replaces
-a single server, which has no majority to hand over to. The new nodes are created, seeded and, for the held stand-by, migrated ahead while the old generation serves. One
-step, ``CutOver``, stops the old generation and lets one new node lead a zone of its own. The other
-new nodes join it by the rules of a roll.
+a single server, which has no majority to hand over to. The new nodes are created, seeded and, for
+the held stand-by, migrated ahead while the old generation serves. One step, ``CutOver``, stops the
+old generation and lets one new node lead a zone of its own. The other new nodes join it by the
+rules of a roll.
 
 **Invariants**, in every world that a plan passes through and after a crash at any point:
 

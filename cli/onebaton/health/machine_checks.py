@@ -212,8 +212,8 @@ def _uncopyable(name: str, machine: Examination) -> Iterator[Result]:
         yield blocker(
             f"{name} is the file server of its datastores",
             f"it exports {machine.exported} by NFS, so VMs would keep using the old files",
-            "Declare that export as a mount of the new nodes, and move the files on the old "
-            "front-end behind a link, so that they are not copied (docs/single.md).",
+            "Move these datastores to shared storage that stays, and mount that on the "
+            "hypervisors and on the front-end.",
         )
 
 

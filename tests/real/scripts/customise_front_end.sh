@@ -1,8 +1,8 @@
 #!/bin/sh
 # What operators add to a front-end over the years. VIP is the zone's address, and SHARED the mount
-# point of the shared storage.
+# point of the shared storage, if there is any.
 set -eu
-: "${VIP:?}" "${SHARED:?}"
+: "${VIP:?}" "${SHARED?}"
 
 # OpenNebula's own files. 7.4 has OneGate's setting under another name, and no sched.conf.
 cd /etc/one
@@ -26,7 +26,7 @@ chown oneadmin: remotes/hooks/billing.sh
 
 # The datastores of images and files are links into the shared storage, as one-deploy makes them.
 install -d -o oneadmin -g oneadmin datastores
-for id in 1 2; do
+for id in ${SHARED:+1 2}; do
     install -d -o oneadmin -g oneadmin "$SHARED/$id"
     [ ! -d "datastores/$id" ] || rmdir "datastores/$id"
     ln -s "$SHARED/$id" "datastores/$id"

@@ -1,0 +1,81 @@
+"""A single front-end with SQLite and local images becomes a zone of three on the latest release.
+
+Each test starts from the result of the previous one.
+"""
+
+import pytest
+from tests.real.administrator import CHANGES, REFUSED, Administrator
+from tests.real.estate import HAND_BUILT
+from tests.real.hand_built import SHARED, build_single
+from tests.real.packages import LATEST
+from tests.real.zone import Zone
+
+DATASTORES = "/var/lib/one/datastores"
+
+
+@pytest.fixture(scope="module")
+def build():
+    return build_single
+
+
+def unfolded(text: str) -> str:
+    return " ".join(text.split())
+
+
+def test_adopt(zone: Zone, administrator: Administrator):
+    estate = zone.estate
+    zone.cloud.require_working()
+    adopted = unfolded(administrator.adopt().out)
+    assert "not taken over" not in adopted
+    assert f"points at {estate.own_address}: OneGate for new VMs" in adopted
+    administrator.accept_proposals()
+    administrator.choose_release(LATEST)
+    with administrator.edit() as settings:
+        assert settings["zone"]["single_server"] == estate.own_address
+        assert settings["zone"]["size"] == 3
+        settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
+        links = [{"path": f"{DATASTORES}/1", "target": SHARED}]
+        settings["inventory"]["declared"]["links"] = links
+    administrator.onebaton("config", "check")
+    administrator.onebaton("bake")
+
+
+def test_rehearse(zone: Zone, administrator: Administrator):
+    with zone.under_writes("rehearsal of a single front-end"):
+        rehearsal = administrator.onebaton("rehearse")
+    assert "the held stand-by, because" in unfolded(rehearsal.out)
+    assert zone.figures[-1].failed_calls == 0, "reading SQLite made oned's calls fail"
+    administrator.onebaton("plan", status=CHANGES)
+
+
+def test_a_virtual_ip_that_is_in_use_is_refused(zone: Zone, administrator: Administrator):
+    estate = zone.estate
+    estate.sh(estate.hypervisor, f"ip address add {estate.vips[0]}/24 dev eth0")
+    refusal = administrator.onebaton("rollout", status=REFUSED)
+    estate.sh(estate.hypervisor, f"ip address del {estate.vips[0]}/24 dev eth0")
+    assert "another machine has the virtual IP" in unfolded(refusal.err)
+    assert (estate.vip_holders(), estate.containers()) == ([], [])
+
+
+def test_cut_over(zone: Zone, administrator: Administrator):
+    estate = zone.estate
+    administrator.onebaton("rollout", "--until", "provisioned")
+    estate.own_address = ""  # the clients move
+    with zone.under_writes(f"single front-end to {LATEST}"):
+        administrator.onebaton("rollout")
+    # This boots a VM from the copied image, and checks that the others have kept running.
+    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    zone.last_on_old_schema = zone.leaderships[0]
+    assert zone.last_on_old_schema.last_seen < zone.leaderships[1].first_seen
+    for address in estate.addresses("a"):
+        setting = estate.sh(address, "grep ^ONEGATE_ENDPOINT /etc/one/oned.conf")
+        assert f"//{estate.vips[0]}:5030" in setting
+
+
+def test_roll_back(zone: Zone, administrator: Administrator):
+    zone.cloud.terminate_vm(zone.cloud.newest_vm)
+    with zone.under_writes("rollback to the single front-end"):
+        administrator.onebaton("rollback", "--yes")
+    left, returned = zone.last_on_old_schema.last_seen, zone.leaderships[-1].first_seen
+    zone.writes = [w for w in zone.writes if w.acknowledged < left or w.sent > returned]
+    zone.verify_single(led_by=["a", HAND_BUILT])
