@@ -11,9 +11,11 @@ from onebaton.cloud.canary import Canary
 from onebaton.cloud.checks import Failure, Key, Result, Results, confirmed, find_failures, passed
 from onebaton.cloud.guard import Cloud, Findings
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
+from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model import SshTarget, World
+from onebaton.model import Member, SshTarget, World
+from onebaton.model.survey import CloudSurvey
 from onebaton.node.listening import is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
@@ -99,6 +101,9 @@ class SshCloud(Cloud):
         )
         findings = self._classify(failures, checked=checked)
         return findings if findings.failures else self._run_canary(ctx, leader, findings)
+
+    def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
+        return survey_cloud(self.probe, self.api, leader, log_in=log_in)
 
     def _check_twice(
         self,

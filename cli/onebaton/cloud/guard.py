@@ -12,7 +12,8 @@ from typing import Protocol
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remedies
 from onebaton.errors import InterruptedRunError, RefusedError
-from onebaton.model import PremigrationStage, SshTarget, World
+from onebaton.model import Member, PremigrationStage, SshTarget, World
+from onebaton.model.survey import CloudSurvey
 from onebaton.rollout.runner import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary
@@ -50,6 +51,9 @@ class Cloud(Protocol):
 
         :param strict: everything has to work; otherwise only what the baseline has.
         """
+
+    def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
+        """List the drivers in use; with ``log_in``, also the software of the hypervisors."""
 
 
 @dataclass(slots=True)

@@ -21,6 +21,7 @@ AT_ONCE = 100
 #: Logins back to a front-end at a time: its sshd drops more than 10 that have not logged in yet.
 REVERSE_AT_ONCE = 4
 LOGIN_S = 15
+NO_ANSWER = f"no answer within {LOGIN_S} s"
 #: How many hypervisors test the reverse login: per cluster, and in total.
 REVERSE_PER_CLUSTER, REVERSE_TOTAL = 2, 16
 TIMEOUT_S = 60.0
@@ -165,7 +166,7 @@ class Probe:
             ruby = shlex.join(["ruby", "-e", f"require '{services.library}'"])
             remote += f"{ruby} >/dev/null 2>&1 || exit {NO_LIBRARY}\n"
         names = dict.fromkeys((*targets.hypervisors, *targets.bridges, *targets.disabled))
-        answers = self._log_in(host, [*names], f"{remote}exit 0\n", at_once=AT_ONCE)
+        answers = self.log_in(host, [*names], f"{remote}exit 0\n", at_once=AT_ONCE)
         results: dict[Key, Result] = {}
         for kind, judged in (("hypervisor", targets.hypervisors), ("bridge", targets.bridges)):
             for name in judged:
@@ -189,7 +190,7 @@ class Probe:
         remote = shell.script(
             "cloud/reverse_login.sh", hostname=name, place=place, machine=services.machine
         )
-        answers = self._log_in(host, hypervisors, remote, at_once=REVERSE_AT_ONCE, forward=True)
+        answers = self.log_in(host, hypervisors, remote, at_once=REVERSE_AT_ONCE, forward=True)
         results = {
             (f"way-back:{peer}", ""): _result(not s, last_line)
             for peer, (s, last_line) in answers.items()
@@ -226,7 +227,7 @@ class Probe:
         lines = "\n".join(f"{names} {key} {mark}" for key in keys)
         return shell.script("cloud/publish_keys.sh", lines=lines, mark=mark)
 
-    def _log_in(
+    def log_in(
         self,
         host: SshTarget,
         names: Sequence[str],
@@ -269,7 +270,7 @@ class Probe:
 
 
 def _result(is_ok: bool, last_line: str) -> Result:
-    return Result("ok") if is_ok else Result("fail", last_line or f"no answer within {LOGIN_S} s")
+    return Result("ok") if is_ok else Result("fail", last_line or NO_ANSWER)
 
 
 def _parse_results(output: str) -> Iterator[tuple[Key, Result]]:

@@ -58,6 +58,7 @@ class DoctorInputs:
     :param monitored_at: the hypervisors' monitoring address.
     :param hook: the leader's, as new nodes get it.
     :param baked: the wanted image exists; if not, its schema in ``situation`` is unknown.
+    :param dropped: the entries of ``inventory.dropped``.
     """
 
     situation: Situation
@@ -66,6 +67,7 @@ class DoctorInputs:
     hook: RaftHook
     baked: bool = True
     under_way: PendingChanges = AT_REST
+    dropped: tuple[str, ...] = ()
 
     @property
     def members(self) -> tuple[Member, ...]:

@@ -1,7 +1,7 @@
 """Collects what the doctor judges beyond the observed zone."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
 from onebaton.model import (
@@ -14,6 +14,7 @@ from onebaton.model import (
     Unknown,
     World,
 )
+from onebaton.model.survey import CloudSurvey
 from onebaton.parallel import meanwhile, on_each
 from onebaton.ports import Clock, ZoneApi
 
@@ -50,6 +51,7 @@ class Checkup:
     transients: Transients | None
     changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
+    survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
 
     @property
     def carried(self) -> tuple[str, ...]:
@@ -71,6 +73,7 @@ def collect_checkup(
     window_s: float,
     compare: Callable[[], tuple[ConfigChange, ...] | Unknown] = tuple,
     take_inventory: Callable[[], tuple[Undecided, ...]] = tuple,
+    survey_cloud: Callable[[], CloudSurvey | Unknown] = CloudSurvey,
 ) -> Checkup:
     """Examine all members' machines, and read all servers again ``window_s`` after ``world``."""
     began = world.read_at if world.read_at is not None else clock.monotonic()
@@ -78,6 +81,7 @@ def collect_checkup(
     with (
         meanwhile(compare) as comparing,
         meanwhile(take_inventory) as taking,
+        meanwhile(survey_cloud) as surveying,
         meanwhile(lambda: _transients(api, world)) as listing,
     ):
         examinations = examine(hosts)
@@ -87,7 +91,9 @@ def collect_checkup(
         clock.sleep(rest)
     readings = _read_again(api, world.members)
     took_s = clock.monotonic() - began
-    return Checkup(took_s, examinations, readings, transients, changes, undecided)
+    return Checkup(
+        took_s, examinations, readings, transients, changes, undecided, surveying.result()
+    )
 
 
 def _transients(api: ZoneApi, world: World) -> Transients | None:

@@ -1,10 +1,14 @@
 """Comparisons and evidence for ``doctor`` and ``drift``."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from onebaton.model import FrontEndFacts
 
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
+#: How many names or ranges of names :func:`abridge` lists.
+LISTED = 12
+_NUMBERED = re.compile(r"(.*?)(\d+)(\D*)")
 ENABLE_UNIT = "Run `systemctl unmask opennebula` and `systemctl enable opennebula` there."
 
 
@@ -51,6 +55,24 @@ def amount(count: int | None) -> str:
 
 def list_values(values: Iterable[object]) -> str:
     return ", ".join(map(str, values)) or "none"
+
+
+def abridge(names: Iterable[str]) -> str:
+    """A short list of many names: ``kvm[1-40], spare``, and at most ``LISTED`` such entries."""
+    runs: list[list[tuple[str, str, str]]] = []
+    parts = (found.groups() if (found := _NUMBERED.fullmatch(n)) else (n, "", "") for n in names)
+    following = None
+    for head, digits, tail in sorted(parts, key=lambda p: (p[0], p[2], len(p[1]), p[1])):
+        if (head, digits, tail) != following:
+            runs.append([])
+        runs[-1].append((head, digits, tail))
+        following = (head, str(int(digits) + 1).zfill(len(digits)), tail) if digits else None
+    listed = ", ".join(
+        f"{run[0][0]}[{run[0][1]}-{run[-1][1]}]{run[0][2]}" if len(run) > 1 else "".join(run[0])
+        for run in runs[:LISTED]
+    )
+    more = sum(map(len, runs[LISTED:]))
+    return f"{listed} and {more} more" if more else listed
 
 
 def list_by_name(values: Mapping[str, object]) -> str:

@@ -13,6 +13,7 @@ from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
+from onebaton.health.hypervisor_checks import list_remaining_work
 from onebaton.model import World
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
@@ -21,7 +22,7 @@ from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.runner import Clearance, Outcome, Runner, RunRecorder, stop_on_signals
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.rollout.steps.step import Step, StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
 from onebaton.usecases.observation import observe
@@ -134,6 +135,8 @@ class Change:
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.
 
+        After a rollout, the notes begin with what else remains to be done on the hypervisors.
+
         :param every: see :func:`~onebaton.rollout.drivers.report_outdated`.
         """
         context = self.context
@@ -141,9 +144,25 @@ class Change:
             # The hosts in its database are those of the zone that it copies.
             return "done", ()
         ctx, settings = make_step_context(context), context.config.rollout.hypervisors
+        try:
+            remaining = () if every else self._list_remaining_work()
+        except KeyboardInterrupt:
+            return "interrupted", ("the hypervisors were not examined",)
+        hypervisors = context.hypervisors
         if not settings.sync:
-            return "done", report_outdated(ctx, context.hypervisors, every=every)
-        return update_drivers(ctx, context.hypervisors, settings, self.recorder, every=every)
+            return "done", (*remaining, *report_outdated(ctx, hypervisors, every=every))
+        outcome, notes = update_drivers(ctx, hypervisors, settings, self.recorder, every=every)
+        return outcome, (*remaining, *notes)
+
+    def _list_remaining_work(self) -> tuple[str, ...]:
+        """The zone is complete, so nothing here fails the rollout."""
+        context = self.context
+        context.reporter.progress("examining the hypervisors")
+        try:
+            survey = context.cloud.survey(leader_of(observe(context)), log_in=True)
+        except OnebatonError as error:
+            return (f"the hypervisors were not examined ({error.message}): run `onebaton doctor`",)
+        return list_remaining_work(survey, self.target.desired.image.version)
 
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()

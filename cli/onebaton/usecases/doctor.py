@@ -10,6 +10,7 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
 from onebaton.model import ConfigChange, Undecided, Unknown, World
+from onebaton.model.survey import CloudSurvey
 from onebaton.node.configuration import unread
 from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.situation import DesiredState, Situation
@@ -20,17 +21,20 @@ from onebaton.usecases.target import Target
 def examine(context: Context, *, window_s: float) -> DoctorView:
     context.platform.check()
     desired, world = Target(context).desired_or_unbaked, observe(context, with_rate=True)
-    context.reporter.progress(f"watching the zone for {window_s:g} s")
-    inputs = collect_inputs(context, desired, world, window_s=window_s)
+    context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")
+    inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
     rows = diagnose(replace(inputs, under_way=context.notes.read_pending()))
     is_blocked = any(row.blocks for row in rows)
     return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)
 
 
 def collect_inputs(
-    context: Context, desired: DesiredState, world: World, *, window_s: float
+    context: Context, desired: DesiredState, world: World, *, window_s: float, log_in: bool = False
 ) -> DoctorInputs:
-    """Read what the doctor judges besides ``world``, over ``window_s`` seconds."""
+    """Read what the doctor judges besides ``world``, over ``window_s`` seconds.
+
+    :param log_in: to the hypervisors too. That finds no blocker, and waits for those that are down.
+    """
     config, situation = context.config, Situation(desired, world)
     checkup = collect_checkup(
         context.api,
@@ -40,9 +44,21 @@ def collect_inputs(
         window_s=window_s,
         compare=partial(_find_changed_files, context, situation),
         take_inventory=partial(find_undecided, context, desired, world),
+        survey_cloud=partial(survey_cloud, context, world, log_in=log_in),
     )
     hook, is_baked = hook_of(config, "leader"), bool(desired.image.digest)
-    return DoctorInputs(situation, checkup, config.zone.monitored_at, hook, is_baked)
+    monitored_at, dropped = config.zone.monitored_at, config.fates.dropped
+    return DoctorInputs(situation, checkup, monitored_at, hook, is_baked, dropped=dropped)
+
+
+def survey_cloud(context: Context, world: World, *, log_in: bool) -> CloudSurvey | Unknown:
+    """Empty without a leader, and for a clone: its hosts are those of the zone that it copies."""
+    if context.config.clone is not None or world.leader is None:
+        return CloudSurvey()
+    try:
+        return context.cloud.survey(world.leader, log_in=log_in)
+    except OnebatonError as error:
+        return Unknown(error.message)
 
 
 def find_undecided(context: Context, desired: DesiredState, world: World) -> tuple[Undecided, ...]:

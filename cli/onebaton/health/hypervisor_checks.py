@@ -1,0 +1,201 @@
+"""The doctor's checks of hypervisors and drivers against the target release.
+
+They yield nothing about what was not surveyed: a clone's hosts, or hypervisors before a plan.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from typing import TypeVar
+
+from onebaton.config.inventory import is_accepted
+from onebaton.health.check import (
+    DoctorInputs,
+    Result,
+    Verdict,
+    blocker,
+    check,
+    seen,
+    unknown,
+    warning,
+)
+from onebaton.health.compatibility import find_removed, find_systems, numbers_of
+from onebaton.health.evidence import abridge, list_values
+from onebaton.model import Unknown
+from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
+
+K = TypeVar("K")
+#: By package manager: the directory of its repositories, and its commands to upgrade and install.
+_MANAGERS = {
+    "apt": (
+        "/etc/apt/sources.list.d",
+        "apt-get update && apt-get install --only-upgrade",
+        "apt-get update && apt-get install",
+    ),
+    "dnf": ("/etc/yum.repos.d", "dnf upgrade --refresh", "dnf install --refresh"),
+    "zypper": (
+        "/etc/zypp/repos.d",
+        "zypper refresh && zypper update",
+        "zypper refresh && zypper install",
+    ),
+}
+
+
+@check("removed-drivers", because="what uses a removed driver stops working")
+def removed_drivers(case: DoctorInputs) -> Iterator[Result]:
+    """The target release has the drivers that hosts, datastores and networks use."""
+    survey, desired, leader = case.checkup.survey, case.situation.desired, case.situation.leader
+    target, running = desired.image.version, leader.version if leader is not None else None
+    if isinstance(survey, Unknown):
+        remedy = "Check that the leader answers `onehost list`, then check again."
+        if find_removed(target) != find_removed(running or "0"):
+            yield from unknown(["the cloud"], survey.reason, remedy)
+        else:
+            yield warning("the hypervisors and drivers were not checked", survey.reason, remedy)
+    elif survey.users:
+        accepted = (*desired.cut.accepted, *case.dropped)
+        yield from _judge_drivers(survey, target, running=running or "0", accepted=accepted)
+
+
+@check(
+    "hypervisor-systems",
+    because="the vendor builds and tests the node packages only for certified systems",
+    blocks=False,
+)
+def hypervisor_systems(case: DoctorInputs) -> Iterator[Result]:
+    """The target release supports the hypervisors' operating systems."""
+    if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
+        yield from _judge_systems(survey, case.situation.desired.image.version)
+        yield from _not_reached(survey)
+
+
+@check(
+    "node-packages",
+    because="the drivers of a release may not run with older node packages",
+    blocks=False,
+)
+def node_packages(case: DoctorInputs) -> Iterator[Result]:
+    """The hypervisors have the node package of the target release."""
+    if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
+        yield from _judge_packages(survey, case.situation.desired.image.version)
+        yield from _not_reached(survey)
+
+
+def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
+    """What is left to do once the zone runs a release, in its order, as notes of a report."""
+    results = (
+        *(_judge_drivers(survey, release, running=release, accepted=()) if survey.users else ()),
+        *_judge_systems(survey, release),
+        *_judge_packages(survey, release),
+        *_not_reached(survey),
+    )
+    return tuple(
+        f"{found.what or f'not checked: {found.subjects[0]}'}: {found.evidence}. {found.remedy}"
+        for found in results
+        if found.verdict is not Verdict.OK
+    )
+
+
+def _judge_drivers(
+    survey: CloudSurvey, target: str, *, running: str, accepted: Collection[str]
+) -> Iterator[Result]:
+    """Only a driver that works today, and is in use, blocks."""
+    removed, lacking = find_removed(target), find_removed(running)
+    groups: dict[str, list[DriverUser]] = {}
+    for user in survey.users:
+        for driver in sorted(d for d in user.drivers if (user.kind, d) in removed):
+            groups.setdefault(driver, []).append(user)
+    for driver, users in groups.items():
+        key, item = (users[0].kind, driver), f"removed-driver:{driver}"
+        what = f"OpenNebula {removed[key]} removed the driver {driver}"
+        names = (
+            f"{kind} {abridge(user.name for user in users if user.kind == kind)}"
+            for kind in dict.fromkeys(user.kind for user in users)
+        )
+        evidence = f"used by {'; '.join(names)}"
+        remedy = "Move their VMs and images to ones with another driver, then delete them"
+        if key in lacking or all(user.is_idle for user in users) or is_accepted(item, accepted):
+            yield warning(what, evidence, f"{remedy}.")
+        else:
+            accept = f"or accept that they stop working: `onebaton rollout --accept-loss {item}`"
+            yield blocker(what, evidence, f"{remedy}; {accept}")
+    if find_systems(target) is None:
+        yield warning(
+            f"it is unknown which drivers OpenNebula {target} removed",
+            "onebaton has no data on that release",
+            "Read its compatibility guide.",
+        )
+    yield seen(f"{len(survey.users)} hosts, datastores and networks use no removed driver")
+
+
+def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Result]:
+    systems = find_systems(target)
+    groups = _group(survey, lambda _name, found: (found.distribution, found.version))
+    supported = []
+    for (distribution, version), names in groups.items():
+        system, hosts = f"{distribution} {version}".strip() or "an unnamed system", abridge(names)
+        if systems is None or (is_supported := systems.supports(distribution, version)) is None:
+            reason = f"onebaton has no data on {system} with OpenNebula {target}"
+            yield from unknown([hosts], reason, "Look it up in that release's platform notes.")
+        elif is_supported:
+            supported.append(f"{system} on {hosts}")
+        else:
+            versions = " or ".join(systems.certified[distribution])
+            others = list_values(name for name, listed in systems.certified.items() if listed)
+            change = (
+                f"install {distribution} {versions}" if versions else f"install one of {others}"
+            )
+            yield warning(
+                f"OpenNebula {target} does not support {system}",
+                f"on {hosts}",
+                f"One host at a time: run `onehost flush HOST`, wait until it has no VMs, {change} "
+                "and the node package, then run `onehost enable HOST`.",
+            )
+    if supported:
+        yield seen("; ".join(supported))
+
+
+def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
+    """Omits hosts of a removed driver: the release has no package for them."""
+    removed = find_removed(target)
+    drivers = {user.name: user.drivers for user in survey.users if user.kind == "host"}
+
+    def describe(name: str, found: HostSoftware) -> tuple[str, str, str] | None:
+        if any(("host", driver) in removed for driver in drivers[name]):
+            return None
+        package = "opennebula-node-lxc" if "lxc" in drivers[name] else "opennebula-node-kvm"
+        return found.manager, package, dict(found.packages).get(package, "")
+
+    current = []
+    for (manager, package, version), names in _group(survey, describe).items():
+        if version and numbers_of(version) >= numbers_of(target):
+            current.append(f"{package} {version} on {abridge(names)}")
+            continue
+        directory, upgrade, install = _MANAGERS[manager]
+        problem = f"{version} is older than {target}" if version else "is not installed"
+        restart = " and `systemctl restart libvirtd` (or virtqemud)" * package.endswith("kvm")
+        yield warning(
+            f"{package} {problem}",
+            f"on {abridge(names)}",
+            f"As root on each, before `onehost sync`: point OpenNebula's repository in {directory} "
+            f"at {target}, then run `{upgrade if version else install} {package}`{restart}.",
+        )
+    if current:
+        yield seen("; ".join(current))
+
+
+def _not_reached(survey: CloudSurvey) -> Iterator[Result]:
+    """One result for all; the first host's reason stands for the others."""
+    reasons = {name: found.reason for name, found in survey.software if isinstance(found, Unknown)}
+    if reasons:
+        remedy = "Check that oneadmin on the leader can log in there, then run `onebaton doctor`."
+        yield from unknown([abridge(reasons)], next(iter(reasons.values())), remedy)
+
+
+def _group(
+    survey: CloudSurvey, key_of: Callable[[str, HostSoftware], K | None]
+) -> dict[K, list[str]]:
+    """The names of the hypervisors that answered, by their key."""
+    groups: dict[K, list[str]] = {}
+    for name, found in survey.software:
+        if isinstance(found, HostSoftware) and (key := key_of(name, found)) is not None:
+            groups.setdefault(key, []).append(name)
+    return groups
