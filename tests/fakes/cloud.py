@@ -1,11 +1,13 @@
 """The port ``Cloud`` in memory."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings
-from onebaton.model import SshTarget, World
+from onebaton.errors import OnebatonError
+from onebaton.model import Member, SshTarget, World
+from onebaton.model.survey import CloudSurvey
 from onebaton.rollout.steps.step import StepContext
 
 
@@ -18,6 +20,8 @@ class FakeCloud:
     :ivar compared: names of the nodes of each comparison.
     :ivar verified: the baseline of each verification, and whether it was strict.
     :ivar meanwhile: is given the world of each call.
+    :ivar found: what a survey finds or raises.
+    :ivar surveyed: the leader of each survey, and whether it logged in to hypervisors.
     """
 
     baseline: Baseline = field(default_factory=Baseline)
@@ -26,6 +30,14 @@ class FakeCloud:
     compared: list[tuple[str, ...]] = field(default_factory=list)
     verified: list[tuple[Baseline, bool]] = field(default_factory=list)
     meanwhile: Callable[[World], None] = lambda _world: None
+    found: CloudSurvey | OnebatonError | KeyboardInterrupt = field(default_factory=CloudSurvey)
+    surveyed: list[tuple[str, bool]] = field(default_factory=list)
+
+    def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
+        self.surveyed.append((leader.host.name, log_in))
+        if not isinstance(self.found, CloudSurvey):
+            raise self.found
+        return self.found if log_in else replace(self.found, software=())
 
     def compare(
         self, _site: StepContext, world: World, nodes: Sequence[SshTarget]

@@ -1,9 +1,23 @@
-"""The port ``Hypervisors`` in memory."""
+"""The port ``Hypervisors`` in memory, and surveys of hypervisors."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from onebaton.model import Hypervisor, SshTarget
+from onebaton.model import Hypervisor, SshTarget, Unknown
+from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
+
+
+def software(system: str = "debian 12", node: str = "6.10.5", manager: str = "apt") -> HostSoftware:
+    """``node`` is the version of opennebula-node-kvm; empty if that is not installed."""
+    distribution, _, version = system.partition(" ")
+    packages = (("opennebula-node-kvm", node),) if node else ()
+    return HostSoftware(distribution, version, manager, packages)
+
+
+def survey_of(*others: DriverUser, **hosts: HostSoftware | Unknown) -> CloudSurvey:
+    """KVM hosts by name, and other users of drivers."""
+    users = (DriverUser("host", name, frozenset({"kvm"})) for name in hosts)
+    return CloudSurvey((*users, *others), tuple(hosts.items()))
 
 
 @dataclass

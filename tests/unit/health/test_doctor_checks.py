@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 import pytest
 from tests.fakes.desired import desired, image
 from tests.fakes.examiner import HOOK, VIP, sound
+from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
@@ -26,6 +27,7 @@ from onebaton.model import (
     Undecided,
     Unknown,
 )
+from onebaton.model.survey import CloudSurvey, DriverUser
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import GATES
 from onebaton.rollout.progress import AT_REST, PendingChanges
@@ -33,6 +35,7 @@ from onebaton.rollout.situation import Replacement, Situation
 from onebaton.rollout.steps.join import Join
 
 NOTHING_IN_FLIGHT = Transients((), 12, complete=True)
+ONE_HOST = survey_of(kvm1=software())
 B, W, U = Verdict.BLOCKER, Verdict.WARNING, Verdict.UNKNOWN
 
 
@@ -47,6 +50,7 @@ class Patient(SeenZone):
     under_way: PendingChanges = AT_REST
     changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
+    survey: CloudSurvey | Unknown = ONE_HOST
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -66,6 +70,7 @@ class Patient(SeenZone):
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
+        checkup = replace(checkup, survey=self.survey)
         situation = Situation(self.lab.desired, self.world)
         return diagnose(
             DoctorInputs(situation, checkup, VIP.address, HOOK, self.baked, self.under_way)
@@ -304,6 +309,14 @@ def fast_writes(p: Patient) -> None:
     p.lab.records_per_second = 5000.0
 
 
+def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[[Patient], None]:
+    def change(p: Patient) -> None:
+        p.survey, p.lab.desired = survey, replace(p.lab.desired, image=image(target))
+
+    return change
+
+
+ESX = survey_of(DriverUser("host", "esx", frozenset({"vcenter"})))
 CASES = [
     ("leader", no_leader, B, "z-a1 candidate"),
     ("leader", two_leaders, B, "z-a1, z-a2"),
@@ -408,6 +421,13 @@ CASES = [
     ("leftovers", on_a2(leftovers=("a rule",)), W, "a rule"),
     ("leftovers", says_a2(oned_masked=True), W, "masked"),
     ("leftovers", says_a2(oned_enabled=False), W, "disabled"),
+    ("removed-drivers", surveyed(ESX, "7.4.0"), B, "used by host esx"),
+    ("removed-drivers", surveyed(Unknown("timed out"), "7.4.0"), U, "timed out"),
+    ("removed-drivers", surveyed(Unknown("timed out")), W, "timed out"),
+    ("hypervisor-systems", surveyed(survey_of(kvm1=software("debian 10"))), W, "debian 10"),
+    ("hypervisor-systems", surveyed(survey_of(kvm1=software("rocky 9.4"))), U, "kvm1"),
+    ("node-packages", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "6.8.0"),
+    ("node-packages", surveyed(survey_of(kvm1=Unknown("refused"))), U, "refused"),
 ]  # fmt: skip
 
 
