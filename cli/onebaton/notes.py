@@ -6,7 +6,7 @@ from onebaton.model import CutoverRecord, SshTarget
 from onebaton.options import MACHINES
 from onebaton.ports import Store
 from onebaton.rollout import progress
-from onebaton.rollout.progress import PendingChanges, RolloutRecord
+from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
 from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress, progress_of
 from onebaton.state.journal import current_step
@@ -26,6 +26,7 @@ class Notes:
     stages: Note[Progress]
     cutover: Note[CutoverRecord]
     replacement: Note[Replacement]
+    switchover: Note[SwitchoverRecord]
     machines: Note[tuple[SshTarget, ...]]
 
     def forget_rollout(self) -> None:
@@ -36,6 +37,7 @@ class Notes:
         """Remove the notes of all changes that were begun in a generation that is gone."""
         self.forget_rollout()
         self.replacement.forget()
+        self.switchover.forget()
         self.cutover.forget()
 
     def read_pending(self) -> PendingChanges:
@@ -46,7 +48,9 @@ class Notes:
             run = f"{owner}, at the step: {step}" if step else str(owner)
             if not owner.is_here:
                 run += "; if it died there, the same command with --break-lock resumes it"
-        return PendingChanges(self.rollout.load(), self.replacement.load(), run)
+        return PendingChanges(
+            self.rollout.load(), self.replacement.load(), run, self.switchover.load()
+        )
 
 
 def open_notes(store: Store, local: Store) -> Notes:
@@ -58,6 +62,5 @@ def open_notes(store: Store, local: Store) -> Notes:
         resolution="Remove it: the next command writes it again.",
     )
     rollout, cutover = progress.rollout_note(store), progress.cutover_note(store)
-    return Notes(
-        store, rollout, progress_of(store), cutover, progress.replacement_note(store), machines
-    )
+    replacement, switchover = progress.replacement_note(store), progress.switchover_note(store)
+    return Notes(store, rollout, progress_of(store), cutover, replacement, switchover, machines)

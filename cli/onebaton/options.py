@@ -14,7 +14,10 @@ DEFAULT_CONFIG = Path("cluster.yaml")
 #: File in the local directory that holds the zone's machines as last observed.
 MACHINES = "machines.json"
 #: Commands that take ``--accept-loss``, besides those that roll.
-_MAY_LOSE = {*"plan rehearse rollback restore replace unpark abort verify finalize".split()}  # noqa: SIM905
+_MAY_LOSE = {
+    *("plan", "rehearse", "rollback", "restore", "replace", "unpark", "switchover"),
+    *("abort", "verify", "finalize"),
+}
 
 
 @dataclass(frozen=True, slots=True)

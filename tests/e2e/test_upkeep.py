@@ -1,8 +1,9 @@
-"""Day two: a server is parked and comes back, machines are replaced, a roll is given up.
+"""Day two: a server is parked, the leadership moves, machines are replaced, a roll is aborted.
 
 The zone may run any release, and comes out of this as it was.
 """
 
+import json
 import signal
 import subprocess
 
@@ -48,6 +49,47 @@ def test_a_server_is_parked_and_comes_back(zone: Lab):
         traffic.stop()
     wait_whole(zone)
     assert zone.servers() == before
+    zone.require_none_lost(zone.running(), traffic)
+
+
+def election_timeouts(lab: Lab) -> set[str]:
+    """The values in all servers' oned.conf."""
+    script = r"sed -n 's/^[^#]*ELECTION_TIMEOUT_MS *= *\([^ ,]*\).*/\1/p' /etc/one/oned.conf"
+    return {lab.sh(address, script).strip() for address in lab.running()}
+
+
+def test_the_leadership_moves_there_and_back(zone: Lab):
+    """The first switchover is killed after its hand-over, and does not hand over again."""
+    first, before, usual = zone.leader(), zone.servers(), election_timeouts(zone)
+    name = zone.name_of(first)
+    assert len(usual) == 1
+    assert "" not in usual
+    outcome = run(zone.command("park", name))
+    assert outcome.status == 4
+    assert "onebaton switchover" in outcome.err
+    traffic = zone.traffic()
+    traffic.start()
+    try:
+        with running(zone.command("switchover")) as command:
+            command.wait_for_line(r"\] hand over[\s\S]*\] done")
+            command.signal(signal.SIGKILL)
+            command.finish()
+        second = zone.leader()
+        assert second not in (None, first)
+        term = zone.raft(second)["TERM"]
+        assert "onebaton switchover" in run(zone.command("status")).out
+        zone.onebaton("switchover")
+        assert (zone.leader(), zone.raft(second)["TERM"]) == (second, term)
+        zone.onebaton("switchover", name)
+        assert json.loads(zone.onebaton("switchover", name, "--json", capture=True))["steps"] == []
+    finally:
+        traffic.stop()
+    wait_whole(zone)
+    assert zone.leader() == first
+    assert [address for address in zone.running() if zone.held_by(address)] == [first]
+    assert zone.servers() == before
+    assert election_timeouts(zone) == usual
+    assert 0 < traffic.writes["vip"].longest_gap()[0] < 8
     zone.require_none_lost(zone.running(), traffic)
 
 

@@ -74,12 +74,13 @@ def test_parking_and_its_end_may_die_at_each_change(retention: int) -> None:
     assert number > 8
 
 
-def test_the_leader_is_not_parked_and_nothing_changes() -> None:
-    cluster = running_zone(GOAL, leader=1)
+def test_a_leader_on_a_machine_of_somebody_else_is_not_parked() -> None:
+    cluster = running_zone(GOAL, leader=1, own=False)
     with pytest.raises(OnebatonError) as error:
-        Tool(cluster, GOAL).park("z-a2")
+        Tool(cluster, GOAL).park("one-2")
     assert "leads the zone" in error.value.details[0]
-    assert_whole(cluster)
+    assert not cluster.elections
+    assert not cluster.late()
 
 
 def test_one_that_differs_on_its_way_back_stays_parked() -> None:

@@ -1,4 +1,4 @@
-"""``park``, ``unpark`` and ``replace``."""
+"""``switchover``, ``park``, ``unpark`` and ``replace``."""
 
 from typing import Annotated
 
@@ -11,12 +11,30 @@ app = new_app()
 Node = Annotated[str, Argument(metavar="NODE", help="Name of a node, as in `status`.")]
 
 
-@command(app, "clone", "break_lock", "json")
+@command(app, "clone", "accept_loss", "break_lock", "json")
+def switchover(
+    call: Call,
+    node: Annotated[
+        str | None,
+        Argument(metavar="NODE", help="The node that is to lead; by default a healthy follower."),
+    ] = None,
+) -> Answer:
+    """Move the leadership to a follower, with the checks and write downtime of a rollout.
+
+    The follower is restarted with a short election timeout. Then the leader is stopped, and returns
+    as a follower. The leader change aborts running operations on VMs and images. After ^C or a
+    kill, run it again to resume.
+    """
+    return Answer(usecases.switchover.switch_over(call.obj, node))
+
+
+@command(app, "clone", "break_lock", "yes", "json")
 def park(call: Call, node: Node) -> Answer:
-    """Take a follower out of service: it is stopped and masked, but stays listed under its id.
+    """Take a server out of service: it is stopped and masked, but stays listed under its id.
 
     `status`, `doctor` and `plan` show it as parked, and no rollout begins before `onebaton unpark`.
-    This is refused for the leader, and if the other servers would not be a majority.
+    For the leader it asks, and switches over first. It is refused if the other servers would not be
+    a majority.
     """
     return Answer(usecases.park.park(call.obj, node))
 

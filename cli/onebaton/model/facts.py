@@ -97,6 +97,8 @@ class FrontEndFacts:
     :param local_datastores: ``/var/lib/one/datastores`` has files on the machine's own disk, which
         would be lost with the machine.
     :param election_timeout_ms: of its ``oned.conf``: ``oned`` reads it at its next start.
+    :param is_reconfigured: onebaton wrote ``oned.conf`` after it last started ``oned``, which may
+        therefore run with another election timeout.
     :param ahead: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
@@ -121,6 +123,7 @@ class FrontEndFacts:
     cluster: str | None = None
     waiting: WaitingState | None = None
     has_no_voting_peers: bool = False
+    is_reconfigured: bool = False
     lacks_vips: tuple[str, ...] = ()
 
 

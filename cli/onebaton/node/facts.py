@@ -127,6 +127,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         cluster=values.get("cluster") or None,
         parked_at=float(values["parked"]) if values.get("parked") else None,
         has_no_voting_peers=has_no_voting_peers,
+        is_reconfigured=bool(values.get("next", "").split()),
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
 

@@ -87,6 +87,14 @@ def half_done(goal: RolloutRecord | None, world: World) -> list[Node]:
 
 
 @dataclass(frozen=True, slots=True)
+class SwitchoverRecord:
+    """The node that led when a switchover began, and the one that is to lead."""
+
+    leader: str
+    successor: str
+
+
+@dataclass(frozen=True, slots=True)
 class PendingChanges:
     """Unfinished changes, as recorded in the cluster's state.
 
@@ -96,6 +104,7 @@ class PendingChanges:
     goal: RolloutRecord | None = None
     replacement: Replacement | None = None
     run: str = ""
+    switchover: SwitchoverRecord | None = None
 
     def half_done(self, world: World) -> str:
         """Describe what is unfinished and how to resume it; empty if nothing is."""
@@ -112,6 +121,8 @@ class PendingChanges:
             names = ", ".join(node.spec.name for node in nodes)
             what = f"a rollout{way} to {short_name(goal.image)}, with the new nodes {names},"
             return _half_done(what, "rollout", "abort")
+        if self.switchover is not None:
+            return _half_done(f"the switchover to {self.switchover.successor}", "switchover")
         return ""
 
     def describe(self, world: World) -> str:
@@ -125,6 +136,12 @@ class PendingChanges:
                 f"the machine {name} is being replaced",
                 "a replacement is unfinished",
                 f"Finish it: `onebaton replace {name}`.",
+            )
+        if self.switchover is not None:
+            yield Finding(
+                f"the leadership is being moved to {self.switchover.successor}",
+                "a switchover is unfinished",
+                "Finish it: `onebaton switchover`.",
             )
 
 
@@ -220,6 +237,17 @@ def replacement_note(store: Store) -> Note[Replacement]:
         about="the record of the machine that is being replaced",
         resolution="Move the file away, then check `onebaton status`. If every server is healthy "
         "on a node of its own, nothing is lost; otherwise restore the file from a copy.",
+    )
+
+
+def switchover_note(store: Store) -> Note[SwitchoverRecord]:
+    return Note(
+        store,
+        SwitchoverRecord,
+        key="switchover.json",
+        about="the record of the switchover in progress",
+        resolution="Move the file away, then check `onebaton status`. To start a server that is "
+        "stopped: `onebaton park NODE`, then `onebaton unpark NODE`.",
     )
 
 

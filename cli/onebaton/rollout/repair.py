@@ -285,17 +285,17 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
 #
 # It keeps its id and counts as a voter that is down, so the others must be a majority of all that
 # are listed. When it comes back it keeps its database if the leader still has every record that it
-# lacks; otherwise it is seeded again. The leader is never parked, and a rollout is refused while a
-# server is parked.
+# lacks; otherwise it is seeded again. The leader needs a switchover first, and a rollout is refused
+# while a server is parked.
 
 
 def plan_park(desired: DesiredState, world: World, name: str) -> Plan:
     """Plan to take this server out of service; empty if it is parked already."""
     situation = Situation(desired, world)
-    if _next_in_parking(situation, name) is None:
+    if next_in_parking(situation, name) is None:
         return Plan()
     found = _against_parking(situation, find_member(world, name))
-    return _plan(situation, lambda now: _next_in_parking(now, name), found, f"onebaton park {name}")
+    return _plan(situation, lambda now: next_in_parking(now, name), found, f"onebaton park {name}")
 
 
 def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
@@ -307,7 +307,7 @@ def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
     )
 
 
-def _next_in_parking(situation: Situation, name: str) -> Choice | None:
+def next_in_parking(situation: Situation, name: str) -> Choice | None:
     member = find_member(situation.world, name)
     if parked(member) and is_stopped_and_masked(member):
         return None
@@ -316,8 +316,13 @@ def _next_in_parking(situation: Situation, name: str) -> Choice | None:
 
 def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
     member = find_member(situation.world, name)
+    return bring_back(situation, member, steered=False) if parked(member) else None
+
+
+def bring_back(situation: Situation, member: Member, *, steered: bool) -> Choice | None:
+    """Start a listed server; it is seeded first if the log cannot complete its database."""
     own, source = member.facts, situation.beside(member)
-    if not parked(member) or own is None or source is None or source.facts is None:
+    if own is None or source is None or source.facts is None:
         return None
     good = shares_secrets_and_schema(own, source.facts) and situation.is_in_log_window(own.database)
     if not own.oned_active and not good:
@@ -326,7 +331,7 @@ def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
             "the leader no longer holds all that it lacks, or data, secrets or schema differ",
         )
     return (
-        Restart(member.server, steered=False, source=source.host.name),
+        Restart(member.server, steered, source.host.name),
         "it keeps its id, and catches up before it starts",
     )
 
@@ -337,11 +342,16 @@ def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
     yield from _reachable(situation.world, member)
     name = member.server.name
     if member.is_leader:
+        first = "Move the leadership first (`onebaton switchover`)"
+        if member.node is None:
+            first = (
+                "`onebaton switchover` works only on machines that onebaton created. Stop "
+                "opennebula.service on it, wait until another server leads (`onebaton status`)"
+            )
         yield Finding(
             f"{name} leads the zone",
             "stopping it causes an election, and the zone accepts no writes until that is over",
-            f"Stop opennebula.service on it, wait until another server leads (`onebaton status`), "
-            f"then run `onebaton park {member.host.name}` again.",
+            f"{first}, then run `onebaton park {member.host.name}` again.",
         )
         return
     left = situation.quorum.stopping() if situation.counts(member) else situation.quorum

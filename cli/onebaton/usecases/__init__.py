@@ -31,6 +31,7 @@ if TYPE_CHECKING:
         rollout,
         status,
         support,
+        switchover,
         verify,
     )
 else:

@@ -301,6 +301,7 @@ class FakeFrontEnds:
             parked_at=machine.parked_at,
             cluster=machine.cluster,
             has_no_voting_peers=outside,
+            is_reconfigured=bool(machine.next_servers),
             waiting=machine.waiting,
         )
 

@@ -107,6 +107,9 @@ class Tool:
     def unpark(self, node: str) -> list[str]:
         return self._run(usecases.park.unpark, node)
 
+    def switch_over(self, node: str | None = None) -> list[str]:
+        return self._run(lambda context: usecases.switchover.switch_over(context, node))
+
     def replace(self, node: str) -> list[str]:
         return self._run(usecases.replace.replace_node, node)
 

@@ -99,7 +99,7 @@ def test_nothing_is_done_twice():
 def test_the_leader_is_not_parked():
     message = reasons(plan_park, zone(GOAL), "z-a1")
     assert "z-a1 leads the zone" in message
-    assert "Stop opennebula.service on it" in message
+    assert "onebaton switchover" in message
 
 
 def test_it_is_not_parked_where_the_others_have_no_majority():

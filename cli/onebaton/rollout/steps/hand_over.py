@@ -1,4 +1,4 @@
-"""The step that stops the old leader, and has a chosen new server elected."""
+"""The step that stops the old leader, and has a chosen server elected."""
 
 from dataclasses import dataclass, replace
 from functools import partial
@@ -39,7 +39,8 @@ class HandOver(Step):
 
     OpenNebula has no call that transfers leadership. SIGKILL loses no data, and is quicker than a
     stop, which refuses requests at once but takes 6 s. The step releases the virtual IP and the
-    lock, as a stop would. The old leader is masked and stays listed; the next step retires it.
+    lock, as a stop would. The old leader is masked and stays listed, for a later step to
+    retire, restart or park.
     """
 
     stage = "handed-over"
@@ -62,7 +63,7 @@ class HandOver(Step):
         def moved(member: Member) -> Member:
             if member.server.id == self.from_server.id:
                 return stopped_member(member)
-            is_next = member is situation.successor
+            is_next = member.server.name == self.to_server
             raft = member.raft and replace(
                 member.raft,
                 state=RaftState.LEADER if is_next else RaftState.FOLLOWER,

@@ -303,8 +303,8 @@ def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
 class Restart(FollowerStep):
     """Bring the log of a listed follower up to date, and start or restart it.
 
-    It was parked or swapped, or its join was interrupted. Or it runs, and does not know the servers
-    that joined after its start, or needs another election timeout.
+    It was parked or swapped, it has handed over, or its join was interrupted. Or it runs, and does
+    not know the servers that joined after its start, or needs another election timeout.
 
     :param source: name of the machine that the log is copied from: a follower, if there is one.
     """
@@ -327,6 +327,7 @@ class Restart(FollowerStep):
                 running(situation, member.facts, server_id=server_id, steered=self.steered),
                 known_servers=known_in(situation.world),
                 parked_at=None,
+                is_reconfigured=False,
             )
             raft = following(situation, server_id)
             return replace(
@@ -353,7 +354,8 @@ class Restart(FollowerStep):
             # While another server is stopped, this one is not stopped for its timeout alone.
             others = (member.facts for member in world.members if member.server != self.server)
             one_is_down = any(other is not None and not other.oned_active for other in others)
-            in_time = facts.election_timeout_ms == timeout_ms or (one_is_down and not self.steered)
+            has_timeout = facts.election_timeout_ms == timeout_ms and not facts.is_reconfigured
+            in_time = has_timeout or (one_is_down and not self.steered)
             if not is_ours or (knows and in_time):
                 return
             ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
