@@ -10,8 +10,10 @@ from unittest import mock
 
 from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import desired
+from tests.fakes.simulated.cutover import WAYS
 from tests.fakes.simulated.faults import TOOL, StormyCluster
-from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.simulated.single import Single
+from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.simulation.schedules import Fault, Schedule, draw_start_s
 
 from onebaton.errors import OnebatonError
@@ -89,8 +91,6 @@ class Play:
         :raises DangerError: if something was that must never be.
         """
         self.cluster.at_point, self.cluster.when_due = self._point, self._due
-        if self.schedule.size == 1:
-            return self._alone()
         for _ in range(RUNS):
             if self._run() and not self._ahead:
                 break
@@ -156,16 +156,6 @@ class Play:
         """How many servers run."""
         cluster = self.cluster
         return sum(cluster.oned_at(s.endpoint) is not None for s in cluster.servers.values())
-
-    def _alone(self) -> Outcome:
-        """A zone of one cannot be rolled: that is said, and nothing is changed."""
-        insist(not self._run(), "a zone of one was rolled")
-        insist("one server" in self._last_words, self._last_words)
-        self.outcome.end = "refused: a zone of one"
-        insist(self.cluster.platform.nodes() == () or self.schedule.own, "a node was made")
-        images = {node.spec.image_digest for node in self.cluster.platform.nodes()}
-        insist(images <= {OLD.digest}, "a node was made")
-        return self.outcome
 
     # Faults
 
@@ -331,7 +321,48 @@ def play(schedule: Schedule, tell: Callable[[str], None] | None = None) -> Outco
     :param tell: called with everything that happens, a line each.
     :raises DangerError: if something was that must never be.
     """
+    if schedule.size == 1:
+        return play_single(schedule, tell or _nobody_looks)
     return Play(schedule, tell).to_its_end()
+
+
+def play_single(schedule: Schedule, tell: Callable[[str], None]) -> Outcome:
+    """Cut a single front-end over. Only the schedule's crashes fall: it survives no other fault."""
+    dice = random.Random(schedule.seed + 1)
+    case = Single(
+        is_solo=dice.random() < 0.7,
+        size=dice.choice((1, 3, 5)),
+        way=dice.choice(WAYS),
+        changes_schema=dice.random() < 0.7,
+    )
+    tell(str(case))
+    cluster, outcome, points = case.build(), Outcome(), itertools.count()
+    # Some pauses outlast the allowed downtime, so that the old server starts by itself.
+    pauses = {c.point: dice.choice((c.pause_s, c.pause_s, 90.0)) for c in schedule.crashes}
+    cluster.start_s = lambda: min(draw_start_s(dice), 40.0)
+
+    def point(what: str) -> None:
+        number = next(points)
+        tell(f"{number} {what}")
+        if number in pauses:
+            raise DiedError(pauses[number])
+
+    cluster.at_point = point
+    while outcome.end != "cut over":
+        outcome.runs += 1
+        insist(outcome.runs <= RUNS + RUNS_HEALED, f"stuck: {outcome.refusals}")
+        try:
+            Tool(cluster, case.goal).roll()
+            outcome.end = "cut over"
+        except DiedError as death:
+            outcome.fallen["tool killed"] += 1
+            cluster.clock.sleep(*death.args)
+        except OnebatonError as error:
+            tell(f"ended: {error.message} {error.details}")
+            outcome.refusals[error.message] += 1
+            cluster.clock.sleep(AGAIN_AFTER_S)
+    case.assert_served_by_the_new(cluster)
+    return outcome
 
 
 def _points(schedule: Schedule) -> set[int]:

@@ -48,7 +48,7 @@ WEIGHTS: dict[Kind, int] = {
     "other secrets": 1,
 }
 #: Of how many points of a rollout (before and after each change) faults choose, by size.
-POINTS = {1: 20, 3: 110, 5: 190}
+POINTS = {1: 120, 3: 110, 5: 190}
 ROLES: tuple[Role, ...] = ("leader", "follower", "old", "new", "any")
 #: How long the tool stays dead: not at all, within an election, and long after one.
 PAUSES_S = (0.0, 1.0, 4.0, 25.0)

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remedies
+from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model import Member, PremigrationStage, SshTarget, World
 from onebaton.model.survey import CloudSurvey
@@ -111,6 +112,9 @@ class CloudGuard:
     ) -> None:
         # The configuration may have been corrected since the nodes were seeded.
         self.ctx.frontends.apply_inventory(inventory_sources(world, nodes), nodes)
+        single = Situation(desired, world).single
+        if single is not None and single.facts is not None and single.facts.local_datastores:
+            ImageCopy(self.ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()
         baseline, findings = self.cloud.compare(self.ctx, world, nodes)
         self._warn(findings)
         names = ", ".join(node.name for node in nodes)

@@ -264,7 +264,7 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
             else f"Repair it. Or: {RESUME_ROLLOUT[0].lower()}{RESUME_ROLLOUT[1:]}",
         )
     needed = min(SURVIVES_ONE, situation.desired.size)
-    if len(old) < needed:
+    if len(old) < needed and situation.single is None:
         listed = {m.server.address for m in situation.world.members}
         gone = [
             node.spec.name

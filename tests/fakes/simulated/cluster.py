@@ -43,6 +43,7 @@ from tests.fakes.store import MemoryStore
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import (
+    SOLO_ID,
     CutoverPhase,
     Image,
     Node,
@@ -57,6 +58,8 @@ from onebaton.model import (
 USER, PASSWORD = "oneadmin", "opennebula"
 VIP = "10.0.0.100"
 VIP_ENDPOINT = endpoint(VIP)
+#: Address and name of a front-end without Raft.
+SOLO = "10.0.0.5"
 BOOT_S = 2.0
 #: A leader that hears no majority hangs altogether after so long (measured note).
 HANGS_AFTER_S = 10.0
@@ -146,12 +149,15 @@ class SimulatedCluster:
     @property
     def leader(self) -> Oned | None:
         """The one of the newest term."""
-        return max(self.raft.leaders, key=lambda o: o.term, default=None)
+        solo = next((o for o in self.raft.oneds.values() if o.database.is_logless), None)
+        return max(self.raft.leaders, key=lambda o: o.term, default=solo)
 
     @property
     def servers(self) -> dict[int, Server]:
         """The zone's servers, as the newest database of one of them has them."""
         newest = self.leader
+        if newest is not None and newest.database.is_logless:
+            return {SOLO_ID: Server(SOLO_ID, SOLO, endpoint(SOLO))}
         if newest is not None:
             return servers_in(newest.database)
         databases = [
@@ -247,7 +253,7 @@ class SimulatedCluster:
             self.check()
 
     def _client_writes(self) -> None:
-        oned = self.reached_by_clients()
+        oned = self.reached_by_clients() or self.asked_by_the_tool(endpoint(SOLO))
         if oned is None:
             return
         key = f"w{next(self._written)}"
@@ -260,7 +266,9 @@ class SimulatedCluster:
         self._acknowledge(leader, index, key)
 
     def _acknowledge(self, leader: Oned, index: int, key: str) -> None:
-        if leader.commit >= index and leader.state is RaftState.LEADER:
+        if leader.database.is_logless or (
+            leader.commit >= index and leader.state is RaftState.LEADER
+        ):
             self.acknowledged.append(key)
             now = self._epoch + self._ticks * TICK_S
             self.longest_gap_s = max(self.longest_gap_s, now - self._acknowledged_at)
@@ -340,6 +348,7 @@ class SimulatedCluster:
             term=max(database.position.term, self.terms.get(host.name, 0)),
         )
         self.raft.oneds[host.name] = oned
+        machine.holds_vip |= machine.starts_with_vip
 
     def ended(self, host: SshTarget, cut_off: bool) -> None:
         """Its ``oned`` runs no more."""
@@ -534,6 +543,9 @@ def insist_one_generation(cluster: SimulatedCluster) -> bool:
         insist(not (cluster.is_held(oned) and leads), f"{name} is held, and leads")
     if record is None:
         return False
+    old = {server.name for server in record.zone.servers}
+    is_mixed = running.keys() & old and running.keys() - old
+    insist(len(old) > 1 or not is_mixed, f"a single server runs beside its successor: {running}")
     holders = [name for name, machine in cluster.machines.items() if machine.holds_vip]
     insist(len(holders) <= 1, f"the virtual IP is on {holders}")
     insist(set(holders) <= set(running), f"the virtual IP is on {holders}, without an oned")

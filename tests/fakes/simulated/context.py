@@ -8,7 +8,7 @@ from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import ELSEWHERE, SLOTS
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
-from tests.fakes.simulated.cluster import PASSWORD, VIP, SimulatedCluster
+from tests.fakes.simulated.cluster import PASSWORD, SOLO, VIP, SimulatedCluster
 from tests.fakes.store import MemoryStore
 
 from onebaton.adoption.inventory import Inventory
@@ -43,6 +43,7 @@ rollout:
     enabled: false
 """
 MACHINES = (
+    SOLO,
     *(f"z-{slot}{number}" for slot in "ab" for number in range(1, 10)),
     *(f"one-{number}" for number in range(1, len(ELSEWHERE) + 1)),
 )

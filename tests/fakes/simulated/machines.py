@@ -48,17 +48,19 @@ class FakeDatabase:
 
     :param log: term and change by index, in order.
     :param applied: index up to which all records are applied.
+    :param is_logless: its server runs without Raft, and changes rows without a record.
     """
 
     schema: Schema
     log: dict[int, tuple[int, Change]] = field(default_factory=dict)
     applied: int = EMPTY_LOG_INDEX
     tables: dict[str, dict[str, str]] = field(default_factory=dict)
+    is_logless: bool = False
 
     def __deepcopy__(self, _memo: dict[int, object]) -> "FakeDatabase":
         """Records and rows never change, only what holds them."""
         tables = {name: dict(rows) for name, rows in self.tables.items()}
-        return FakeDatabase(self.schema, dict(self.log), self.applied, tables)
+        return FakeDatabase(self.schema, dict(self.log), self.applied, tables, self.is_logless)
 
     @property
     def position(self) -> LogPosition:
@@ -127,6 +129,8 @@ class FakeMachine:
     :param waiting: how far its ``oned`` is as a waiting server.
     :param closed_ports: a firewall drops what comes to them.
     :param changes: what an operator changed in its configuration files.
+    :param starts_with_vip: each start of its ``oned`` adds the virtual IP.
+    :param images: contents by name, of the files in its datastores.
     """
 
     reachable: bool = True
@@ -159,6 +163,8 @@ class FakeMachine:
     waiting: WaitingState | None = None
     closed_ports: frozenset[int] = frozenset()
     changes: tuple[ConfigChange, ...] = ()
+    starts_with_vip: bool = False
+    images: dict[str, str] = field(default_factory=dict)
 
 
 def to_ship(
@@ -177,7 +183,12 @@ def to_ship(
 
 
 def ship(ours: FakeDatabase, theirs: FakeDatabase, name: str, *, up_to: int | None = None) -> int:
-    """Store and apply records; how many."""
+    """Store and apply records, or the rows that differ if there is no log; how many."""
+    if ours.is_logless:
+        rows = ((table, *row) for table in ours.tables for row in ours.tables[table].items())
+        differing = [(t, k, v) for t, k, v in rows if theirs.tables.get(t, {}).get(k) != v]
+        theirs.tables = deepcopy(ours).tables
+        return len(differing)
     indexes = to_ship(ours, theirs, name, up_to=up_to)
     for index in indexes:
         theirs.log[index] = ours.log[index]
@@ -297,6 +308,7 @@ class FakeFrontEnds:
             else machine.known_servers,
             disk_free_bytes=machine.disk_free_bytes,
             election_timeout_ms=machine.election_timeout_ms,
+            local_datastores=bool(machine.images),
             ahead=_ahead(machine),
             parked_at=machine.parked_at,
             cluster=machine.cluster,
@@ -350,7 +362,7 @@ class FakeFrontEnds:
         for target in targets:
             machine = self.machines[target.name]
             machine.database, machine.seed = deepcopy(database), SeedState.LOADED
-            machine.enabled = False
+            machine.database.is_logless = machine.enabled = False
 
     def _check_seed(self, source: SshTarget, targets: Sequence[SshTarget]) -> FakeDatabase:
         """The source's database, if a seed of all targets can begin."""

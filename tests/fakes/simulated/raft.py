@@ -223,6 +223,9 @@ class Raft:
         """
         if leader.machine in self.no_database:
             raise refusal(INTERNAL, "Cannot write to the database")
+        if leader.database.is_logless:
+            leader.database.tables.setdefault(change[0], {})[change[1]] = change[2]
+            return leader.commit
         if leader.state is RaftState.SOLO:
             leader.commit = leader.database.append(leader.term, change)
             return leader.commit

@@ -35,6 +35,7 @@ from onebaton.model import (
     RaftStatus,
     Server,
     SshTarget,
+    Vip,
     VirtualMachine,
     WritesSinceCut,
 )
@@ -60,12 +61,14 @@ class StandByFaults:
     :ivar starts: machines whose ``oned`` ends instead of starting held.
     :ivar rows: machines on which a batch loses a row.
     :ivar batch_s: how long a batch takes.
+    :ivar images_s: how long a copy of the images takes.
     """
 
     migrator: set[str] = field(default_factory=set)
     starts: set[str] = field(default_factory=set)
     rows: set[str] = field(default_factory=set)
     batch_s: float = 0.8
+    images_s: float = 0.3
 
 
 class FakeStandBy:
@@ -117,6 +120,8 @@ class FakeStandBy:
         with self._cluster.change(f"bring over {host.name}"):
             # This includes the rows that an interrupted batch has shipped.
             named = {warm.log[index][1][:2] for index in range(ahead.applied + 1, warm.applied + 1)}
+            if ours.is_logless:
+                named = _find_unmigrated(warm, ahead)
             if named:
                 self._fail_migrator(host)
                 self._named[host.name] = named
@@ -271,6 +276,16 @@ class FakeStandBy:
         with self._cluster.change(f"start released {host.name}"):
             _release(self._asked(host), host)
             self._cluster.frontends.start_now(host)
+
+    def assign_vips(self, old: SshTarget, vips: Sequence[Vip]) -> None:
+        assert vips
+        with self._cluster.change(f"assign_vips {old.name}", before_s=0.3):
+            machine = self._asked(old)
+            machine.starts_with_vip = machine.holds_vip = True
+
+    def copy_images(self, source: SshTarget, node: SshTarget, **_how: object) -> None:
+        with self._cluster.change(f"copy_images {node.name}", after_s=self.faults.images_s):
+            self._asked(node).images = dict(self._asked(source).images)
 
     def open_decision(self, host: SshTarget) -> str:
         self._asked(host).given_up = None
@@ -436,6 +451,16 @@ class FakePriors:
 def migrated(table: str, value: str) -> str:
     """A row after the migrator."""
     return f"{MARK}{value}" if table in CHANGED and value else value
+
+
+def _find_unmigrated(warm: FakeDatabase, ahead: FakeDatabase) -> set[tuple[str, str]]:
+    """The rows that have changed since the last batch."""
+    return {
+        (table, key)
+        for table, rows in warm.tables.items()
+        for key, value in rows.items()
+        if table != ZONE_POOL and ahead.tables.get(table, {}).get(key) != migrated(table, value)
+    }
 
 
 def _count_rows(database: FakeDatabase) -> dict[str, int]:

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
+from ipaddress import IPv4Address
 from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
@@ -14,7 +15,7 @@ from unittest import mock
 from tests.fakes.desired import ELSEWHERE, image
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
-from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, TRAFFIC, SimulatedCluster
+from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, SOLO, TRAFFIC, SimulatedCluster
 from tests.fakes.simulated.context import context_class, make_folder
 from tests.fakes.simulated.stages import Staging
 from tests.fakes.store import MemoryStore
@@ -160,9 +161,10 @@ class Tool:
             "cut": desired.cut.way,
             "max_outage_s": desired.cut.max_outage_s,
         }
+        solo = IPv4Address(SOLO) if SOLO in self.cluster.machines else None
         return base.model_copy(
             update={
-                "zone": base.zone.model_copy(update={"size": desired.size}),
+                "zone": base.zone.model_copy(update={"size": desired.size, "single_server": solo}),
                 "image": base.image.model_copy(update={"version": desired.image.version}),
                 "rollout": base.rollout.model_copy(update=rollout),
                 "oned": desired.oned,

@@ -1,0 +1,115 @@
+"""A single front-end is replaced by a cut-over, with or without Raft, for any schema."""
+
+from dataclasses import replace
+
+import pytest
+from tests.fakes.simulated.cluster import SOLO, TRAFFIC, let_die, let_happen
+from tests.fakes.simulated.cutover import go_on, moments
+from tests.fakes.simulated.single import Single
+from tests.fakes.simulated.tool import Tool
+
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.rollout.situation import CutoverOptions
+
+SOLO_TO_THREE = Single()
+ONE_TO_ONE = Single(is_solo=False, size=1, changes_schema=False)
+CASES = (
+    SOLO_TO_THREE,
+    Single(size=1, way="plain"),
+    Single(size=5, changes_schema=False),
+    ONE_TO_ONE,
+    Single(is_solo=False, size=3, way="plain", changes_schema=False),
+)
+
+
+@pytest.mark.parametrize("case", CASES, ids=str)
+def test_nothing_is_lost(case: Single) -> None:
+    cluster = case.build()
+    images = cluster.machines[case.old].images
+    let_happen(cluster, f"before freeze {case.old}", lambda: images.update(late="uploaded"))
+    steps = Tool(cluster, case.goal).roll()
+    assert steps[0].partition(":")[0] == ("assign-vip" if case.is_solo else "provision")
+    assert "late" in images
+    case.assert_served_by_the_new(cluster)
+    assert Tool(cluster, case.goal).roll() == []
+
+
+@pytest.mark.parametrize("case", [SOLO_TO_THREE, Single(size=1, way="plain"), ONE_TO_ONE], ids=str)
+def test_killed_at_any_point_one_generation_serves(case: Single) -> None:
+    first = case.build()
+    for what, cluster in moments(first, Tool(first, case.goal).roll):
+        if what.startswith("after"):
+            assert len(go_on(cluster, case.goal)) <= 1, what
+            case.assert_served_by_the_new(cluster)
+
+
+def test_if_nobody_runs_it_again_the_old_front_end_returns_with_the_virtual_ip() -> None:
+    cluster = SOLO_TO_THREE.build()
+    assert let_die(cluster, Tool(cluster, SOLO_TO_THREE.goal).roll, "after freeze")
+    before = len(cluster.acknowledged)
+    cluster.clock.sleep(70.0)
+    assert len(cluster.acknowledged) > before
+    assert [name for name, machine in cluster.machines.items() if machine.holds_vip] == [SOLO]
+
+
+@pytest.mark.parametrize("case", [SOLO_TO_THREE, ONE_TO_ONE], ids=str)
+def test_rollback(case: Single) -> None:
+    cluster = case.build()
+    Tool(cluster, case.goal).roll()
+    cluster.traffic = False
+    cluster.clock.sleep(1.0)
+    kept = cluster.machines[case.old].database.tables[TRAFFIC]
+    cluster.acknowledged = [key for key in cluster.acknowledged if key in kept]
+    Tool(cluster, case.goal).rollback()
+    case.assert_served_by_the_old(cluster)
+
+
+def test_finalize_destroys_the_old_node_although_it_has_images() -> None:
+    cluster = ONE_TO_ONE.build()
+    Tool(cluster, ONE_TO_ONE.goal).roll()
+    Tool(cluster, ONE_TO_ONE.goal).finalize()
+    assert {name: m.images for name, m in cluster.machines.items()} == {
+        "z-b1": {"disk": "as installed"}
+    }
+
+
+def test_abort_before_the_cut_removes_the_new_nodes() -> None:
+    cluster = SOLO_TO_THREE.build()
+    assert let_die(cluster, Tool(cluster, SOLO_TO_THREE.goal).roll, "before prime")
+    Tool(cluster, SOLO_TO_THREE.goal).abort()
+    assert [*cluster.machines] == [SOLO]
+    SOLO_TO_THREE.assert_served_by_the_old(cluster)
+
+
+def test_the_same_schema_has_to_be_rehearsed_too() -> None:
+    cluster = ONE_TO_ONE.build()
+    with pytest.raises(RefusedError) as refusal:
+        Tool(cluster, replace(ONE_TO_ONE.goal, cut=CutoverOptions())).roll()
+    assert "never rehearsed" in refusal.value.details[0]
+    assert [*cluster.machines] == ["z-a1"]
+
+
+def test_a_release_without_migrators_is_refused_before_anything_changes() -> None:
+    cluster = SOLO_TO_THREE.build()
+    cluster.machines[SOLO].package_version = "5.12.0"
+    with pytest.raises(RefusedError) as refusal:
+        Tool(cluster, SOLO_TO_THREE.goal).roll()
+    assert "5.12.0" in refusal.value.details[0]
+    assert [(name, m.holds_vip) for name, m in cluster.machines.items()] == [(SOLO, False)]
+
+
+def test_images_that_change_too_fast_stop_it_before_the_downtime() -> None:
+    cluster = SOLO_TO_THREE.build()
+    cluster.standby.faults.images_s = 20.0
+    with pytest.raises(RefusedError, match="change too fast"):
+        Tool(cluster, SOLO_TO_THREE.goal).roll()
+    SOLO_TO_THREE.assert_served_by_the_old(cluster)
+
+
+def test_a_last_copy_that_exceeds_the_downtime_rolls_the_cut_back() -> None:
+    cluster = SOLO_TO_THREE.build()
+    faults = cluster.standby.faults
+    let_happen(cluster, f"before freeze {SOLO}", lambda: setattr(faults, "images_s", 61.0))
+    with pytest.raises(StepFailedError, match="was rolled back"):
+        Tool(cluster, SOLO_TO_THREE.goal).roll()
+    SOLO_TO_THREE.assert_served_by_the_old(cluster)
