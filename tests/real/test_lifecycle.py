@@ -50,6 +50,16 @@ def test_roll(zone: Zone, administrator: Administrator, packages: Packages):
     administrator.onebaton("drift")
 
 
+def test_switch_over(zone: Zone, administrator: Administrator, packages: Packages):
+    estate = zone.estate
+    successor = [address for address in estate.addresses("a") if address != estate.leader()][-1]
+    with zone.under_writes("switchover"):
+        administrator.onebaton("switchover", estate.name_of(successor))
+    zone.verify("a", packages.roll_target, led_by=["a", "a"])
+    assert estate.leader() == successor
+    administrator.onebaton("drift")
+
+
 def test_rehearse(zone: Zone, administrator: Administrator, packages: Packages):
     administrator.choose_release(LATEST)
     administrator.onebaton("bake")

@@ -3,7 +3,11 @@
 Each test starts from the result of the previous one.
 """
 
+import signal
+from dataclasses import replace
+
 import pytest
+from tests.e2e.running import running
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.hand_built import SHARED, build_single
@@ -11,6 +15,8 @@ from tests.real.packages import LATEST
 from tests.real.zone import Zone
 
 DATASTORES = "/var/lib/one/datastores"
+#: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
+KILLED_AT = ("copying the images", "start the next release", "old servers stopped and masked: ")
 
 
 @pytest.fixture(scope="module")
@@ -79,3 +85,32 @@ def test_roll_back(zone: Zone, administrator: Administrator):
     left, returned = zone.last_on_old_schema.last_seen, zone.leaderships[-1].first_seen
     zone.writes = [w for w in zone.writes if w.acknowledged < left or w.sent > returned]
     zone.verify_single(led_by=["a", HAND_BUILT])
+
+
+def test_killed_three_times_it_becomes_a_zone_of_one(zone: Zone, administrator: Administrator):
+    administrator.onebaton("abort", "--yes")
+    with administrator.edit() as settings:
+        settings["zone"]["size"] = 1
+        del settings["inventory"]["declared"]["links"]
+    zone.estate = replace(zone.estate, size=1)
+    with zone.under_writes("killed three times"):
+        for line in KILLED_AT:
+            with running(zone.estate.command("rollout")) as command:
+                command.wait_for_line(line)
+                command.signal(signal.SIGKILL)
+                command.finish()
+        administrator.onebaton("rollout")
+    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    administrator.onebaton("finalize", "--yes")
+
+
+def test_a_zone_of_one_is_upgraded_to_the_same_schema(zone: Zone, administrator: Administrator):
+    with administrator.edit() as settings:
+        del settings["zone"]["single_server"]
+    administrator.onebaton("bake", "--force")
+    administrator.onebaton("rehearse")
+    with zone.under_writes("zone of one, same schema"):
+        administrator.onebaton("rollout")
+    zone.verify("b", LATEST, led_by=["a", "b"])
+    administrator.onebaton("finalize", "--yes")
+    assert zone.estate.containers() == [f"{zone.estate.name}-b1"]

@@ -1,0 +1,200 @@
+"""A copy in a real MariaDB follows a source without a log, in SQLite or in MariaDB."""
+
+import itertools
+import sqlite3
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
+
+from onebaton import process, shell
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import LogPosition
+from onebaton.node import raft_log, row_sync
+from onebaton.node.mariadb import CORRUPT, Session, SqlError, sql
+
+pytestmark = pytest.mark.integration
+
+#: More than a page of ``sqlite.rb``, and than a chunk of a transfer.
+DOCUMENTS = 1200
+TEXT = "Zürich ☁ 'a' \"b\" \\\\ ;\t\n-- c"
+CONTENT = f"""{SCHEMA}
+CREATE TABLE history (vid INTEGER, seq INTEGER, body MEDIUMTEXT, PRIMARY KEY(vid, seq));
+CREATE TABLE keyless (a INTEGER, b VARCHAR(8));
+INSERT INTO keyless VALUES (1, 'x'), (1, 'x');
+INSERT INTO logdb VALUES (0, 0, 'x', 1, 18446744073709551615, 1);
+INSERT INTO history VALUES (1, 0, '<H><HOST>a</HOST></H>'), (1, 1, NULL), (-1, 0, '');
+INSERT INTO pool_control VALUES ('user_pool', 2);
+INSERT INTO user_pool (oid, name) VALUES (0, 'oneadmin'), (1, 'web'), (2, 'Web');
+INSERT INTO document_pool (oid, name) VALUES {", ".join(f"({n}, 'd')" for n in range(DOCUMENTS))};
+"""  # noqa: S608 - the test's own
+#: Makes MariaDB read texts as SQLite does.
+NO_ESCAPES = "SET sql_mode = 'NO_BACKSLASH_ESCAPES';\n"
+NUMBERS = itertools.count()
+
+
+def client(file: Path, mode: str) -> list[str]:
+    return ["ruby", "-e", shell.text_of("node/sqlite.rb"), "--", str(file), mode]
+
+
+@dataclass
+class Pair:
+    """A source, and its copy as a seed leaves it."""
+
+    write: Callable[[str], object]
+    source: Callable[[], AbstractContextManager[Session]]
+    copy: LocalDatabase
+
+    def sync(self, *, is_stopped: bool = True) -> int:
+        with self.source() as source, self.copy.session(timeout_s=60) as target:
+            return row_sync.sync(source, target, is_stopped=is_stopped)
+
+    def rows(self, statement: str) -> list[tuple[str, ...]]:
+        return self.copy.rows(statement, what="reading", timeout_s=60)
+
+
+@pytest.fixture(scope="module")
+def create(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., LocalDatabase]]:
+    with mariadb_servers(tmp_path_factory.mktemp("m"), 1) as (socket,):
+
+        def create(statements: str | bytes) -> LocalDatabase:
+            name = f"d{next(NUMBERS)}"
+            LocalDatabase(socket, "mysql", "").change(
+                f"CREATE DATABASE {name} COLLATE utf8mb4_bin", what="creating", timeout_s=60
+            )
+            database = LocalDatabase(socket, name, name)
+            database.rows(statements, what="loading", timeout_s=60)
+            return database
+
+        yield create
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    with closing(sqlite3.connect(tmp_path / "one.db")) as database:
+        database.executescript(CONTENT)
+    return tmp_path / "one.db"
+
+
+@pytest.fixture
+def sqlite(create, file: Path) -> Pair:
+    def write(statements: str) -> None:
+        with closing(sqlite3.connect(file)) as database:
+            database.executescript(statements)
+
+    @contextmanager
+    def source() -> Iterator[Session]:
+        with process.pipe(client(file, "query"), stdin=True) as pipe:
+            yield Session(pipe, "old")
+
+    dump = subprocess.run(client(file, "dump"), capture_output=True, check=True, timeout=60).stdout
+    assert dump.endswith(b"-- Dump completed\n")
+    return Pair(write, source, create(dump))
+
+
+@pytest.fixture(params=["sqlite", "mariadb"])
+def pair(request: pytest.FixtureRequest, create) -> Pair:
+    if request.param == "sqlite":
+        return request.getfixturevalue("sqlite")
+    source = create(CONTENT)
+    return Pair(
+        lambda statements: source.change(f"{NO_ESCAPES}{statements}", what="writing", timeout_s=60),
+        lambda: source.session(timeout_s=60),
+        create(CONTENT),
+    )
+
+
+def test_only_changed_rows_are_transferred_and_arrive_unchanged(pair: Pair):
+    assert pair.sync() == 0
+    quoted = TEXT.replace("'", "''")
+    pair.write(
+        f"""UPDATE document_pool SET body = '{quoted}' WHERE oid = 700;
+        DELETE FROM document_pool WHERE oid = {DOCUMENTS - 1};
+        INSERT INTO history VALUES (2, 0, 'new');
+        UPDATE history SET body = '' WHERE vid = 1 AND seq = 1;
+        UPDATE history SET body = NULL WHERE vid = -1;
+        UPDATE pool_control SET last_oid = 3;
+        INSERT INTO keyless VALUES (1, 'x');"""  # noqa: S608 - the test's own
+    )
+    assert pair.sync() == 7
+    assert pair.rows("SELECT body FROM document_pool WHERE oid = 700") == [(TEXT,)]
+    assert pair.rows("SELECT COUNT(*) FROM document_pool") == [(str(DOCUMENTS - 1),)]
+    assert pair.rows("SELECT vid, body FROM history WHERE seq + vid <> 1 ORDER BY vid") == [
+        ("-1", "NULL"),
+        ("1", ""),
+        ("2", "new"),
+    ]
+    assert pair.rows("SELECT last_oid, (SELECT COUNT(*) FROM keyless) FROM pool_control") == [
+        ("3", "3")
+    ]
+    assert pair.sync() == 0
+
+
+def test_a_unique_name_may_move_between_rows_of_different_transfers(pair: Pair, monkeypatch):
+    monkeypatch.setattr(row_sync, "CHUNK_ROWS", 1)
+    pair.write(
+        """UPDATE user_pool SET name = 'x' WHERE oid = 1;
+        UPDATE user_pool SET name = 'web' WHERE oid = 2;
+        UPDATE user_pool SET name = 'Web' WHERE oid = 1;"""
+    )
+    assert pair.sync() == 2
+    assert pair.rows("SELECT name FROM user_pool ORDER BY oid") == [
+        ("oneadmin",),
+        ("Web",),
+        ("web",),
+    ]
+
+
+def test_what_each_server_writes_for_itself_is_left_alone(pair: Pair):
+    pair.write(
+        """UPDATE system_attributes SET body = 'another term';
+        INSERT INTO host_monitoring VALUES (1, 1, 'm');"""
+    )
+    assert pair.sync() == 0
+
+
+def test_a_new_table_is_refused(pair: Pair):
+    pair.write("CREATE TABLE later (a INTEGER);")
+    with pytest.raises(RefusedError) as refusal:
+        pair.sync()
+    assert "later" in refusal.value.details[0]
+
+
+def test_rows_that_mariadb_takes_for_one_fail_the_last_round(sqlite: Pair):
+    sqlite.write("INSERT INTO user_pool (oid, name) VALUES (3, 'web ');")
+    with pytest.raises(StepFailedError, match="user_pool"):
+        sqlite.sync()
+
+
+def test_a_value_that_mariadb_would_cut_off_is_an_error_that_does_not_show_it(sqlite: Pair):
+    sqlite.write("INSERT INTO keyless VALUES (2, 'a long secret');")
+    with pytest.raises(SqlError) as error:
+        sqlite.sync(is_stopped=False)
+    assert b"secret".hex() not in str(error.value.details)
+
+
+def test_sqlite_answers_the_questions_of_an_observation(sqlite: Pair):
+    with sqlite.source() as source:
+        assert raft_log.position(source) == raft_log.position(sqlite.copy) == LogPosition(0, 0, 0)
+        facts = source.rows(sql("node/facts_sqlite.sql"), what="reading")
+        host = "SELECT EXTRACTVALUE(body, '/H/HOST') FROM history WHERE vid = 1 AND seq = 0"
+        assert source.rows(host, what="reading") == sqlite.rows(host) == [("a",)]
+        with pytest.raises(SqlError):
+            source.rows("DELETE FROM history", what="writing")
+    assert facts[-2:] == [("shared=6.10.0",), ("local=6.10.0",)]
+    assert sqlite.rows("SELECT fed_index FROM logdb") == [(str(raft_log.NO_INDEX),)]
+
+
+def test_a_corrupt_file_is_refused(sqlite: Pair, file: Path):
+    content = file.read_bytes()
+    file.write_bytes(content[:-8192] + b"\xff" * 8192)
+    for mode in ("check", "dump"):
+        done = subprocess.run(client(file, mode), capture_output=True, check=False, timeout=60)
+        assert done.returncode == CORRUPT
+        assert b"Dump completed" not in done.stdout
+    with pytest.raises(RefusedError, match="corrupt"):
+        sqlite.sync()
