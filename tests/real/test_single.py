@@ -16,7 +16,7 @@ from tests.real.zone import Zone
 
 DATASTORES = "/var/lib/one/datastores"
 #: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
-KILLED_AT = ("copying the images", "start the next release", "old servers stopped and masked: ")
+KILLED_AT = ("seed acceptance", "start the next release", "old servers stopped and masked: ")
 
 
 @pytest.fixture(scope="module")
