@@ -17,9 +17,10 @@ zone:
 # To upgrade, change the version (and the repository, for another series), then run
 # `onebaton bake` and `onebaton rollout`.
 image:
-  version: 6.10.0
+  version: 7.4.0
   repository:
-    url: https://downloads.opennebula.io/repo/6.10/Debian/12
+    # Its end selects the system of the nodes. OpenNebula 6.10 needs Debian/12.
+    url: https://downloads.opennebula.io/repo/7.4/Debian/13
     suite: stable
     components: [opennebula]
     key: opennebula.asc

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import combinations
 from typing import TypeVar
 
+from onebaton.config.distributions import named_by_base, system_of_repository
 from onebaton.config.schema import (
     AwsConfig,
     ClusterConfig,
@@ -170,6 +171,22 @@ def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
         yield "image.repository.login", "applies only to a remote repository"
 
 
+def _base_of_repository(config: ClusterConfig) -> Iterator[Conflict]:
+    platform, repository = config.platform, config.image.repository
+    on_aws = isinstance(platform, AwsConfig)
+    section = platform.source_ami if isinstance(platform, AwsConfig) else config.image
+    if ("name" if on_aws else "base") not in section.model_fields_set:
+        return
+    key, base = config.base_setting
+    named, system = named_by_base(base), system_of_repository(repository.url, repository.suite)
+    if named is not None and system is not None and named is not repository.distribution:
+        yield (
+            key,
+            f"is {named.name}, but image.repository has packages for {system}: name the same "
+            "system in both",
+        )
+
+
 def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:
     if config.inventory is not None:
         yield from config.inventory.find_second_fates()
@@ -234,6 +251,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _repository_key,
     _repository_components,
     _repository_login,
+    _base_of_repository,
     _one_fate,
     _encryption,
     _signatures,

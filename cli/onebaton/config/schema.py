@@ -12,8 +12,14 @@ from pathlib import Path
 from typing import Annotated, Any, Literal, Self
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, Field, ValidationInfo, field_validator
+from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
 
+from onebaton.config.distributions import (
+    Distribution,
+    baseline,
+    named_by_base,
+    named_by_repository,
+)
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.types import (
     Address,
@@ -145,6 +151,11 @@ class RepositoryConfig(Section):
     login: SecretSource | None = None
     """Source of USER:PASSWORD for the Enterprise repository. Used by the bake; not in the image."""
 
+    @property
+    def distribution(self) -> Distribution:
+        """The system that the packages are for; Debian 12 unless URL or suite name another."""
+        return named_by_repository(self.url, self.suite) or baseline()
+
     @field_validator("key")
     @classmethod
     def _public_key(cls, value: Path | None, info: ValidationInfo) -> Path | None:
@@ -166,10 +177,21 @@ class ImageConfig(Section):
     """Packages to install. Listing opennebula-flow, -gate, -form, -ks, -fireedge or -sunstone
     enables its service. opennebula-migration is always installed if available."""
     base: Text = "mmdebstrap:bookworm"
-    """mmdebstrap:SUITE bootstraps from Debian's packages; any other value names a container image.
-    On aws, use platform.source_ami instead."""
+    """The operating system: mmdebstrap:trixie (Debian 13), mmdebstrap:bookworm (Debian 12),
+    mmdebstrap:noble (Ubuntu 24.04, untested), or a container image. Default: the system that the
+    repository names (.../Debian/13), otherwise Debian 12. On aws, use platform.source_ami."""
     scripts: Many[ExistingFile] = ()
     """Additional provisioning scripts, run in this order at the end of the bake."""
+
+    def distribution_of(self, base: str) -> Distribution:
+        """The system of a base or source AMI: by its name, or else that of the repository."""
+        return named_by_base(base) or self.repository.distribution
+
+    @model_validator(mode="after")
+    def _base_of_repository(self) -> Self:
+        if "base" not in self.model_fields_set:
+            vars(self)["base"] = self.repository.distribution.base  # it still counts as unset
+        return self
 
 
 class PodmanConfig(Section):
@@ -194,7 +216,8 @@ class AwsSubnet(Section):
 
 
 class AwsSource(Section):
-    """The base AMI for images: the newest match."""
+    """The base AMI for images: the newest match. Default: the official AMI of the system that
+    image.repository names (.../Debian/13), otherwise of Debian 12."""
 
     owner: AwsOwner = "136693071363"
     """Owner: an account id, self or amazon. Debian's is 136693071363."""
@@ -807,6 +830,17 @@ class ClusterConfig(Section):
             return {"kind": PodmanConfig.model_fields["kind"].default, **value}
         return value
 
+    @field_validator("platform")
+    @classmethod
+    def _ami_of_repository(cls, value: object, info: ValidationInfo) -> object:
+        if not isinstance(value, AwsConfig) or "image" not in info.data:
+            return value
+        given = value.source_ami.model_dump(exclude_unset=True)
+        if "name" in given:
+            return value
+        source = AwsSource(**{**info.data["image"].repository.distribution.source_ami, **given})
+        return value.model_copy(update={"source_ami": source})
+
     @field_validator("local")
     @classmethod
     def _local_directory(cls, value: str | None, info: ValidationInfo) -> str | None:
@@ -814,6 +848,13 @@ class ClusterConfig(Section):
         if value is None and "://" in info.data.get("state", ""):
             value = DEFAULT_STATE
         return value if value is None else absolute(value, info)
+
+    @property
+    def base_setting(self) -> tuple[str, str]:
+        """Key and value of the setting that names the base of images on this platform."""
+        if isinstance(self.platform, AwsConfig):
+            return "platform.source_ami.name", self.platform.source_ami.name
+        return "image.base", self.image.base
 
     @property
     def fates(self) -> InventoryConfig:

@@ -8,6 +8,12 @@ from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 
+from onebaton.config.distributions import (
+    Distribution,
+    baseline,
+    choose_for_release,
+    named_by_repository,
+)
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import (
     Name,
@@ -93,6 +99,7 @@ def render_config(choices: Choices) -> str:
     if not choices.full:
         return _render_first(choices)
     options = [*_describe(ClusterConfig, choices.platform)]
+    system = _choose_system(choices)
     return render_template(
         "cluster.yaml.j2",
         {
@@ -101,11 +108,18 @@ def render_config(choices: Choices) -> str:
             "platform": choices.platform,
             "name": _yaml(choices.name),
             "version": choices.version,
-            "series": ".".join(choices.version.split(".")[:2]),
+            "vendors_url": vendors_repository(choices.version, system)["url"],
+            "base": _yaml(system.base),
+            "source_ami": {key: _yaml(value) for key, value in system.source_ami.items()},
             "repository": None if choices.repository is None else _yaml(choices.repository),
             "on_the_web": _on_the_web(choices),
         },
     )
+
+
+def _choose_system(choices: Choices) -> Distribution:
+    named = named_by_repository(choices.repository or "")
+    return named or choose_for_release(choices.version) or baseline()
 
 
 def _on_the_web(choices: Choices) -> bool:
@@ -117,25 +131,35 @@ def interface_of(platform: str) -> str:
     return "ens5" if platform == "aws" else "eth0"
 
 
-def vendors_repository(version: str) -> dict[str, object]:
-    """``image.repository`` for the vendor's Debian 12 packages of a release."""
+def vendors_repository(version: str, system: Distribution) -> dict[str, object]:
+    """``image.repository`` for the vendor's packages of a release."""
     series = ".".join(version.split(".")[:2])
     return {
-        "url": f"https://downloads.opennebula.io/repo/{series}/Debian/12",
+        "url": f"https://downloads.opennebula.io/repo/{series}/{system.repository}",
         "suite": "stable",
         "components": ["opennebula"],
         "key": "opennebula.asc",
     }
 
 
+def name_base(settings: Mapping[str, dict[str, object]], system: Distribution) -> str:
+    """Set the base of images where the platform expects it; returns the setting's key."""
+    if settings["platform"]["kind"] == "aws":
+        settings["platform"]["source_ami"] = dict(system.source_ami)
+        return "platform.source_ami"
+    settings["image"]["base"] = system.base
+    return "image.base"
+
+
 def _render_first(choices: Choices) -> str:
     """A short file with example addresses."""
-    repository = vendors_repository(choices.version)
+    system = _choose_system(choices)
+    repository = vendors_repository(choices.version, system)
     if choices.repository is not None:
         repository = {"url": choices.repository}
         if _on_the_web(choices):
             repository["key"] = "opennebula.asc"
-    settings = {
+    settings: dict[str, dict[str, object]] = {
         "zone": {
             "name": choices.name,
             "size": 3,
@@ -158,6 +182,9 @@ def _render_first(choices: Choices) -> str:
         "network": "These addresses are examples: replace them.",
         "network.generations": GENERATIONS,
     }
+    if system is not (named_by_repository(str(repository["url"])) or baseline()):
+        key = name_base(settings, system)
+        remarks[key] = f"{system.name}: the repository must have packages for this system."
     missing = [*PASSWORD_LINES, SSH_LINE, *([KEY_LINE] if _on_the_web(choices) else [])]
     return render_short("a zone and the machines it runs on", settings, remarks, missing)
 

@@ -151,7 +151,8 @@ class PackerBuilder:
         self._reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(image.repository, image.packages, image.version)
         desired = tuple((package.name, package.version) for package in selection.desired)
-        files = {**ingredients(image, platform.kind, selection.version), **own}
+        distribution = image.distribution_of(base)
+        files = {**ingredients(image, platform.kind, selection.version, distribution), **own}
         files[TEMPLATE] = node_template(image, platform.kind, desired, script_order(files))
         digests = {name: hashlib.sha256(content).hexdigest() for name, content in files.items()}
         for package in selection.release:

@@ -19,6 +19,7 @@ import requests
 from debian.deb822 import Packages
 from debian.debian_support import Version
 
+from onebaton.config.distributions import Distribution, baseline
 from onebaton.config.schema import ImageConfig, RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.model import Secret
@@ -307,21 +308,26 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
     )
 
 
-def ingredients(image: ImageConfig, platform: str, version: str) -> dict[str, bytes]:
+def ingredients(
+    image: ImageConfig, platform: str, version: str, distribution: Distribution | None = None
+) -> dict[str, bytes]:
     """Collect the build directory's files, except the template and the operator's scripts."""
     files: dict[str, bytes] = {}
     for directory in _directories(platform):
         files |= _files_below(directory / "files", "files")
         files |= _files_below(directory / "provision", "provision")
+    distribution = distribution or image.distribution_of(image.base)
+    for scope in _scopes(platform):
+        files |= {name: text.encode() for name, text in distribution.files.get(scope, {}).items()}
     return {
         **files,
-        "packages.list": _package_list(platform).encode(),
+        "packages.list": _package_list(platform, distribution).encode(),
         **_apt_files(image.repository, version),
     }
 
 
-def debian_packages(platform: str) -> tuple[str, ...]:
-    lines = _package_list(platform).splitlines()
+def debian_packages(platform: str, distribution: Distribution | None = None) -> tuple[str, ...]:
+    lines = _package_list(platform, distribution or baseline()).splitlines()
     words = (line.split("#", 1)[0].strip() for line in lines)
     return tuple(word for word in words if word)
 
@@ -391,9 +397,16 @@ def _directories(platform: str) -> tuple[Path, ...]:
     return (part("packer"), own) if own.is_dir() else (part("packer"),)
 
 
-def _package_list(platform: str) -> str:
+def _scopes(platform: str) -> tuple[str, str]:
+    """The keys of a distribution's packages and files that apply to a platform."""
+    return "all", _VM_PLATFORMS.get(platform, platform)
+
+
+def _package_list(platform: str, distribution: Distribution) -> str:
     lists = (directory / "packages.list" for directory in _directories(platform))
-    return "".join(path.read_text("utf-8") for path in lists)
+    lines = [line for path in lists for line in path.read_text("utf-8").splitlines()]
+    lines += [name for scope in _scopes(platform) for name in distribution.packages.get(scope, ())]
+    return "".join(f"{distribution.renamed.get(line, line)}\n" for line in lines)
 
 
 def _files_below(directory: Path, prefix: str) -> dict[str, bytes]:

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 import tomli_w
 
 from onebaton import process
+from onebaton.config.distributions import SCHEME, named_by_base
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.ports import Reporter
 from onebaton.state.store import DirectoryStore
@@ -44,7 +45,6 @@ CAP_SYS_RESOURCE = 24
 CGROUPS = Path("/sys/fs/cgroup")
 SYSTEM_FILES = (Path("/usr/share/containers/containers.conf"), Path("/etc/containers"))
 
-SCHEME = "mmdebstrap:"
 REPOSITORY = "localhost/onebaton-base"
 IMAGE_REPOSITORY = "localhost/onebaton/opennebula"
 
@@ -236,6 +236,7 @@ class PodmanBuild:
 
     def __init__(self, base: str, podman: Podman, directory: Path, reporter: Reporter) -> None:
         self._base = base
+        self._distribution = named_by_base(base)
         self._podman = podman
         self._directory = directory.absolute()
         self._reporter = reporter
@@ -259,6 +260,7 @@ class PodmanBuild:
         _ = self._podman.version
         if self._suite is not None and not self._has_base():
             _require_mmdebstrap()
+            self._require_keyring()
         return self._base
 
     def variables(self, recipe: Recipe, tag: str) -> Mapping[str, str]:
@@ -285,7 +287,7 @@ class PodmanBuild:
             raise StepFailedError(
                 f"the base image {self._base} cannot be pulled",
                 details=completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
-                resolution="Correct `image.base` in cluster.yaml, or use `mmdebstrap:bookworm`, "
+                resolution="Correct `image.base` in cluster.yaml, or use `mmdebstrap:SUITE`, "
                 "which needs a Debian mirror only.",
             )
 
@@ -307,8 +309,8 @@ class PodmanBuild:
         """Name of the base image in podman's storage."""
         if self._suite is None:
             return self._base
-        # A change of packages or hooks changes the name, which triggers a new base.
-        content = "\n".join([*self._packages, *_HOOKS])
+        # A change of packages, hooks or mirrors changes the name, which triggers a new base.
+        content = "\n".join([*self._packages, *_HOOKS, *self._sources])
         digest = hashlib.sha256(content.encode()).hexdigest()
         return f"{REPOSITORY}:{self._suite}-{digest[:12]}"
 
@@ -316,7 +318,13 @@ class PodmanBuild:
     def _packages(self) -> list[str]:
         from onebaton.image.recipe import debian_packages
 
-        return sorted(debian_packages(PodmanBuild.kind))
+        return sorted(debian_packages(PodmanBuild.kind, self._distribution))
+
+    @property
+    def _sources(self) -> list[str]:
+        """apt's sources; without any, mmdebstrap uses Debian's mirrors with security updates."""
+        known = self._distribution
+        return [f"deb [signed-by={known.keyring}] {at}" for at in known.mirrors] if known else []
 
     @property
     def _suite(self) -> str | None:
@@ -327,7 +335,7 @@ class PodmanBuild:
         if not _SUITE.fullmatch(suite):
             raise ConfigError(
                 f"image.base {self._base!r} names no Debian suite",
-                resolution="Write e.g. `base: mmdebstrap:bookworm`.",
+                resolution="Write e.g. `base: mmdebstrap:trixie`.",
             )
         return suite
 
@@ -335,10 +343,20 @@ class PodmanBuild:
         args = ["image", "exists", self.reference]
         return self._podman.run(args, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
 
+    def _require_keyring(self) -> None:
+        known = self._distribution
+        if known is not None and known.mirrors and not Path(known.keyring).exists():
+            raise UnavailableError(
+                f"the packages of {known.name} cannot be verified: there is no {known.keyring}",
+                resolution="Install the distribution's keyring on this machine, or name a "
+                "container image in `image.base`.",
+            )
+
     def _bootstrap(self, suite: str) -> None:
         program = _require_mmdebstrap()
-        self._reporter.note(f"base image: Debian {suite}, built once")
-        self._reporter.progress("mmdebstrap fetches and unpacks Debian (half a minute or more)")
+        name = self._distribution.name if self._distribution else f"Debian {suite}"
+        self._reporter.note(f"base image: {name}, built once")
+        self._reporter.progress(f"mmdebstrap fetches and unpacks {name} (half a minute or more)")
         self._directory.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="base-", dir=self._directory) as directory:
             archive = Path(directory) / "base.tar"
@@ -350,9 +368,10 @@ class PodmanBuild:
                     *(f"--customize-hook={hook}" for hook in _HOOKS),
                     suite,
                     str(archive),
+                    *self._sources,
                 ],
                 timeout_s=BOOTSTRAP_TIMEOUT_S,
-                what=f"bootstrapping Debian {suite}",
+                what=f"bootstrapping {name}",
             )
             self._reporter.progress("podman imports the base image")
             self._podman.run(

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from onebaton.config.base import check_base
 from onebaton.config.starter import write_new
 from onebaton.context import Context
 from onebaton.image.bake import PackerBuilder, bake_image
@@ -18,6 +19,7 @@ def bake(context: Context, *, force: bool) -> Image:
         context.reporter,
         context.config.image.repository.login,
     )
+    check_base(config, reporter.warn)
     with context.hold_lock("bake"):
         require_no_clone(context, "images")
         packer = PackerBuilder(

@@ -1,0 +1,98 @@
+"""The operating systems of images. Each is one file in ``packer/distributions``."""
+
+import re
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+
+from onebaton.templates import part
+
+#: The newest release of OpenNebula that onebaton knows.
+CURRENT_RELEASE = "7.4.0"
+#: Prefix of a base that is bootstrapped from the distribution's packages.
+SCHEME = "mmdebstrap:"
+#: The end of a repository's URL in the vendor's layout.
+_SYSTEM_IN_URL = re.compile(r"(?<=/)(Debian/\d\d|Ubuntu/\d\d\.\d\d)/?$", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Distribution:
+    """The keys of a distribution's file; docs/images.md describes them."""
+
+    name: str
+    suite: str
+    aliases: Sequence[str]
+    repository: str
+    first_release: str
+    tested: bool
+    source_ami: Mapping[str, str]
+    last_release: str | None = None
+    mirrors: Sequence[str] = ()
+    keyring: str = ""
+    packages: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    renamed: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+    @property
+    def base(self) -> str:
+        """Its value of ``image.base``."""
+        return f"{SCHEME}{self.suite}"
+
+    @property
+    def releases(self) -> str:
+        last = f"to {self.last_release}" if self.last_release else "and later"
+        return f"{self.first_release} {last}"
+
+    def supports(self, version: str) -> bool:
+        """Whether the vendor supports this release of OpenNebula on it."""
+        series = _series(version)
+        return _series(self.first_release) <= series <= _series(self.last_release or version)
+
+
+@cache
+def distributions() -> tuple[Distribution, ...]:
+    files = sorted(part("packer", "distributions").glob("*.toml"))
+    return tuple(Distribution(**tomllib.loads(file.read_text("utf-8"))) for file in files)
+
+
+def baseline() -> Distribution:
+    """The system that ``packer/`` is written for; it applies where nothing names another."""
+    return next(known for known in distributions() if known.suite == "bookworm")
+
+
+def choose_for_release(version: str) -> Distribution | None:
+    """The newest tested system that supports a release."""
+    fit = [known for known in distributions() if known.tested and known.supports(version)]
+    return max(fit, key=lambda known: _series(known.first_release), default=None)
+
+
+def named_by_base(base: str) -> Distribution | None:
+    """The system in a value of ``image.base``, or in the name of an AMI."""
+    for known in distributions():
+        names = "|".join(map(re.escape, (known.suite, *known.aliases)))
+        if re.search(rf"(?<![a-z0-9])({names})(?![a-z0-9])", base, re.IGNORECASE):
+            return known
+    return None
+
+
+def system_of_repository(url: str, suite: str = "") -> str | None:
+    """The system that a repository names, as in the vendor's URLs; it may be an unknown one."""
+    if found := _SYSTEM_IN_URL.search(url):
+        return found[1].capitalize()
+    return next((known.repository for known in distributions() if known.suite == suite), None)
+
+
+def named_by_repository(url: str, suite: str = "") -> Distribution | None:
+    system = system_of_repository(url, suite)
+    return next((known for known in distributions() if known.repository == system), None)
+
+
+def url_for(url: str, distribution: Distribution) -> str | None:
+    """The URL of the same repository for another system; ``None`` if this one names no system."""
+    changed, count = _SYSTEM_IN_URL.subn(distribution.repository, url)
+    return changed if count else None
+
+
+def _series(version: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
