@@ -17,6 +17,7 @@ class Draft:
     :ivar notes: what else the operator has to know.
     :ivar missing: commands that create the files that it names.
     :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
+    :ivar removed_packages: OpenNebula's on the old servers that the drafted release lacks.
     """
 
     title: str
@@ -26,6 +27,7 @@ class Draft:
     notes: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     key: str = ""
+    removed_packages: list[str] = field(default_factory=list)
     proposals: list[proposal.Proposal] = field(default_factory=list)
 
     @property

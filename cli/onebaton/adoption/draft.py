@@ -40,8 +40,8 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
         {key: {} for key in ("zone", "image", "platform", "network", "ssh", "database", "oned")},
     )
     draft.settings["zone"] = _zone(draft, found, platform, base)
-    draft.settings["image"] = draft_image(draft, machine)
     draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
+    draft_image(draft, machine)
     draft.guess("platform", _reason(machine.virtualisation, platform))
     draft.settings["network"] = _network(draft, found, platform)
     draft.settings["ssh"] = {
@@ -78,7 +78,9 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
             volumes.append(f"{directory}:{name}")
         elif is_moved and kind in ("nameserver", "route", "time-server") and not item.doubt:
             yield replace(item, doubt="it may not be reachable from AWS")
-        elif not item.id.startswith("package:opennebula"):  # these are in image.packages
+        elif kind == "package" and name in draft.removed_packages:
+            yield replace(item, fate="dropped", doubt="")
+        elif not item.id.startswith("package:opennebula"):  # the others are in image.packages
             yield item
     if volumes:
         draft.settings["platform"]["volumes"] = volumes

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from onebaton.config.base import check_base
 from onebaton.config.load import load, schema
 from onebaton.config.pipeline import System, write_pipeline
 from onebaton.config.schema import ModuleConfig
@@ -37,10 +38,12 @@ def check(options: Options, *, files: bool) -> Iterator[str]:
     path, version, state = options.config, options.version, options.state
     with open_reporter(plain=True) as reporter:
         config = load(path, version=version, state=state, files=files, warn=reporter.warn)
+        system = check_base(config, reporter.warn)
         yield f"ok: {path}"
         zone = config.zone
         yield f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}"
         yield f"ok: OpenNebula {config.image.version} on {config.platform.kind}"
+        yield f"ok: new images run {system.name}"
         if isinstance(config.platform, ModuleConfig) and files:
             withhold_secret_env(*dict(secrets_in(config)).values())
             make_module_platform(config, config.platform, reporter, SystemClock()).check_contract()
