@@ -20,7 +20,8 @@ DISKS=(dosfstools e2fsprogs fdisk mtools qemu-utils syslinux syslinux-common sys
 DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap)
 # mariadb-server-core is the server without a service: the tests start it.
 TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
-    libvirt-daemon mariadb-client mariadb-server-core python3-mysqldb qemu-system-x86 restic tcpdump)
+    libvirt-daemon mariadb-client mariadb-server-core python3-mysqldb qemu-system-x86 restic
+    ruby-nokogiri ruby-sqlite3 tcpdump)
 
 log() { printf 'setup: %s\n' "$@" >&2; }
 has() { command -v "$1" >/dev/null; }

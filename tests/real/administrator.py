@@ -77,11 +77,11 @@ class Administrator:
         self.config.write_text(text)
         return count
 
-    def choose_release(self, version: str) -> None:
+    def choose_release(self, version: str, debian: int = 12) -> None:
         """Set the release and its repository."""
         with self.edit() as settings:
             settings["image"]["version"] = version
-            settings["image"]["repository"] = self.packages.repository(version)
+            settings["image"]["repository"] = self.packages.repository(version, debian)
 
     def sync_drivers(self, *, sync: bool) -> None:
         """Say whether rollouts update the hypervisors' drivers."""

@@ -1,6 +1,7 @@
 """The real OpenNebula packages that ``ONEBATON_REPO`` names.
 
-A directory is one flat repository with all releases. A URL is the root of the vendor's
+A directory is one flat repository with all releases, and may have one for Debian 13 in
+``Debian/13``. A URL is the root of the vendor's
 repositories, which has one for each series. ``python -m tests.real.packages`` prints one line and
 ends with status 69 if packages are missing.
 """
@@ -55,13 +56,18 @@ class Packages:
         """The patch release; without it, the roll goes to an image of the first release."""
         return PATCH if self.has_release(PATCH) else FIRST
 
-    def repository(self, version: str) -> dict[str, object]:
+    @property
+    def newest_debian(self) -> int:
+        """The newest release of Debian that there are packages of the latest release for."""
+        return 13 if self.is_remote or Path(self.location, "Debian/13").is_dir() else 12
+
+    def repository(self, version: str, debian: int = 12) -> dict[str, object]:
         """The setting ``image.repository`` for a release."""
         if not self.is_remote:
-            return {"url": self.location}
+            return {"url": self.location if debian == 12 else f"{self.location}/Debian/{debian}"}
         series = version.rpartition(".")[0]
         return {
-            "url": f"{self.location}/{series}/Debian/12",
+            "url": f"{self.location}/{series}/Debian/{debian}",
             "suite": "stable",
             "components": ["opennebula"],
             "key": str(KEY),

@@ -35,7 +35,7 @@ def test_adopt(zone: Zone, administrator: Administrator):
     assert "not taken over" not in adopted
     assert f"points at {estate.own_address}: OneGate for new VMs" in adopted
     administrator.accept_proposals()
-    administrator.choose_release(LATEST)
+    administrator.choose_release(LATEST, administrator.packages.newest_debian)
     with administrator.edit() as settings:
         assert settings["zone"]["single_server"] == estate.own_address
         assert settings["zone"]["size"] == 3
@@ -76,6 +76,8 @@ def test_cut_over(zone: Zone, administrator: Administrator):
     for address in estate.addresses("a"):
         setting = estate.sh(address, "grep ^ONEGATE_ENDPOINT /etc/one/oned.conf")
         assert f"//{estate.vips[0]}:5030" in setting
+        system = estate.sh(address, ". /etc/os-release; echo $VERSION_ID")
+        assert int(system) == administrator.packages.newest_debian
 
 
 def test_roll_back(zone: Zone, administrator: Administrator):
