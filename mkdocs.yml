@@ -37,6 +37,7 @@ nav:
       - Inventory: inventory.md
       - Rolling upgrades: roll.md
       - Schema upgrades and rollback: cut-over.md
+      - From a single front-end: single.md
       - Stages: stages.md
       - Cloud checks: verify.md
   - Operate:

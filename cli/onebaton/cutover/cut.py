@@ -230,7 +230,8 @@ class CutoverRun:
         old, images = old_servers(last_cutover, world), None
         if len(old) == 1:
             # Another node if possible: the stand-by's fence blocks its network file systems.
-            images = ImageCopy(ctx, *old.values(), (*others, host)[0], is_shared=step.size > 1)
+            (source,) = old.values()
+            images = ImageCopy(ctx, source, (*others, host)[0], is_shared=step.size > 1)
         return cls(ctx, step.way, host, server, last_cutover, old, others, images)
 
     @property
