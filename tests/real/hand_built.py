@@ -56,6 +56,7 @@ def build_single(estate: Estate, packages: Packages) -> None:
     estate.run_script(address, "set_password.sh", SESSION=estate.session)
     estate.run_script(address, "start_server.sh", SERVER_ID=-1)
     estate.run_script(address, "unfence.sh")
+    estate.call(estate.vip, "one.zone.rename", 0, estate.name)
     estate.sh(address, f"chown oneadmin: {SHARED}")
     estate.sh(address, "systemctl enable --now --quiet opennebula-flow opennebula-gate")
     estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")

@@ -27,7 +27,7 @@ prepare() {
   mkdir -p "$directory" 2>/dev/null && [ -w "$directory" ] ||
     refuse "oneadmin on $new cannot write to $directory" "Give oneadmin that directory."
   if [ "$(cat "$directory/$mark" 2>/dev/null || true)" != "$origin" ]; then
-    [ -z "$(find -H "$directory" -mindepth 1 -name '.*' -prune -o -type f -print -quit)" ] ||
+    [ -z "$(find -H "$directory" -mindepth 1 -name '.*' -prune -o -type f -print -quit 2>/dev/null)" ] ||
       refuse "$directory on $new holds files that are not a copy of the old front-end's" \
         "Move them away, or declare an empty directory."
     echo "$origin" > "$directory/$mark"
@@ -72,7 +72,8 @@ for directory in $directories; do
   echo "datastore=${directory##*/}"
   # Times are compared in nanoseconds: a file may change in the second in which it is copied.
   # Status 24: a file vanished meanwhile.
-  runuser -u oneadmin -- rsync -rlptHS --delete --exclude "/$mark" --modify-window=-1 \
+  runuser -u oneadmin -- rsync -rlptHS --delete --modify-window=-1 \
+    --exclude "/$mark" --exclude /lost+found --filter 'protect /.*' \
     --partial-dir=.onebaton-partial --timeout=120 --no-inc-recursive --info=progress2 \
     -e "ssh $(ssh_options)" "$directory/" "oneadmin@$address:$directory/" </dev/null ||
     [ "$?$is_last" = 24no ]

@@ -2,7 +2,7 @@
 
 import base64
 from dataclasses import replace
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
 import pytest
@@ -11,11 +11,12 @@ from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import Repository, parse, parse_sources
 from onebaton.adoption.inventory import Inventory
+from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
-from onebaton.model import FrontEndFacts, Schema, Server, SshTarget, Zone
+from onebaton.model import FrontEndFacts, Reference, Schema, Server, SshTarget, Zone
 
 CONF = """\
 DB = [ BACKEND = "mysql", SERVER = "localhost", USER = "one", PASSWD = "", DB_NAME = "cloud" ]
@@ -193,13 +194,25 @@ def test_what_cannot_be_carried_over_is_reported(tmp_path, conf, changes, loss):
     assert reported.startswith(loss)
 
 
-def test_a_single_server_and_a_machine_without_ssh_are_reported(tmp_path):
+def test_a_machine_without_ssh_is_reported(tmp_path):
     seen = found(tmp_path, servers=1)
     draft = describe(replace(seen, unread={"one9": "no route"}), "podman", tmp_path)
     assert [loss.partition(":")[0] for loss in draft.losses] == [
-        "a single server",
         "the machine of one9, which ssh does not reach",
     ]
+
+
+def test_a_front_end_without_raft_becomes_three_servers_with_a_new_virtual_ip(tmp_path):
+    seen = found(tmp_path, printed('DB = [ BACKEND = "sqlite" ]'), servers=1)
+    clients = Reference("clients on 10.0.0.77", "Point them at it.")
+    solo = Solo(IPv4Address("10.0.0.11"), IPv4Interface("10.0.0.200/24"), False, (clients,))
+    seen = replace(seen, solo=solo, facts=replace(seen.facts, local_datastores=True))
+    draft = describe(seen, "podman", tmp_path)
+    zone = written(tmp_path, draft)[1].zone
+    assert (zone.size, zone.single_server, zone.vip.address) == (3, solo.address, solo.vip)
+    assert {"zone.size", "zone.vip"} <= draft.remarks.keys()
+    assert draft.losses == []
+    assert [clients.what in note for note in draft.notes] == [True, False]
 
 
 def test_on_another_distribution_the_vendors_packages_for_debian_are_guessed(tmp_path):

@@ -21,6 +21,7 @@ from onebaton.model import (
     NodeSpec,
     RaftHook,
     RaftState,
+    Reference,
     Schema,
     Transient,
     Transients,
@@ -221,8 +222,16 @@ def no_place(p: Patient) -> None:
     )
 
 
-def two_servers(p: Patient) -> None:
-    p.lab = zone(replace(p.lab.desired, size=1))
+def one_wanted(p: Patient) -> None:
+    p.lab = zone(desired(1), 3)
+
+
+def single_with(**changes: object):
+    def break_it(p: Patient) -> None:
+        p.lab = zone(replace(p.lab.desired, size=1))
+        p.machine("z-a1", **changes)
+
+    return break_it
 
 
 def too_few_servers(p: Patient) -> None:
@@ -351,7 +360,11 @@ CASES = [
     ("target", older_wanted, B, "the image has 6.8.0"),
     ("target", revoked, B, "its kernel has a hole"),
     ("places", no_place, B, "2 of 3"),
-    ("size", two_servers, B, "1 server listed, 1 wanted"),
+    ("size", one_wanted, B, "3 servers listed, 1 wanted"),
+    ("datastores", single_with(unreadable="/var/lib/one/datastores/1/a"), B, "datastores/1/a"),
+    ("datastores", single_with(exported="/var/lib/one"), B, "exports /var/lib/one"),
+    ("sqlite", single_with(corruption="the image is malformed"), B, "malformed"),
+    ("old-address", single_with(references=(Reference("clients", "Move them."),)), W, "clients"),
     ("size", too_few_servers, W, "the zone has 3 of 5 servers"),
     ("under-way", a_run, B, "`onebaton bake` since noon"),
     ("under-way", a_replacement, B, "the machine z-a2 is being replaced"),

@@ -193,13 +193,11 @@ def test_nobody_is_steered_once_a_new_server_leads():
     assert (join.id, join.steered) == ("join:z-b1", False)
 
 
-@pytest.mark.parametrize(("size", "goal"), [(1, 1), (1, 3), (3, 1)])
-def test_a_single_server_is_refused(size, goal):
-    lab = zone(desired(goal), size)
+def test_no_zone_is_rolled_down_to_one_server():
+    lab = zone(desired(1), 3)
     with pytest.raises(RefusedError) as refusal:
         plan_roll(lab.desired, lab.observe())
     assert "a zone of one server cannot be rolled" in refusal.value.details[0]
-    assert "planned downtime" in refusal.value.details[0]
 
 
 def test_a_restart_that_would_cost_the_quorum_is_refused_with_its_arithmetic():
