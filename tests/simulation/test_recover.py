@@ -141,3 +141,15 @@ def test_a_bootstrap_recovers_too() -> None:
     let_happen(cluster, "after add_server z-a2", lambda: cluster.kill("z-a2"))
     assert "recover:z-a1" in Tool(cluster, goal).bootstrap()
     assert (len(cluster.servers), cluster.late()) == (3, [])
+
+
+def test_the_only_server_is_not_left_in_its_warm_up() -> None:
+    """It was restarted right after the cut, and answers as a follower."""
+    goal = goal_of()
+    cluster = zone(goal)
+    assert let_die(cluster, Tool(cluster, goal).roll, "after mark complete z-b3")
+    cluster.guarded = False
+    cluster.kill("z-b1")
+    cluster.bring_back("z-b1")
+    assert Tool(cluster, goal).roll()[0] == "recover:z-b1"
+    assert_served_by_the_new(cluster, goal)
