@@ -256,9 +256,9 @@ def test_a_guest_on_the_network_keeps_its_address(lab: PodmanLab):
     try:
         with pytest.raises(RefusedError, match=second.address):
             lab.platform.apply([first, second])
-        with pytest.raises(RefusedError) as caught:
-            lab.platform.apply([])
-        assert guest in "\n".join(caught.value.details)
-        assert states(lab) == {first.name: NodeState.RUNNING}
+        # The last node goes, as after a rehearsal beside adopted front-ends; the network stays.
+        lab.platform.apply([])
+        assert states(lab) == {}
+        lab.ask("network", "exists", lab.network)
     finally:
         lab.lose(guest)

@@ -459,12 +459,6 @@ class PodmanPlatform(TerraformPlatform):
                     resolution="Rename or remove it, then run the same command again.",
                 )
         guests = [c for c in foreign if self._network.name in c.networks]
-        if todo.remove and guests:
-            raise RefusedError(
-                f"other containers use the network {self._network.name}",
-                details=[f"{guest.name} is {guest.state}" for guest in guests],
-                resolution="Disconnect them from that network, then run the same command again.",
-            )
         taken = self._addresses_on_network(guests)
         for spec in desired:
             if spec.address in taken:
@@ -492,7 +486,9 @@ class PodmanPlatform(TerraformPlatform):
         self._podman.remove(identity)
 
     def _remove_shared(self) -> None:
-        if any(is_ours(network.labels, self._cluster) for network in self._networks()):
+        """The network stays while adopted front-ends or hypervisors use it."""
+        is_used = any(self._network.name in found.networks for found in self._containers())
+        if not is_used and any(is_ours(net.labels, self._cluster) for net in self._networks()):
             self._podman.run(
                 ["network", "rm", self._network.name],
                 timeout_s=CHANGE_TIMEOUT_S,
