@@ -251,6 +251,7 @@ class Context(contextlib.ExitStack):
             port=self.config.zone.port,
             ssh_port=self.config.ssh.port,
             solo_address=self.config.zone.solo_address,
+            monitored_at=self.config.zone.monitored_at,
         )
 
     @cached_property

@@ -528,6 +528,9 @@ class StandBy(Protocol):
         :raises RefusedError: if another machine has one of them; nothing is changed then.
         """
 
+    def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
+        """Make its hypervisors report to the zone's address; returns those on which that failed."""
+
     def copy_images(
         self,
         source: SshTarget,

@@ -113,3 +113,11 @@ def test_a_last_copy_that_exceeds_the_downtime_rolls_the_cut_back() -> None:
     with pytest.raises(StepFailedError, match="was rolled back"):
         Tool(cluster, SOLO_TO_THREE.goal).roll()
     SOLO_TO_THREE.assert_served_by_the_old(cluster)
+
+
+def test_an_agent_that_would_report_to_the_old_address_stops_it_before_the_downtime() -> None:
+    cluster = SOLO_TO_THREE.build()
+    cluster.standby.faults.agents = ("kvm3",)
+    with pytest.raises(RefusedError, match="kvm3"):
+        Tool(cluster, SOLO_TO_THREE.goal).roll()
+    SOLO_TO_THREE.assert_served_by_the_old(cluster)

@@ -31,7 +31,7 @@ from onebaton.cutover.rollback import (
     stop_and_mask_all,
     wait_first_write,
 )
-from onebaton.cutover.single import ImageCopy
+from onebaton.cutover.single import ImageCopy, prepare_solo
 from onebaton.errors import (
     DeadlineError,
     OnebatonError,
@@ -265,6 +265,8 @@ class CutoverRun:
     def prepare(self) -> None:
         """Do all slow work while the old generation still serves."""
         ctx, source = self.ctx, self.source
+        if self.leader.is_solo:
+            prepare_solo(ctx, source)
         if self.images is not None:
             self.images.catch_up(self.allowed_s)
         if self.way == "plain":
@@ -272,9 +274,7 @@ class CutoverRun:
             ctx.configure(self.host, self.server.id, (self.server,), steered=True)
             ship_until_caught_up(ctx, source, self.host)
         if self.leader.is_solo:
-            # Without a log, its tables can only be compared once it has stopped. A rollback needs
-            # the addresses that it has now.
-            ctx.standby.assign_vips(source, ctx.vips)
+            pass  # without a log, its tables can only be compared once it has stopped
         elif self.way == "stand-by":
             require_warm_parity(ctx, source, self.host)
         else:

@@ -34,6 +34,7 @@ class NewNodes:
     """The new nodes of one cluster. A fenced node must hold none of ``vips`` (space-separated).
 
     :param solo_address: of an adopted front-end without Raft; empty if there is none.
+    :param monitored_at: the address that its hypervisors are to report to.
     """
 
     ssh: Ssh
@@ -42,6 +43,7 @@ class NewNodes:
     port: int
     ssh_port: int
     solo_address: str = ""
+    monitored_at: str = ""
 
     def run(
         self,

@@ -48,6 +48,19 @@ class AssignVip(Step):
         wait_one_vip_holder(ctx, host_named(world, self.machine))
 
 
+def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
+    """Right before the cut, because its ``oned`` gives an agent that it restarts its own address."""
+    # It may have had the virtual IP from the beginning, and a rollback has to restore that.
+    ctx.standby.assign_vips(old, ctx.vips)
+    ctx.reporter.progress("moving the hypervisors' monitoring to the virtual IP")
+    if failed := ctx.standby.move_monitoring(old):
+        raise RefusedError(
+            f"the monitoring agent could not be restarted on {', '.join(failed)}",
+            resolution=f"Check that oneadmin on {old.name} can log in there, or take these hosts "
+            "offline (`onehost offline`). Then run the same command again.",
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class ImageCopy:
     """Copies the datastores on the own disk of ``source``, if it has any, to a new node.

@@ -335,6 +335,16 @@ class SshStandBy(SshImages):
         text = shell.script("cutover/assign_vips.sh", cidrs=" ".join(vip.cidr for vip in vips))
         self._nodes.run(old, text, "adding the virtual IP")
 
+    def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
+        nodes = self._nodes
+        text = shell.script(
+            "cutover/move_monitoring.sh",
+            monitored_at=nodes.monitored_at,
+            database=nodes.database.name,
+        )
+        output = nodes.run(old, text, "restarting the monitoring agents", timeout_s=LONG_TIMEOUT_S)
+        return tuple(sorted(output.splitlines()))
+
     # Which generation serves if the run dies
 
     def open_decision(self, host: SshTarget) -> str:

@@ -93,8 +93,10 @@ def take_inventory(
                 recorded[resource.address] = replace(resource, values={}, tainted=False)
     machines: dict[str, Machine] = {}
     leftovers: dict[str, str] = {}
+    foreign_networks: set[str] = set()
     for container in containers:
         if not is_ours(container.labels, cluster):
+            foreign_networks.update(container.networks)
             continue
         node, name = container.node, container.node.spec.name
         address = address_of(PARTS[0], name)
@@ -116,7 +118,7 @@ def take_inventory(
         lost=lost,
         leftovers=leftovers,
         recorded=recorded,
-        shared=tuple(f"network {name}" for name in ours),
+        shared=tuple(f"network {name}" for name in ours if name not in foreign_networks),
         missing=(NETWORK,) if network is not None and not network.tainted and not ours else (),
     )
 

@@ -62,6 +62,7 @@ class StandByFaults:
     :ivar rows: machines on which a batch loses a row.
     :ivar batch_s: how long a batch takes.
     :ivar images_s: how long a copy of the images takes.
+    :ivar agents: hypervisors whose monitoring agent cannot be restarted.
     """
 
     migrator: set[str] = field(default_factory=set)
@@ -69,6 +70,7 @@ class StandByFaults:
     rows: set[str] = field(default_factory=set)
     batch_s: float = 0.8
     images_s: float = 0.3
+    agents: tuple[str, ...] = ()
 
 
 class FakeStandBy:
@@ -282,6 +284,11 @@ class FakeStandBy:
         with self._cluster.change(f"assign_vips {old.name}", before_s=0.3):
             machine = self._asked(old)
             machine.starts_with_vip = machine.holds_vip = True
+
+    def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
+        with self._cluster.change(f"move_monitoring {old.name}", before_s=6.0):
+            assert self._asked(old).holds_vip
+        return self.faults.agents
 
     def copy_images(self, source: SshTarget, node: SshTarget, **_how: object) -> None:
         with self._cluster.change(f"copy_images {node.name}", after_s=self.faults.images_s):

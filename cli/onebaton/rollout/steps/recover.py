@@ -23,7 +23,9 @@ STALLED_S = 2.0
 def find_recovery(world: World) -> "Recover | None":
     """The step for a zone of two without a quorum, or for its only server if that does not lead."""
     match world.members:
-        case (only,) if not only.is_leader and only.facts is not None and not only.facts.oned_masked:
+        case (only,) if (
+            not only.is_leader and only.facts is not None and not only.facts.oned_masked
+        ):
             return Recover(only.server, None)
         case (first, second) if (leader := world.stalled_leader) is not None:
             return Recover(leader.server, (second if leader is first else first).server)
