@@ -49,7 +49,7 @@ class AssignVip(Step):
 
 
 def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
-    """Right before the cut, because its ``oned`` gives an agent that it restarts its own address."""
+    """Call this right before the cut: an agent that ``oned`` restarts gets the old address."""
     # It may have had the virtual IP from the beginning, and a rollback has to restore that.
     ctx.standby.assign_vips(old, ctx.vips)
     ctx.reporter.progress("moving the hypervisors' monitoring to the virtual IP")
