@@ -24,19 +24,36 @@ for cidr in $cidrs; do
       refuse "another machine has the virtual IP $address" "Choose a free address for zone.vip."
     missing+=("$cidr dev $device")
   fi
-  commands+="ExecStartPost=-+$ip address replace $cidr dev $device"$'\n'
-  commands+="ExecStartPost=-+$arping -q -c 1 -U -I $device $address"$'\n'
+  commands+="ExecStart=$ip address replace $cidr dev $device"$'\n'
+  commands+="ExecStart=-$arping -q -c 1 -U -I $device $address"$'\n'
 done
 for service in opennebula-{flow,gate,form,ks}.service; do
-  if systemctl is-active --quiet "$service"; then services+=" $service"; fi
+  if systemctl is-active --quiet "$service" || systemctl is-enabled --quiet "$service" 2>/dev/null
+  then
+    services+=" $service"
+  fi
 done
 
-file=$own.d/80-onebaton-vip.conf
-mkdir -p "${file%/*}"
-printf '[Unit]\nWants=%s\n[Service]\n%s' "$services" "$commands" > "$file.new"
-chmod 0644 "$file.new"
-sync "$file.new"
-mv -f "$file.new" "$file"
+put() {
+  cat > "$1.new"
+  chmod 0644 "$1.new"
+  sync "$1.new"
+  mv -f "$1.new" "$1"
+}
+# A unit of its own: after an ExecStartPost, systemd would wait for ever for a process id in oned's
+# lock file, which has none.
+put "${own%/*}/onebaton-vip.service" <<UNIT
+[Unit]
+Description=Add the virtual IP of this OpenNebula front-end
+After=$unit
+
+[Service]
+Type=oneshot
+ExecStartPre=$(command -v systemctl) is-active --quiet $unit
+$commands
+UNIT
+mkdir -p "$own.d"
+printf '[Unit]\nWants=onebaton-vip.service%s\n' "$services" | put "$own.d/80-onebaton-vip.conf"
 systemctl daemon-reload
 for words in ${missing[@]+"${missing[@]}"}; do
   # shellcheck disable=SC2086 # several words
