@@ -6,7 +6,7 @@ is read from a file on the node.
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
@@ -42,6 +42,7 @@ class NewNodes:
     vips: str
     port: int
     ssh_port: int
+    _: KW_ONLY
     solo_address: str = ""
     monitored_at: str = ""
 
