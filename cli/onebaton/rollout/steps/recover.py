@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model import Server, SshTarget, World
+from onebaton.model import Member, RaftState, Server, SshTarget, World
 from onebaton.rollout.steps.proof import wait_leads_alone, write_once
 from onebaton.rollout.steps.step import AGAIN, Step, StepContext, desired_nodes, host_of
 
@@ -23,13 +23,16 @@ STALLED_S = 2.0
 def find_recovery(world: World) -> "Recover | None":
     """The step for a zone of two without a quorum, or for its only server if that does not lead."""
     match world.members:
-        case (only,) if (
-            not only.is_leader and only.facts is not None and not only.facts.oned_masked
-        ):
+        case (only,) if _is_idle(only) and only.facts is not None and not only.facts.oned_masked:
             return Recover(only.server, None)
         case (first, second) if (leader := world.stalled_leader) is not None:
             return Recover(leader.server, (second if leader is first else first).server)
     return None
+
+
+def _is_idle(member: Member) -> bool:
+    """Whether a server neither leads nor runs without Raft, as a bootstrap's first one does."""
+    return member.raft is None or member.raft.state in (RaftState.FOLLOWER, RaftState.CANDIDATE)
 
 
 @dataclass(frozen=True, slots=True)
