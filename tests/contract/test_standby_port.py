@@ -32,6 +32,7 @@ from onebaton.model import (
     RaftState,
     Server,
     SshTarget,
+    Vip,
     VirtualMachine,
     WritesSinceCut,
 )
@@ -47,6 +48,7 @@ RETURN_S = 15
 #: A candidate raises its term all the time, but never by this much during a test.
 TERMS_AHEAD = 1000
 ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
+ANY_VIP = Vip("10.201.86.100", 24, "eth0")
 #: A call of each method.
 CALLS: dict[str, Callable[[StandBy, SshTarget], object]] = {
     "begin": lambda port, host: port.begin(host, timeout_s=TIMEOUT_S),
@@ -62,6 +64,11 @@ CALLS: dict[str, Callable[[StandBy, SshTarget], object]] = {
     "unfence": lambda port, host: port.unfence(host, server=ANY),
     "release": lambda port, host: port.release(host, server=ANY),
     "start": lambda port, host: port.start(host),
+    "assign_vips": lambda port, host: port.assign_vips(host, [ANY_VIP]),
+    "move_monitoring": lambda port, host: port.move_monitoring(host),
+    "copy_images": lambda port, host: port.copy_images(
+        host, host, is_shared=False, is_last=False, progress=print, timeout_s=TIMEOUT_S
+    ),
     "open_decision": lambda port, host: port.open_decision(host),
     "arm_auto_restart": lambda port, host: port.arm_auto_restart(
         host, host, host_keys="", after_s=600
