@@ -48,6 +48,8 @@ NO_SAMPLE = (
 
 #: Arguments of pools that are listed by owner and range: of all owners, from first to last.
 _ALL = (-2, -1, -1)
+#: Objects in one request to such a pool. A whole one may not fit into memory.
+PAGE = 2000
 #: Each pool's call and arguments by its table (OpenNebula's documentation, "XML-RPC API").
 #: Documents are missing here, because they are listed by type.
 POOLS: Mapping[str, tuple[str, tuple[int, ...]]] = {
@@ -163,21 +165,27 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
     def read_pools(
         self, host: SshTarget, session: Secret, tables: Mapping[str, int]
     ) -> Mapping[str, int]:
-        """Read each pool that has one of the ``tables``; return the number of objects by table."""
+        """Read each pool that has one of the ``tables``; return the number of objects by table.
+
+        :param tables: number of rows by table.
+        """
+
+        def count(method: str, arguments: tuple[int, ...], rows: int) -> int:
+            return sum(self._pool(host, session, method, page) for page in pages(arguments, rows))
+
         answered = {
-            table: self._pool(host, session, method, arguments)
+            table: count(method, arguments, tables[table])
             for table, (method, arguments) in POOLS.items()
             if table in tables
         }
         if _DOCUMENTS in tables:
             types = self._nodes.open_database(host, self._copy).rows(
-                f"SELECT DISTINCT type FROM {_DOCUMENTS}",  # noqa: S608 - a constant
+                f"SELECT type, COUNT(*) FROM {_DOCUMENTS} GROUP BY type",  # noqa: S608 - a constant
                 what="listing types of documents",
                 timeout_s=LONG_TIMEOUT_S,
             )
             answered[_DOCUMENTS] = sum(
-                self._pool(host, session, "documentpool.info", (*_ALL, int(kind)))
-                for (kind,) in types
+                count("documentpool.info", (*_ALL, int(kind)), int(rows)) for kind, rows in types
             )
         return answered
 
@@ -287,6 +295,15 @@ def differences(ahead: Contents, whole: Contents) -> list[str]:
         elif ahead.sums[name] is None or ahead.sums[name] != whole.sums[name]:
             found.append(f"{name}: contents differ")
     return found
+
+
+def pages(arguments: tuple[int, ...], rows: int) -> list[tuple[int, ...]]:
+    """The arguments of each request for a pool that should have ``rows`` objects."""
+    if arguments[: len(_ALL)] != _ALL:
+        return [arguments]
+    # A negative end is the size of a page. The last one has room for an object too many.
+    owners, rest = _ALL[0], arguments[len(_ALL) :]
+    return [(owners, start, -PAGE, *rest) for start in range(0, rows + 1, PAGE)]
 
 
 def count_objects(pool: str) -> int:

@@ -47,6 +47,19 @@ def test_objects_are_counted_and_quotas_are_not():
     assert trial_copy.count_objects("<VM_POOL></VM_POOL>") == 0
 
 
+@pytest.mark.parametrize(
+    ("rows", "starts"), [(0, [0]), (1999, [0]), (2000, [0, 2000]), (4500, [0, 2000, 4000])]
+)
+def test_a_large_pool_is_read_in_pages(rows, starts):
+    _, arguments = trial_copy.POOLS["vm_pool"]
+    assert trial_copy.pages(arguments, rows) == [(-2, start, -2000, -2) for start in starts]
+
+
+def test_a_pool_without_a_range_is_read_once():
+    _, arguments = trial_copy.POOLS["host_pool"]
+    assert trial_copy.pages(arguments, 5000) == [()]
+
+
 def test_a_run_of_onedb_is_read_with_its_cost():
     run = read_onedb("2\n1234\n2048\n\nfirst\n  second \n\n")
     assert (run.status, run.seconds, run.peak_rss_bytes) == (2, 1.234, 2048 * 1024)
