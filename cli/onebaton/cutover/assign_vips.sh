@@ -1,12 +1,10 @@
 # shellcheck shell=bash
 # Give the virtual IPs to a front-end without Raft, which runs no hook: now, and at each later start
 # of oned, as in a rollback. That start also brings back the services that a cut-over stops.
-#
-# Exits with 80 if that is refused, after a line each for the problem and its remedy.
 : "${cidrs:?}"  # ADDRESS/PREFIX of each, separated by blanks
 source ../node/unit.sh
+source refuse.sh
 
-refuse() { printf '%s\n' "$1" "$2" >&2; exit 80; }
 ip=$(command -v ip)
 arping=$(command -v arping) || refuse "arping is not installed" "Install iputils-arping or iputils."
 commands='' services='' missing=()

@@ -2,20 +2,19 @@
 # On a single front-end: copy the datastores on its own disk to a new node, as oneadmin. Reads the
 # node's ssh host keys from stdin, and prints rsync's progress. rsync checks each file that it
 # transfers by a checksum, resumes a partial one, and skips those that have not changed.
-#
-# Exits with 80 if that is refused, after a line each for the problem and its remedy.
 : "${new:?}"
 : "${is_shared:?}"  # yes: several servers will need the images
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
 source ../node/datastores.sh
 source ask_new_node.sh
+source refuse.sh
 
-refuse() { printf '%s\n' "$1" "$2" >&2; exit 80; }
 # Marks a directory as a copy of this machine's, in which files may be deleted.
 mark=.onebaton-copy
 origin="$(hostname) $(cat /etc/machine-id 2>/dev/null || true)"
 
-# On the new node, for one datastore. Prints the kibibytes that it has, then those that are free.
+# On the new node, for one datastore. Except in the downtime, prints the kibibytes that it has, then
+# those that are free.
 prepare() {
   local nearest=$directory
   [ -e "$nearest" ] || nearest=${directory%/*}
@@ -32,6 +31,7 @@ prepare() {
         "Move them away, or declare an empty directory."
     echo "$origin" > "$directory/$mark"
   fi
+  [ "$is_last" = no ] || return 0
   du -s -k "$directory/." | cut -f 1
   df -P -k "$directory/." | awk 'NR == 2 { print $4 }'
 }
@@ -57,7 +57,7 @@ fi
 needed=0
 for directory in $directories; do
   sizes=$({
-    declare -p directory new is_shared mark origin
+    declare -p directory new is_shared is_last mark origin
     declare -f refuse prepare
     echo prepare
   } | ask_s=300 ask) || exit

@@ -273,12 +273,7 @@ class CutoverRun:
             # This creates the database's user: the migrator needs it, and a seed lacks it.
             ctx.configure(self.host, self.server.id, (self.server,), steered=True)
             ship_until_caught_up(ctx, source, self.host)
-        if self.leader.is_solo:
-            pass  # without a log, its tables can only be compared once it has stopped
-        elif self.way == "stand-by":
-            require_warm_parity(ctx, source, self.host)
-        else:
-            require_parity_before_start(ctx, source, self.host)
+        self._require_parity()
         # Passwords may have changed since the new nodes were seeded, and the other servers reject a
         # leader that uses an old one.
         ctx.frontends.copy_secrets(source, [self.host, *self.others])
@@ -288,6 +283,12 @@ class CutoverRun:
             on_all(self.others, wait)
             hold(ctx, source, self.host, self.server, production=[*self.old], others=self.others)
         self.require_ready()
+
+    def _require_parity(self) -> None:
+        if self.leader.is_solo:
+            return  # without a log, its tables can only be compared once it has stopped
+        require = require_warm_parity if self.way == "stand-by" else require_parity_before_start
+        require(self.ctx, self.source, self.host)
 
     @contextmanager
     def primed(self) -> Iterator[None]:

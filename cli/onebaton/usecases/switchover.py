@@ -40,7 +40,7 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
             )
             change.recorder.record_failure(failure, again)
         report = change.report(title)
-        # This comes last: from now on, the same command is another switchover.
+        # This comes last: without the note, the same command begins another switchover.
         context.notes.switchover.forget()
         if failure is not None:
             raise failure
