@@ -12,8 +12,9 @@ from ruamel.yaml import YAML
 from tests.e2e.running import Outcome, run
 from tests.real.cloud import CANARY
 from tests.real.estate import Estate
+from tests.real.hand_built import SHARED
 from tests.real.images import SCRIPTS
-from tests.real.packages import Packages
+from tests.real.packages import LATEST, Packages
 
 #: Exit statuses of onebaton.
 FAILED, CHANGES, REFUSED = 1, 3, 4
@@ -77,6 +78,18 @@ class Administrator:
         self.config.write_text(text)
         return count
 
+    def complete_single(self) -> None:
+        """Decide what ``adopt`` leaves open for a single front-end."""
+        estate = self.estate
+        self.accept_proposals()
+        self.choose_release(LATEST, self.packages.newest_debian)
+        with self.edit() as settings:
+            settings["zone"]["size"] = estate.size
+            settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
+            if estate.size > 1:
+                links = [{"path": "/var/lib/one/datastores/1", "target": SHARED}]
+                settings["inventory"]["declared"]["links"] = links
+
     def choose_release(self, version: str, debian: int = 12) -> None:
         """Set the release and its repository."""
         with self.edit() as settings:
@@ -98,7 +111,10 @@ class Administrator:
         yaml.dump(settings, self.config)
 
     def _run(self, argv: list[str], status: int) -> Outcome:
-        outcome = run(argv)
+        return self.record(argv, run(argv), status=status)
+
+    def record(self, argv: list[str], outcome: Outcome, *, status: int) -> Outcome:
+        """Add a command to the transcript, and require its exit status."""
         text = f"$ {' '.join(argv)}\n{outcome.err}{outcome.out}exit status {outcome.status}\n\n"
         with self.transcript.open("a") as file:
             file.write(text)

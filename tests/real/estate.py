@@ -2,6 +2,7 @@
 
 import shlex
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from tests.e2e.containers import run_in, running_containers
@@ -26,6 +27,12 @@ class Estate(Lab):
     @property
     def vip(self) -> str:
         return self.endpoint(self.own_address or self.vips[0])
+
+    def resized(self, size: int) -> "Estate":
+        """The same machines, with another number of nodes in a generation."""
+        other = replace(self, size=size)
+        other.own_address = self.own_address
+        return other
 
     def leader(self) -> str | None:
         """A front-end without Raft counts as a leader."""
@@ -61,11 +68,13 @@ class Estate(Lab):
                 return f"{self.name}-{name}"
         return super()._container(address)
 
-    def run_script(self, address: str, name: str, **variables: object) -> str:
-        """Run a file of ``scripts`` as root on a machine, and return its output."""
+    def run_script(
+        self, address: str, name: str | Path, *, timeout_s: float = 300, **variables: object
+    ) -> str:
+        """Run a script as root on a machine, and return its output; a name is in ``scripts``."""
         exports = "".join(f"export {k}={shlex.quote(str(v))}\n" for k, v in variables.items())
         script = exports + (SCRIPTS / name).read_text()
-        return run_in(self._container(address), "bash -s", stdin=script, timeout_s=300).stdout
+        return run_in(self._container(address), "bash -s", stdin=script, timeout_s=timeout_s).stdout
 
     def copy(self, source: str, target: str, *paths: str) -> None:
         """Copy files between machines, with their owners and permissions."""

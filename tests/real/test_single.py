@@ -4,17 +4,15 @@ Each test starts from the result of the previous one.
 """
 
 import signal
-from dataclasses import replace
 
 import pytest
 from tests.e2e.running import running
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
-from tests.real.hand_built import SHARED, build_single
+from tests.real.hand_built import build_single
 from tests.real.packages import LATEST
 from tests.real.zone import Zone
 
-DATASTORES = "/var/lib/one/datastores"
 #: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
 KILLED_AT = ("seed acceptance", "start the next release", "old servers stopped and masked: ")
 
@@ -34,14 +32,10 @@ def test_adopt(zone: Zone, administrator: Administrator):
     adopted = unfolded(administrator.adopt().out)
     assert "not taken over" not in adopted
     assert f"points at {estate.own_address}: OneGate for new VMs" in adopted
-    administrator.accept_proposals()
-    administrator.choose_release(LATEST, administrator.packages.newest_debian)
     with administrator.edit() as settings:
         assert settings["zone"]["single_server"] == estate.own_address
         assert settings["zone"]["size"] == 3
-        settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
-        links = [{"path": f"{DATASTORES}/1", "target": SHARED}]
-        settings["inventory"]["declared"]["links"] = links
+    administrator.complete_single()
     administrator.onebaton("config", "check")
     administrator.onebaton("bake")
 
@@ -94,7 +88,7 @@ def test_killed_three_times_it_becomes_a_zone_of_one(zone: Zone, administrator: 
     with administrator.edit() as settings:
         settings["zone"]["size"] = 1
         del settings["inventory"]["declared"]["links"]
-    zone.estate = replace(zone.estate, size=1)
+    zone.estate = zone.estate.resized(1)
     with zone.under_writes("killed three times"):
         for line in KILLED_AT:
             with running(zone.estate.command("rollout")) as command:

@@ -63,7 +63,7 @@ class Zone:
         wait_whole(self.estate, generation, timeout_s=TIMEOUT_S)
         self._require_servers(servers, version)
         self._require_elections(led_by)
-        self._require_writes(servers)
+        self.require_writes(servers)
         self.cloud.require_working()
         self._require_same_leader()
 
@@ -74,7 +74,7 @@ class Zone:
         assert [address for address in estate.running() if estate.raft(address)] == servers
         assert estate.vip_holders() == ([] if estate.own_address else servers)
         self._require_elections(led_by)
-        self._require_writes(servers)
+        self.require_writes(servers)
         self.cloud.require_working()
 
     def _require_servers(self, servers: list[str], version: str) -> None:
@@ -92,7 +92,8 @@ class Zone:
         for leadership, generation in zip(self.leaderships, led_by, strict=True):
             assert leadership.address in self.estate.addresses(generation), leadership
 
-    def _require_writes(self, servers: list[str]) -> None:
+    def require_writes(self, servers: list[str]) -> None:
+        """Each of these servers has every acknowledged write."""
         for address in servers:
             stored = self.estate.documents(self.estate.endpoint(address), DOCUMENT_TYPE)
             lost = [write for write in self.writes if stored.get(write.id) != write.name]

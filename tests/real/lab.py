@@ -1,0 +1,49 @@
+"""The lab of the acceptance suite and of its benchmark. Only images outlive a run."""
+
+import contextlib
+import shutil
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from tests.e2e.conftest import alone, lab_of
+from tests.e2e.lab import ROOT
+from tests.real.estate import Estate
+from tests.real.hand_built import remove_hand_built
+from tests.real.packages import FIRST, Packages
+
+NAME, NET = "acceptance", "10.201.78"
+DIRECTORY = ROOT / ".cache" / "real"
+LOGS = DIRECTORY / "logs"
+#: The parts of onebaton's state that describe baked images.
+CATALOGUE = ("images", "configurations", "packages")
+
+Build = Callable[[Estate, Packages], None]
+
+
+@contextlib.contextmanager
+def built_estate(build: Build, packages: Packages, logs: Path) -> Iterator[Estate]:
+    """The running hand-built machines. At the end, their logs are saved and all are removed."""
+    DIRECTORY.mkdir(parents=True, exist_ok=True)
+    with alone(DIRECTORY / "suite-in-use"):
+        remove_hand_built(NAME)
+        with lab_of(DIRECTORY.name, NAME, NET, version=FIRST, bakes=()) as lab:
+            _clear_previous_run(lab.folder, logs)
+            made = Estate(lab.folder, lab.name, lab.net)
+            try:
+                build(made, packages)
+                yield made
+            finally:
+                try:
+                    made.save_logs(logs)
+                finally:
+                    remove_hand_built(NAME)
+
+
+def _clear_previous_run(directory: Path, logs: Path) -> None:
+    state = [path for path in directory.glob("state/*") if path.name not in CATALOGUE]
+    for path in (*state, directory / ".onebaton", directory / "backups", directory / "files", logs):
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
+    logs.mkdir(parents=True)
