@@ -6,6 +6,9 @@ from xml.etree import ElementTree as ET
 
 from tests.e2e.running import wait_until
 from tests.real.estate import Estate
+from tests.real.packages import FIRST
+
+from onebaton.model import version_key
 
 #: The disk is a copy of an image in the shared datastore. It is empty: the emulated machine stays
 #: in its firmware.
@@ -40,7 +43,9 @@ class Cloud:
         """Register the hypervisor, by a name in /etc/hosts, a hook, an image and the template."""
         host = self._call("one.host.allocate", "kvm1", "qemu", "qemu", -1)
         self._call("one.hook.allocate", HOOK)
-        image = self._call("one.image.allocate", IMAGE, 1, True)
+        # The datastore may not be monitored yet. Before 6.10, the argument has the opposite sense.
+        skip_capacity_check = version_key(FIRST) >= version_key("6.10.0")
+        image = self._call("one.image.allocate", IMAGE, 1, skip_capacity_check)
         wait_until(
             "the image to be ready",
             lambda: ET.fromstring(self._call("one.image.info", image)).findtext("STATE") == "1",
