@@ -32,6 +32,7 @@ from onebaton.model import (
     grpc_endpoint,
 )
 from onebaton.node.seed_pipes import Dump
+from onebaton.plural import plural
 from onebaton.ports import Store
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.provision import Provision
@@ -111,7 +112,7 @@ def choose_addresses(subnet: IPv4Network, size: int, *, taken: int) -> list[str]
     hosts = [str(host) for host in subnet.hosts()][taken : taken + count]
     if len(hosts) < count:
         raise RefusedError(
-            f"{subnet} is too small for a clone of {size} servers",
+            f"{subnet} is too small for a clone of {plural(size, 'server')}",
             resolution="Use a larger subnet in clones.subnets, or fewer servers (--size).",
         )
     return hosts

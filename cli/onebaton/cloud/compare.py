@@ -18,6 +18,7 @@ from onebaton.model import Member, SshTarget, World
 from onebaton.model.survey import CloudSurvey
 from onebaton.node.listening import is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
+from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone
@@ -95,10 +96,8 @@ class SshCloud(Cloud):
         silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
         failures += self._wait(ctx, "the ports of the virtual IP", silent)
         failures += self._wait(ctx, "the monitoring", partial(self._unmonitored, leader, hosts))
-        checked = [_plural(len(ports), "port answers", "ports answer")]
-        checked += (
-            [_plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
-        )
+        checked = [plural(len(ports), "port answers", "ports answer")]
+        checked += [plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
         findings = self._classify(failures, checked=checked)
         return findings if findings.failures else self._run_canary(ctx, leader, findings)
 
@@ -322,8 +321,4 @@ def _count(results: Results) -> list[str]:
         "ldap": ("LDAP server", "LDAP servers"),
     }
     counts = {kind: sum(item[0] == kind for item in items) for kind in words}
-    return [_plural(count, *words[kind]) for kind, count in counts.items() if count]
-
-
-def _plural(count: int, one: str, several: str) -> str:
-    return f"{count} {one if count == 1 else several}"
+    return [plural(count, *words[kind]) for kind, count in counts.items() if count]

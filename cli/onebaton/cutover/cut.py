@@ -54,6 +54,7 @@ from onebaton.model import (
     World,
 )
 from onebaton.parallel import meanwhile, on_all, on_each
+from onebaton.plural import plural
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import (
@@ -758,7 +759,7 @@ class CutReport:
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]
         if size < MIN_REDUNDANT_SIZE:
-            notes.append(f"redundancy: a zone of {size} server{'s' * (size > 1)} survives no loss")
+            notes.append(f"redundancy: a zone of {plural(size, 'server')} survives no loss")
         elif self._redundant_at is not None:
             # The zone is redundant from the end of the step that made it so, not from the
             # observation after it.

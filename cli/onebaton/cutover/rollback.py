@@ -40,6 +40,7 @@ from onebaton.model import (
     node_at,
 )
 from onebaton.parallel import on_all, on_each
+from onebaton.plural import plural
 from onebaton.ports import StandBy
 from onebaton.rollout.gates import Finding, local_images_finding, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
@@ -226,7 +227,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
     if world.leader is None:
         yield Finding(
             "the new zone has no leader",
-            f"{len(world.members)} servers listed",
+            f"{plural(len(world.members), 'server')} listed",
             "Make it healthy first: `onebaton status`, `onebaton rollout`.",
         )
     for member in down:

@@ -26,6 +26,7 @@ from onebaton.model import (
 )
 from onebaton.node.facts import Configurations, NodeConfiguration
 from onebaton.parallel import on_each
+from onebaton.plural import plural
 from onebaton.ports import Platform, ZoneApi
 from onebaton.rollout.progress import PendingChanges, find_unmasked_kept
 from onebaton.rollout.situation import DesiredState, Situation, parked
@@ -115,7 +116,7 @@ def members(inputs: DriftInputs) -> Iterator[Deviation]:
     if len(world.members) != desired.size:
         found = f"{len(world.members)}: {', '.join(m.server.name for m in world.members)}"
         remedy = "`onebaton rollout` brings it to its size; or correct zone.size."
-        yield zone, f"{desired.size} servers", found, remedy
+        yield zone, plural(desired.size, "server"), found, remedy
     for member in world.members:
         yield from _member(inputs, member)
 

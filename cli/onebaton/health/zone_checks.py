@@ -25,6 +25,7 @@ from onebaton.health.evidence import (
     machines_by_value,
 )
 from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
+from onebaton.plural import plural
 from onebaton.rollout import gates
 
 #: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
@@ -252,7 +253,7 @@ def grpc(case: DoctorInputs) -> Iterator[Result]:
                 f"server {member.server.id} has no ENDPOINT_GRPC",
                 "The next rollout adds the endpoint.",
             )
-    yield seen(f"{len(speaking)} servers speak gRPC")
+    yield seen(f"{plural(len(speaking), 'server speaks', 'servers speak')} gRPC")
 
 
 @check("target", because="a roll cannot change the schema, and OpenNebula has no downgrade")
@@ -290,7 +291,7 @@ def size(case: DoctorInputs) -> Iterator[Result]:
             str(case.situation.quorum),
             "`onebaton rollout` brings it to its size.",
         )
-    yield seen(f"{listed} servers")
+    yield seen(plural(listed, "server"))
 
 
 @check("under-way", because="a rollout would treat a machine that is being replaced as new")

@@ -21,6 +21,7 @@ from onebaton.health.evidence import amount
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
 from onebaton.planner import PlanRow, PlanView
+from onebaton.plural import plural
 from onebaton.report.kept import KeptRow, headline
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
@@ -328,7 +329,7 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     yield ""
     left_out = f", {len(unknown)} could not run" if unknown else ""
     hint = "" if verbose else "; --verbose shows them"
-    yield Line(f"{len(passed)} check{'s' * (len(passed) != 1)} passed{left_out}{hint}", "dim")
+    yield Line(f"{plural(len(passed), 'check')} passed{left_out}{hint}", "dim")
 
 
 def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Diagnosis]:

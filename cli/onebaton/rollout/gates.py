@@ -21,6 +21,7 @@ from onebaton.model import (
     machine_of,
     version_key,
 )
+from onebaton.plural import plural
 from onebaton.rollout.situation import (
     Situation,
     is_machine_gone,
@@ -200,7 +201,7 @@ def large_enough(situation: Situation) -> Iterator[Finding]:
     if min(listed, desired) == 1 and (situation.old or listed != desired):
         yield Finding(
             "a zone of one server cannot be rolled",
-            f"{listed} server{'s' * (listed != 1)} listed, {desired} wanted; of two voters both "
+            f"{plural(listed, 'server')} listed, {desired} wanted; of two voters both "
             "are needed, so if one stops, the other cannot be elected",
             "A roll needs at least three servers, before and after it. To grow a zone of one, bake "
             "a new image (`onebaton bake --force`): a cut-over then replaces its server.",
@@ -640,7 +641,8 @@ def in_place(situation: Situation) -> Iterator[Finding]:
     elif len(members) != size or len(situation.targets) < size:
         yield Finding(
             "a swap cannot change the size of the zone",
-            f"{len(members)} servers listed, {size} wanted, {len(situation.targets)} addresses in "
+            f"{plural(len(members), 'server')} listed, {size} wanted, "
+            f"{plural(len(situation.targets), 'address', 'addresses')} in "
             f"generation {situation.slot}",
             f"{OTHER_STRATEGY} But finish a rollout with the strategy that it began with.",
         )

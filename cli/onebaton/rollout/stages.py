@@ -22,6 +22,7 @@ from dataclasses import dataclass
 
 from onebaton.config.schema import Stage
 from onebaton.model import CutoverPhase, Health, Member, World
+from onebaton.plural import plural
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
@@ -73,7 +74,7 @@ class Itinerary:
 
     def describe_wait(self) -> str:
         world = self.world
-        text = f"meanwhile the zone runs on {len(world.members)} servers: {world.quorum}"
+        text = f"meanwhile the zone runs on {plural(len(world.members), 'server')}: {world.quorum}"
         match self.over[-1:]:
             case ("held",):
                 return f"{text}; the stand-by is held and may wait, its copy catches up later"
