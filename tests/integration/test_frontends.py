@@ -136,6 +136,18 @@ def test_secrets_arrive_and_the_old_ones_are_kept_aside(lab, one, two):
     lab.frontends.copy_secrets(one, [two])
 
 
+def test_secrets_are_never_missing_while_they_are_replaced(lab, one, two):
+    lab.frontends.copy_secrets(one, [two])
+    lab.sh(two, "cd /var/lib/one/.one; touch stale_auth .stale; mkdir stale")
+    watch = "while [ -s /var/lib/one/.one/one_auth ]; do :; done"
+    lab.sh(two, f"systemd-run --quiet --collect --unit watch timeout 120 sh -c '{watch}'")
+    for _ in range(3):
+        lab.frontends.copy_secrets(one, [two])
+    assert lab.sh(two, "systemctl is-active watch; systemctl stop watch || true") == "active"
+    listing = "ls -A /var/lib/one/.one"
+    assert lab.sh(two, listing) == lab.sh(one, listing)
+
+
 def test_a_network_file_system_is_mounted_on_new_machines_too(lab, one, two):
     place = "/var/lib/one/datastores"
     # Only its name is that of a file system on a network.

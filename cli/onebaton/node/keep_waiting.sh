@@ -24,7 +24,7 @@ trap '' PIPE
 # call METHOD PARAMETERS: set $answer. Only builtins are used, so that no process has the password
 # in its arguments, and a server can wait for days at no cost.
 call() {
-  local session body api
+  local session='' body api
   answer=''
   IFS= read -r session < /var/lib/one/.one/one_auth || true
   session=${session//'&'/'&amp;'}

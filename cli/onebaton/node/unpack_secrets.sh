@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Replace the secrets by those in an archive on standard input, and print their digest. The new ones
-# are complete, and readable by oneadmin alone, before the old ones are moved away.
+# are complete, and readable by oneadmin alone, before the old ones are replaced.
 : "${names:?}"  # by which the drivers may log in to this machine, separated by commas
 source secret_digest.sh
 
@@ -27,10 +27,16 @@ rm -rf "$aside"
 mkdir "$aside"
 for folder in .one .ssh .ssh-oneprovision; do
   [ -d ".onebaton-new/$folder" ] || continue
-  [ ! -e "$folder" ] || mv "$folder" "$aside/"
-  mv ".onebaton-new/$folder" "$folder"
+  [ ! -e "$folder" ] || cp -a "$folder" "$aside/"
+  [ ! -L "$folder" ] || rm "$folder"
+  install -d -m 0700 -o oneadmin -g oneadmin "$folder"
+  # Each file is replaced by a rename, so it is never missing for a server that runs or starts here.
+  find "$folder" -mindepth 1 -maxdepth 1 -print0 | while IFS= read -r -d '' old; do
+    [[ -f $old && -f .onebaton-new/$old ]] || rm -rf "$old"
+  done
+  find ".onebaton-new/$folder" -mindepth 1 -maxdepth 1 -exec mv -f -t "$folder" {} +
 done
-rmdir .onebaton-new
+rm -r .onebaton-new
 secret_digest
 # On a stand-by keep files that only this node has: the migrator created them for the next release
 # (7.4: oneform_auth and oneks_auth).
