@@ -1,9 +1,10 @@
 """A single front-end with SQLite is upgraded by onebaton, then in place by OpenNebula's guide.
 
 It needs real packages (``ONEBATON_REPO``). The front-end is that of the acceptance suite, with one
-running VM and many copies of an undeployed one. For each number of VMs it is rehearsed and cut
-over under writes. With the smallest number it is then rolled back and upgraded in place, under the
-same writes. Fails if a write is lost or a limit is exceeded.
+running VM and many copies of a terminated one: the scheduler of 6.x reads all other VMs in each
+cycle, and blocks the API if there are 100,000. For each number of VMs it is rehearsed and cut over
+under writes. With the smallest number it is then rolled back and upgraded in place, under the same
+writes. Fails if a write is lost or a limit is exceeded.
 
     python -m tests.bench.bench_single --machines 10000 100000
 """
@@ -83,7 +84,7 @@ def run_for_memory(administrator: Administrator, *words: str) -> float:
 
 def cut_over(zone: Zone, administrator: Administrator, machines: int) -> Result:
     estate = zone.estate
-    zone.cloud.create_undeployed_vm(VM)
+    zone.cloud.create_terminated_vm(VM)
     size = estate.run_script(estate.own_address, HERE / "copy_sqlite_vm.sh", COUNT=machines)
     administrator.adopt()
     administrator.complete_single()
@@ -151,7 +152,7 @@ def exceeded_limits(results: list[Result]) -> list[str]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--machines", type=int, nargs="+", default=[10_000, 100_000])
-    parser.add_argument("--size", type=int, choices=(1, 3), default=3, help="Of the new zone.")
+    parser.add_argument("--size", type=int, choices=(1, 3), default=1, help="Of the new zone.")
     options = parser.parse_args()
     try:
         packages = find_packages()

@@ -100,12 +100,12 @@ class Cloud:
         vm = self._call("one.template.instantiate", self._template, "", False, "", False)
         self._wait_for_process(vm)
 
-    def create_undeployed_vm(self, template: str) -> None:
+    def create_terminated_vm(self, template: str) -> None:
         """Create a virtual machine that has run once, so that it has a history."""
         vm = self._call("one.vm.allocate", template, False)
         self._wait_for_state(vm, RUNNING)
-        self._call("one.vm.action", "undeploy-hard", vm)
-        self._wait_for_state(vm, UNDEPLOYED)
+        self._call("one.vm.action", "terminate-hard", vm)
+        self._wait_for_state(vm, DONE)
 
     def _wait_for_process(self, vm: int) -> None:
         self._wait_for_state(vm, RUNNING)
