@@ -518,7 +518,7 @@ def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]
 
 
 def estimate_standby(*, records_s: float, batch_s: float, steered_s: float) -> tuple[PartRow, ...]:
-    """The held stand-by's parts; none of them takes longer with a larger database."""
+    """The held stand-by's parts. Only a source without a log takes longer with more rows."""
     election_s = max(_ELECTION_S, steered_s)
     return (
         _STOP,
