@@ -29,6 +29,8 @@ from tests.real.zone import Zone
 #: With the smallest number of VMs: the write downtime, and its ratio to the one in place.
 MAX_DOWNTIME_S, MAX_RATIO = 10.0, 0.15
 MAX_MEMORY_MB = 300
+#: Of a new node: the migrator holds whole tables in memory.
+NODE_MIB = 8192
 #: For a command in which the migrator may take most of the time.
 LONG_S = 3 * 3600.0
 #: With this, a VM's XML has about 5 kB, like that of one with a disk, a NIC and a context.
@@ -88,6 +90,8 @@ def cut_over(zone: Zone, administrator: Administrator, machines: int) -> Result:
     size = estate.run_script(estate.own_address, HERE / "copy_sqlite_vm.sh", COUNT=machines)
     administrator.adopt()
     administrator.complete_single()
+    with administrator.edit() as settings:
+        settings["platform"]["memory_mib"] = NODE_MIB
     administrator.onebaton("bake")
     began = time.monotonic()
     peaks = [

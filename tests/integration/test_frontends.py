@@ -226,7 +226,15 @@ def test_mariadb_gets_a_buffer_for_the_database_that_it_is_seeded_with(lab, one,
         "mariadb opennebula -e 'CREATE TABLE large SELECT REPEAT(MD5(seq), 32768) AS body "
         "FROM seq_1_to_160; ANALYZE TABLE large'",
     )
+    limits = lab.sh(two, "ls /sys/fs/cgroup/{memory.max,memory/memory.limit_in_bytes} || true")
     try:
+        for limit in limits.split():
+            # A quarter of this is less than the database.
+            pretend = f"echo {576 << 20} > /run/limit; mount --bind /run/limit {limit}"
+            lab.ssh.run(two, pretend, timeout_s=10, what="mounting")
+            lab.frontends.seed(one, [two], timeout_s=120)
+            lab.ssh.run(two, f"umount {limit}", timeout_s=10, what="unmounting")
+            assert 144 <= int(lab.sh(two, buffer)) < 160, "the container's limit was ignored"
         lab.frontends.seed(one, [two], timeout_s=120)
     finally:
         lab.sh(one, "mariadb opennebula -e 'DROP TABLE large'")

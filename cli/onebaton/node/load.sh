@@ -45,6 +45,11 @@ plain_dump() {
 # to a quarter of the memory. Newer versions need a restart for that; no client is served here yet.
 settings=/etc/mysql/mariadb.conf.d
 mebibytes=$(awk '$1 == "MemTotal:" {print int($2 / 4096)}' /proc/meminfo)
+# A container sees its host's memory there. Its own limit is in one of these files.
+for file in /sys/fs/cgroup/{memory.max,memory/memory.limit_in_bytes}; do
+  limit=$(cat "$file" 2>/dev/null || true)
+  if [[ $limit =~ ^[0-9]+$ ]] && ((limit >> 22 < mebibytes)); then mebibytes=$((limit >> 22)); fi
+done
 [ "$size_mib" -gt "$mebibytes" ] || mebibytes=$size_mib
 if [ -e "$settings/90-onebaton.cnf" ] &&
   [ "$mebibytes" -gt "$(sql -e 'SELECT @@innodb_buffer_pool_size >> 20')" ]
