@@ -1,10 +1,10 @@
 """A single front-end with SQLite is upgraded by onebaton, then in place by OpenNebula's guide.
 
 It needs real packages (``ONEBATON_REPO``). The front-end is that of the acceptance suite, with one
-running VM and many copies of a terminated one: the scheduler of 6.x reads all other VMs in each
-cycle, and blocks the API if there are 100,000. For each number of VMs it is rehearsed and cut over
-under writes. With the smallest number it is then rolled back and upgraded in place, under the same
-writes. Fails if a write is lost or a limit is exceeded.
+running VM and many copies of a terminated one: the scheduler of 6.x would fetch all others in each
+cycle. For each number of VMs it is rehearsed and cut over under writes. With the smallest number it
+is then rolled back and upgraded in place, under the same writes. Fails if a write is lost or a
+limit is exceeded.
 
     python -m tests.bench.bench_single --machines 10000 100000
 """

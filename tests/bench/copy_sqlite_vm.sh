@@ -28,4 +28,6 @@ end
 db.execute("UPDATE pool_control SET last_oid = #{last} WHERE tablename = 'vm_pool'")
 RUBY
 systemctl start opennebula.service opennebula-flow.service opennebula-gate.service
+# The scheduler's query scans all VMs. Until they are cached, that blocks the API for seconds.
+runuser -u oneadmin -- onevm list >/dev/null
 du -m one.db | cut -f 1
