@@ -28,6 +28,7 @@ from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import write_auth
 from onebaton.node.seed_pipes import Dump, SeedByPipes
 from onebaton.node.ssh import Ssh
+from onebaton.plural import plural
 from onebaton.ports import Reporter
 
 
@@ -132,7 +133,7 @@ def _unscrubbed(copy: Copy, desired: TableChange) -> Iterator[str]:
 
 def _report_rows(copy: Copy, table: str, where: str, what: str) -> Iterator[str]:
     if count := copy.count_rows(table, where):
-        yield f"{table} {what} ({count} {'row' if count == 1 else 'rows'})"
+        yield f"{table} {what} ({plural(count, 'row')})"
 
 
 def _contains_address(address: str, body: bytes) -> bool:

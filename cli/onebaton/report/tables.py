@@ -413,7 +413,7 @@ def _clone(view: CloneView) -> Parts:
     row = view.clone
     yield Line(f"clone {row.name} of the zone {row.of}: {_clone_status(row)}", "bold")
     yield (
-        f"zone {row.zone}, {row.size} {'server' if row.size == 1 else 'servers'} of OpenNebula "
+        f"zone {row.zone}, {plural(row.size, 'server')} of OpenNebula "
         f"{row.version} in {row.subnet}, from {row.source}, created {_date(row.made_at)}, "
         f"expires {_date(row.expires_at)}"
     )

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
 from onebaton.model import Hypervisor, SshTarget
+from onebaton.plural import plural
 from onebaton.ports import Hypervisors
 from onebaton.rollout.runner import Outcome, RunRecorder, stop_on_signals
 from onebaton.rollout.steps.step import StepContext, leader_of
@@ -29,7 +30,7 @@ def report_outdated(
         return (f"the hypervisors' driver versions are unknown: {error.message}",)
     if not count:
         return ()
-    which = "1 hypervisor has" if count == 1 else f"{count} hypervisors have"
+    which = plural(count, "hypervisor has", "hypervisors have")
     if every:
         which = "hypervisors that were updated since the cut have"
     return (
