@@ -7,6 +7,7 @@ from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
 from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
+from onebaton.model import RaftState
 from onebaton.rollout.progress import PendingChanges, goal_of
 from onebaton.rollout.situation import DesiredState
 
@@ -16,7 +17,7 @@ REST, GOAL = desired(3, of=OLD), desired(3)
 def look(cluster: SimulatedCluster, goal: DesiredState, *, is_rolling: bool = False) -> DriftView:
     """What the command would tell."""
     before = list(cluster.frontends.calls)
-    world = Tool(cluster, goal).observe()
+    world = Tool(cluster, goal).observe_after_election()
     files = {m.host.name: as_written(m.server.id) for m in world.members}
     seen = DriftInputs(goal, world, VIP, VIP.address, unbaked="", channel=None, revoked={})
     sight = collect_drift_inputs(seen, cluster.platform, FakeConfigurations(files), cluster.api)
@@ -64,6 +65,24 @@ def test_a_leader_that_was_killed_keeps_the_address() -> None:
     cluster.bring_back("z-a1")
     cluster.clock.sleep(5.0)
     assert told(cluster) == set()
+
+
+def test_an_election_that_is_under_way_is_none() -> None:
+    cluster = running_zone(REST)
+    # It has won, and the old leader has not heard of that yet.
+    winner = cluster.raft.oneds["z-a3"]
+    winner.state, winner.term = RaftState.LEADER, winner.term + 1
+    assert len(cluster.raft.leaders) == 2
+    assert ("members", "zone z") not in told(cluster)
+
+
+def test_a_zone_that_elects_no_leader_is_named_in_the_end() -> None:
+    cluster = running_zone(REST)
+    cluster.kill("z-a1")
+    cluster.raft.no_database.update({"z-a2", "z-a3"})
+    began = cluster.clock.monotonic()
+    assert ("members", "zone z") in told(cluster)
+    assert 15 <= cluster.clock.monotonic() - began < 30
 
 
 def test_a_parked_server_until_it_is_back() -> None:

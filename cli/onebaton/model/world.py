@@ -94,6 +94,12 @@ class World:
         return leaders[0] if len(leaders) == 1 else None
 
     @property
+    def is_electing(self) -> bool:
+        """Whether the servers that answer do not agree on one leader and its term."""
+        terms = {member.raft.term for member in self.members if member.raft is not None}
+        return self.leader is None or len(terms) > 1
+
+    @property
     def solo(self) -> Member | None:
         """The front-end without Raft, if the zone is one."""
         return next((member for member in self.members if member.server.is_solo), None)

@@ -10,6 +10,10 @@ from onebaton.zone.observe import Observer, observe_nodes
 
 #: Seconds over which the log's growth is measured for a plan's forecast.
 RATE_INTERVAL_S = 0.5
+#: Election timeouts that an election may take: a split vote costs up to one more.
+ELECTION_TIMEOUTS = 3
+#: A deposed leader has stepped down and removed the virtual IP after this many seconds.
+STEP_DOWN_S = 2.0
 
 
 def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = False) -> World:
@@ -30,6 +34,19 @@ def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = F
             context.notes.machines.save(machines)
     # OpenNebula calls every first zone "OpenNebula": operators know it by the configured name.
     return replace(world, zone=replace(world.zone, name=name))
+
+
+def observe_after_election(context: Context) -> World:
+    """A fresh observation, repeated while an election may still be under way.
+
+    The servers answer at different moments: around an election, none or two of them seem to lead.
+    """
+    clock, timeout_s = context.clock, context.config.oned.election_timeout_ms / 1000
+    until = clock.monotonic() + ELECTION_TIMEOUTS * timeout_s
+    while (world := observe(context)).is_electing and clock.monotonic() < until:
+        context.reporter.progress("waiting for the servers to agree on a leader")
+        clock.sleep(STEP_DOWN_S)
+    return world
 
 
 def observe_zone_or_nodes(context: Context) -> World:

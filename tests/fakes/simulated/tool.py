@@ -117,6 +117,9 @@ class Tool:
     def observe(self) -> World:
         return observation.observe(self._context())
 
+    def observe_after_election(self) -> World:
+        return observation.observe_after_election(self._context())
+
     @property
     def ctx(self) -> StepContext:
         return change.make_step_context(self._context())
