@@ -19,6 +19,7 @@ from onebaton.model import (
     grpc_endpoint,
 )
 from onebaton.parallel import on_all
+from onebaton.plural import plural
 from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
@@ -150,8 +151,8 @@ def catch_up_in_batches(
         follow = partial(ctx.standby.follow, source, timeout_s=ctx.timeouts.catch_up_s)
         batch = on_all([host, *others], follow)[host]
         ctx.reporter.progress(
-            f"{batch.records} log records transferred to {host.name}, {batch.migrator_s:.1f} s of "
-            "it in the migrator"
+            f"{plural(batch.records, 'change')} transferred to {host.name}, "
+            f"{batch.migrator_s:.1f} s of it in the migrator"
         )
         return batch.records
 

@@ -26,6 +26,7 @@ from onebaton.model import (
     World,
 )
 from onebaton.parallel import on_all
+from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, require_leads
 from onebaton.waiting import Pending
 from onebaton.zone.probe import CHECK_PREFIX
@@ -469,7 +470,7 @@ def ship_until_caught_up(
         nonlocal total
         shipped = ctx.frontends.ship_log(source, host, keep_list=outside)
         total += shipped
-        ctx.reporter.progress(f"{shipped} log records shipped to {host.name}")
+        ctx.reporter.progress(f"{plural(shipped, 'change')} transferred to {host.name}")
         return shipped
 
     slow = "its log can be shipped"
