@@ -1,7 +1,10 @@
-"""A copy migrated ahead, in a real MariaDB, with a migrator that drops a table for its rows."""
+"""A copy migrated ahead, in a real MariaDB, with migrators whose result depends on other rows."""
+# ruff: noqa: S608 - statements of the tests' own
 
 import shutil
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -10,7 +13,8 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.premigration import Premigration
+from onebaton.cutover.premigration import SMALL_ROWS, Premigration
+from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, SshTarget
 from onebaton.node.mariadb import standby_names
 
@@ -20,44 +24,94 @@ pytestmark = [
 ]
 
 NAMES = standby_names("one")
+IMPORTS = "CREATE TABLE vm_import (deploy_id VARCHAR(128) PRIMARY KEY, vmid INTEGER)"
+#: What the real migrator to 7.0 does to ``user_pool``, for VMs with labels.
+LIST_VMS = "UPDATE user_pool SET body = (SELECT COUNT(*) FROM vm_pool)"
 
 
 @dataclass(frozen=True)
 class Migrator(NewNodes):
-    """Does to ``vm_import`` what the real migrator to 7.0 does."""
+    """Runs ``migration``, and does to ``vm_import`` what the real migrator to 7.0 does."""
 
     socket: Path
+    migration: str
 
     def open_database(self, host: SshTarget, name: str) -> LocalDatabase:
         return LocalDatabase(self.socket, name, host.name)
 
     def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         there = self.open_database(host, database)
-        there.rows("SELECT 1 FROM db_versioning", what="migrating", timeout_s=10)
+        there.rows(f"SELECT 1 FROM db_versioning; {self.migration}", what="", timeout_s=10)
         if there.rows("SELECT 1 FROM vm_import LIMIT 1", what="migrating", timeout_s=10):
             there.change("DROP TABLE vm_import", what="migrating", timeout_s=10)
         return OnedbRun(0, 0.1, 0, ())
 
 
+@pytest.fixture(scope="module")
+def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with mariadb_servers(tmp_path_factory.mktemp("tables"), 1) as (path,):
+        yield path
+
+
+@contextmanager
+def migrated_ahead(socket: Path, contents: str, migration: str = "DO 0") -> Iterator[Premigration]:
+    admin = LocalDatabase(socket, "mysql", "admin")
+    for name in (NAMES.warm, NAMES.migrated):
+        create = f"CREATE OR REPLACE DATABASE `{name}`; USE `{name}`"
+        admin.change(f"{create};{SCHEMA}{IMPORTS};{contents}", what="making", timeout_s=10)
+    nodes = Migrator(None, DatabaseConfig(), "", 0, 0, socket, migration)  # type: ignore[arg-type] # no ssh
+    with LocalDatabase(socket, NAMES.warm, "node").session(timeout_s=60) as session:
+        copy = Premigration(nodes, SshTarget("node", ""), NAMES, session, time.monotonic() + 60)
+        copy.track_changes()
+        copy.upgrade()
+        yield copy
+
+
+def user_and_vms(count: int) -> str:
+    return (
+        "INSERT INTO user_pool (oid, name) VALUES (0, 'oneadmin');"
+        f"CREATE TABLE vm_pool (oid INTEGER PRIMARY KEY) SELECT seq AS oid FROM seq_1_to_{count}"
+    )
+
+
 @pytest.mark.parametrize("had_rows", [False, True])
-def test_a_table_comes_and_goes_as_the_migrator_has_it(tmp_path: Path, *, had_rows: bool):
-    with mariadb_servers(tmp_path, 1) as (socket,):
-        admin = LocalDatabase(socket, "mysql", "admin")
-        admin.change(
-            f"CREATE DATABASE `{NAMES.warm}`; CREATE DATABASE one", what="making", timeout_s=10
-        )
-        warm, migrated = (LocalDatabase(socket, name, "node") for name in (NAMES.warm, "one"))
-        imports = "CREATE TABLE vm_import (deploy_id VARCHAR(128) PRIMARY KEY, vmid INTEGER)"
-        row = "INSERT INTO vm_import VALUES ('wild', 3)"
-        warm.change(f"{SCHEMA}{imports};{row if had_rows else ''}", what="making", timeout_s=10)
-        migrated.change(f"{SCHEMA}{'' if had_rows else imports}", what="making", timeout_s=10)
-        nodes = Migrator(None, DatabaseConfig(), "", 0, 0, socket)  # type: ignore[arg-type] # no ssh
-        with warm.session(timeout_s=60) as session:
-            copy = Premigration(nodes, SshTarget("node", ""), NAMES, session, time.monotonic() + 60)
-            copy.track_changes()
+def test_a_table_comes_and_goes_as_the_migrator_has_it(socket: Path, *, had_rows: bool):
+    row = "INSERT INTO vm_import VALUES ('wild', 3)"
+    with migrated_ahead(socket, row if had_rows else "") as copy:
+        copy.verify_empty_batch()
+        for has_rows in (not had_rows, had_rows):
+            copy.session.change(row if has_rows else "DELETE FROM vm_import", what="writing")
+            assert copy.bring()[0] == {"vm_import": 1}
+            tables = copy.session.rows(f"SHOW TABLES IN `{NAMES.migrated}`", what="looking")
+            assert (("vm_import",) in tables) is not has_rows
+
+
+def test_a_table_that_is_derived_from_a_small_one_is_kept_current(socket: Path):
+    with migrated_ahead(socket, user_and_vms(SMALL_ROWS), LIST_VMS) as copy:
+        copy.verify_empty_batch()
+        copy.session.change("UPDATE user_pool SET gid = 1", what="writing")
+        copy.bring()
+        user = copy.session.rows("SELECT gid, body FROM one.user_pool", what="looking")
+        assert user == [("1", str(SMALL_ROWS))]
+
+
+def test_a_table_that_is_derived_from_a_large_one_is_refused(socket: Path):
+    with migrated_ahead(socket, user_and_vms(SMALL_ROWS + 1), LIST_VMS) as copy:
+        with pytest.raises(StepFailedError, match="conflicts with the copy"):
             copy.verify_empty_batch()
-            for has_rows in (not had_rows, had_rows):
-                warm.change(row if has_rows else "DELETE FROM vm_import", what="", timeout_s=10)
-                assert copy.bring()[0] == {"vm_import": 1}
-                tables = migrated.rows("SHOW TABLES", what="looking", timeout_s=10)
-                assert (("vm_import",) in tables) is not has_rows
+        assert copy.find_derived() == ["user_pool"]
+
+
+def test_a_batch_holds_only_new_documents_though_there_were_none_at_first(socket: Path):
+    with migrated_ahead(socket, "") as copy:
+        for first in (1, 101, 201):
+            write = f"INSERT INTO document_pool (oid) SELECT seq FROM seq_{first}_to_{first + 99}"
+            copy.session.change(write, what="writing")
+            copy.bring()
+            copy.make_ready()
+        counts = copy.session.rows(
+            f"SELECT COUNT(*) FROM `{NAMES.batch}`.document_pool;"
+            "SELECT COUNT(*) FROM one.document_pool",
+            what="counting",
+        )
+        assert counts == [("0",), ("300",)]

@@ -38,8 +38,10 @@ from onebaton.zone.api import DOCUMENT_TYPE
 SMALL_ROWS = 1000
 #: The migrator's own tables: never transferred, and whole in each batch.
 VERSIONS = ("db_versioning", "local_db_versioning")
-#: Raft's log keeps growing, and migrators treat each of its records by itself.
-NEVER_WHOLE = frozenset({"logdb"})
+#: These grow with use, and would lengthen each batch. Migrators treat each row by itself.
+NEVER_WHOLE = frozenset({"logdb", "document_pool", "history"})
+#: Why a table that :meth:`Premigration.find_derived` names cannot be kept current in batches.
+DERIVED = "derived from tables too large for a batch"
 
 #: Further tables beside the notes, described in ``create_notes.sql``.
 WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
@@ -225,23 +227,27 @@ class Premigration:
         return self._upgrade(self.names.migrated)
 
     def verify_empty_batch(self) -> None:
-        """Migrate a batch without changes, and compare its tables with those of the migrated copy.
-
-        Its large tables are empty. If a table that the migrator created is equal in both, it was
-        therefore derived from small tables only, and each batch can transfer it whole.
-        """
+        """Migrate a batch without changes, and compare it with the migrated copy."""
         names = self.names
         self.make_ready()
         self._use_batch()
         self._upgrade(names.batch)
-        warm, migrated, batch = read_tables(self.session, names.warm, names.migrated, names.batch)
+        migrated, batch = read_tables(self.session, names.migrated, names.batch)
         for name in sorted({*migrated, *batch} - {*VERSIONS}):
             self._require_same_shape(name, batch, migrated)
-        differing = self._differing([name for name in batch if name not in warm])
-        if differing:
-            raise self._conflict(
-                f"derived from tables too large for a batch: {', '.join(differing)}"
-            )
+        if derived := self.find_derived():
+            raise self._conflict(f"{DERIVED}: {', '.join(derived)}")
+
+    def find_derived(self) -> list[str]:
+        """Small and new tables that the last batch's migrator left unequal to the migrated copy's.
+
+        The batch held the small tables whole, so these depend on rows of large ones that it lacked.
+        An example is a user's list of labelled VMs (docs/opennebula.md, "Migrators").
+        """
+        names, (_, whole) = self.names, self._progress()
+        warm, migrated, batch = read_tables(self.session, names.warm, names.migrated, names.batch)
+        in_both = [name for name in batch if name in migrated]
+        return self._differing([name for name in in_both if name in whole or name not in warm])
 
     # Called for each batch
 
@@ -381,7 +387,7 @@ class Premigration:
         sums = []
         for database in (self.names.migrated, self.names.batch):
             listed = ", ".join(f"`{database}`.`{name}`" for name in tables)
-            rows = self.session.rows(f"CHECKSUM TABLE {listed}", what="comparing new tables")
+            rows = self.session.rows(f"CHECKSUM TABLE {listed}", what="comparing tables")
             sums.append({name.rpartition(".")[2]: value for name, value in rows})
         return [name for name in tables if sums[0][name] != sums[1][name]]
 

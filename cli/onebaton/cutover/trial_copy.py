@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 
 from onebaton import shell
 from onebaton.cutover.new_nodes import NewNodes, response_body
-from onebaton.cutover.premigration import VERSIONS, Premigration, delete_sql
+from onebaton.cutover.premigration import DERIVED, VERSIONS, Premigration, delete_sql
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
@@ -226,11 +226,13 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 begin = time.monotonic()
                 rows.update(copy.bring()[0])
                 seconds = time.monotonic() - begin
+            # The samples may have missed the rows concerned.
+            derived = [f"{name}: {DERIVED}" for name in copy.find_derived()]
         ahead, whole = (
             self._nodes.open_database(host, name) for name in (names.migrated, self._copy)
         )
         found = differences(contents_of(ahead), contents_of(whole))
-        return PremigrationProof(tuple(found), dict(sorted(rows.items())), seconds)
+        return PremigrationProof(tuple(found or derived), dict(sorted(rows.items())), seconds)
 
     def _begin(self, host: SshTarget) -> None:
         text = shell.script("cutover/trial_begin.sh", copy=self._copy)
