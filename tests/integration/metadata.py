@@ -59,6 +59,7 @@ class _Handler(BaseHTTPRequestHandler):
         service: MetadataServer = self.server.metadata
         if not service.answers:
             service.over.wait(30)
+            return
         good = self.path == "/latest/api/token"
         good = good and "X-aws-ec2-metadata-token-ttl-seconds" in self.headers
         self._answer(200 if good else 400, "the-token")
