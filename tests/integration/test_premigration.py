@@ -15,7 +15,7 @@ from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.premigration import USED, VERSIONS, Premigration
+from onebaton.cutover.premigration import DERIVED, USED, VERSIONS, Premigration
 from onebaton.cutover.standby import SshStandBy
 from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
@@ -530,6 +530,18 @@ def test_a_migrator_that_numbers_rows_is_found_out(road, migrations):
         for good, bad in reversed(NUMBERING):
             road.patch(bad, good)
     assert set(proof.differing) == {f"{t}: contents differ" for t in ("vm_pool", "image_pool")}
+
+
+def test_a_user_who_lists_a_vm_is_found_out_though_neither_is_in_a_sample(road, migrations):
+    listing = "UPDATE user_pool SET group_u = (SELECT COUNT(*) FROM vm_pool WHERE oid = 0)"
+    good = "self._add_plans()"
+    bad = f'{good}; self._connection.run("{listing} WHERE oid = 0")'
+    road.patch(good, bad)
+    try:
+        proof = _prove(road, migrations)
+    finally:
+        road.patch(bad, good)
+    assert proof.differing == (f"user_pool: {DERIVED}",)
 
 
 def test_an_interrupted_proof_is_cleared_away(road, migrations):
