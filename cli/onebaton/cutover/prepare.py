@@ -75,6 +75,7 @@ class Prepare(Step):
             if stage_of(ctx.frontends.facts(host)) not in COMPLETE_STAGES:
                 # This creates the database's user: the migrator needs it, and a seed lacks it.
                 ctx.configure(host, SOLO_ID)
+                ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
                 run = ctx.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
                 ctx.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
             catch_up_in_batches(ctx, source, host)

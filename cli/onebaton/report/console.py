@@ -27,6 +27,8 @@ from onebaton.report.wrapping import wrap
 
 #: In a log, progress gets a line at most this often, and only if it changed.
 PROGRESS_INTERVAL_S = 5.0
+#: A log gets a line after this many seconds of silence: pipelines end jobs that print nothing.
+SILENCE_S = 60.0
 
 
 class PlainReporter:
@@ -38,17 +40,24 @@ class PlainReporter:
         self._lock = threading.Lock()
         self._shown = ""
         self._shown_at = float("-inf")
+        self._written_at = time.monotonic()
+        #: What the run is doing, and since when. Empty before any work, and during a question.
+        self._doing, self._doing_since = "", 0.0
 
     def note(self, text: str) -> None:
         with self._lock:
+            self._doing, self._doing_since = "still working", time.monotonic()
             self._write(text)
 
     def warn(self, text: str) -> None:
-        self.note(f"warning: {text}")
+        with self._lock:
+            self._write(f"warning: {text}")
 
     def progress(self, text: str) -> None:
         with self._lock:
             now = time.monotonic()
+            if text != self._doing:
+                self._doing, self._doing_since = text, now
             if not text or text == self._shown or now - self._shown_at < self._interval_s:
                 return
             self._shown, self._shown_at = text, now
@@ -57,7 +66,14 @@ class PlainReporter:
     def expect(self, seconds: float | None) -> None:
         """Ignored: a log shows when each step began and ended."""
 
+    def break_silence(self) -> None:
+        with self._lock:
+            now = time.monotonic()
+            if self._doing and now - self._written_at >= SILENCE_S:
+                self._write(f"{self._doing} (for {now - self._doing_since:.0f} s)")
+
     def _write(self, text: str) -> None:
+        self._written_at = time.monotonic()
         self._stream.write(f"{time.strftime('%H:%M:%S')}  {text}\n")
         self._stream.flush()
 
@@ -108,6 +124,22 @@ class LiveReporter:
 
 
 @contextlib.contextmanager
+def plain_reporter(stream: TextIO, *, verbose: bool = False) -> Iterator[PlainReporter]:
+    """A reporter that also writes a line now and then while one long call runs."""
+    reporter, ended = PlainReporter(stream, verbose=verbose), threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(SILENCE_S / 10):
+            reporter.break_silence()
+
+    threading.Thread(target=watch, daemon=True, name="silence").start()
+    try:
+        yield reporter
+    finally:
+        ended.set()
+
+
+@contextlib.contextmanager
 def live_reporter(stream: TextIO, *, verbose: bool = False) -> Iterator[LiveReporter]:
     """A reporter whose live line disappears at the end."""
     from rich.console import Console
@@ -141,11 +173,8 @@ def is_live(environ: Mapping[str, str], *streams: TextIO) -> bool:
 def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterator[Reporter]:
     if plain is None:
         plain = not is_live(os.environ, sys.stdout, sys.stderr)
-    if plain:
-        yield PlainReporter(sys.stderr, verbose=verbose)
-    else:
-        with live_reporter(sys.stderr, verbose=verbose) as reporter:
-            yield reporter
+    with (plain_reporter if plain else live_reporter)(sys.stderr, verbose=verbose) as reporter:
+        yield reporter
 
 
 def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:

@@ -5,6 +5,7 @@ import threading
 from types import SimpleNamespace
 
 import pytest
+from tests.e2e.running import wait_until
 from tests.fakes.terminal import Terminal
 
 from onebaton.report import console
@@ -53,6 +54,39 @@ def test_progress_is_shown_when_new_and_not_too_often(log):
         log.now = now
         reporter.progress(text)
     assert [line[10:] for line in log.lines()] == ["30 records", "9 records", "8 records"]
+
+
+def test_a_long_silence_gets_a_line_unless_nothing_runs_or_a_question_is_open(log):
+    reporter = log.reporter()
+    for now, act in [
+        (0, lambda: reporter.warn("n2 lags")),
+        (100, reporter.break_silence),
+        (100, lambda: reporter.note("step 1")),
+        (159, reporter.break_silence),
+        (160, reporter.break_silence),
+        (170, lambda: reporter.progress("copying")),
+        (171, lambda: reporter.progress("migrating")),  # too soon
+        (231, reporter.break_silence),
+        (232, lambda: reporter.progress("")),
+        (400, reporter.break_silence),
+    ]:
+        log.now = now
+        act()
+    assert [line[10:] for line in log.lines()] == [
+        "warning: n2 lags",
+        "step 1",
+        "still working (for 60 s)",
+        "copying",
+        "migrating (for 60 s)",
+    ]
+
+
+def test_a_log_breaks_its_silence_by_itself(monkeypatch):
+    monkeypatch.setattr(console, "SILENCE_S", 0.01)
+    stream = io.StringIO()
+    with console.plain_reporter(stream) as reporter:
+        reporter.progress("migrating")
+        wait_until("a second line", lambda: "migrating (for" in stream.getvalue(), interval_s=0.01)
 
 
 def test_verbose_shows_every_change(log):
