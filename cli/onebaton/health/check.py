@@ -50,6 +50,7 @@ class Diagnosis:
     why: str
     way_out: str
     subjects: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
+    is_next_step: SkipJsonSchema[bool] = field(default=False, metadata=NOT_IN_JSON)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +105,7 @@ class Result:
 
     :param subjects: what could not be checked; for a blocker, what it reports as down.
     :param by_gate: found by a gate, which refuses the rollout itself.
+    :param is_next_step: it blocks, but is a regular part of the upgrade and no fault.
     """
 
     verdict: Verdict
@@ -112,6 +114,7 @@ class Result:
     remedy: str
     by_gate: bool = False
     subjects: tuple[str, ...] = ()
+    is_next_step: bool = False
 
 
 blocker = partial(Result, Verdict.BLOCKER)
@@ -176,6 +179,7 @@ class Check:
                 why=self.because,
                 way_out=found.remedy,
                 subjects=found.subjects,
+                is_next_step=found.is_next_step,
             )
 
     def is_blocking(self, found: Result) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from onebaton.cutover.rules import CUT_GATES, rehearsed
 from onebaton.health.check import (
     DoctorInputs,
     Result,
@@ -27,6 +28,7 @@ from onebaton.health.evidence import (
 from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
 from onebaton.plural import plural
 from onebaton.rollout import gates
+from onebaton.rollout.situation import Situation
 
 #: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
 ELECTION_MS, BROADCAST_MS = 5000, 500
@@ -256,9 +258,9 @@ def grpc(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{plural(len(speaking), 'server speaks', 'servers speak')} gRPC")
 
 
-@check("target", because="a roll cannot change the schema, and OpenNebula has no downgrade")
+@check("target", because="a new schema needs a rehearsal, and OpenNebula has no downgrade")
 def target(case: DoctorInputs) -> Iterator[Result]:
-    """The zone can be rolled to the wanted image."""
+    """The zone can be upgraded to the wanted image."""
     image = case.situation.desired.image
     if not case.baked:
         yield warning(
@@ -267,9 +269,29 @@ def target(case: DoctorInputs) -> Iterator[Result]:
             bake_remedy(image.version),
         )
         return
-    for gate in (gates.same_schema, gates.not_older, gates.not_revoked):
-        yield from from_gate(gate(case.situation))
+    situation = case.situation
+    if not situation.changes_schema:
+        yield from from_gate(gates.same_schema(situation))
+    elif not situation.cutting:
+        yield from _judge_cut_over(situation)
+    for gate in (gates.not_older, gates.not_revoked):
+        yield from from_gate(gate(situation))
     yield seen(f"{image.name} requires schema {image.schema}")
+
+
+def _judge_cut_over(situation: Situation) -> Iterator[Result]:
+    image, is_rehearsed = situation.desired.image, situation.desired.cut.rehearsal is not None
+    if not is_rehearsed:
+        yield blocker(
+            "the upgrade changes the database schema, so it is rehearsed first",
+            f"the zone has schema {situation.schema}; {image.version} requires {image.schema}",
+            f"Run `onebaton rehearse --version {image.version}`; production is only read.",
+            by_gate=True,
+            is_next_step=True,
+        )
+    for gate in (*CUT_GATES, gates.same_schema_only):
+        if is_rehearsed or gate is not rehearsed:
+            yield from from_gate(gate(situation))
 
 
 @check("places", because="OpenNebula adds a second server of the same name without a warning")

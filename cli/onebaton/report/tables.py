@@ -312,16 +312,18 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     blockers, unknown = found[Verdict.BLOCKER], found[Verdict.UNKNOWN]
     passed = found[Verdict.OK]
     joined = [*_by_machine(unknown, down={name for row in blockers for name in row.subjects})]
-    blocking = sum(row.blocks for row in (*blockers, *joined))
-    problems = {0: "nothing blocks", 1: "one problem blocks"}
+    blocking = sum(row.blocks and not row.is_next_step for row in (*blockers, *joined))
+    nothing = "a rehearsal is the next step of" if blockers else "nothing blocks"
+    problems = {0: nothing, 1: "one problem blocks"}
     yield Line(
         f"zone {view.zone_name}: {problems.get(blocking, f'{blocking} problems block')} "
         f"a rollout to OpenNebula {view.to_version}",
-        "bold red" if view.blocked else "bold green",
+        "bold red" if blocking else "bold green",
     )
     for row in (*blockers, *(unknown if verbose else joined), *found[Verdict.WARNING]):
         yield ""
-        yield Line(f"{row.what}: {row.evidence}", "red" if row.blocks else "yellow")
+        is_fault = row.blocks and not row.is_next_step
+        yield Line(f"{row.what}: {row.evidence}", "red" if is_fault else "yellow")
         if verbose:
             yield Line(f"because {row.why}", "dim", "  ", "  ")
         yield Line(row.way_out, "", "  → ", "    ")

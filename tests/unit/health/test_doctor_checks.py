@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import pytest
-from tests.fakes.desired import desired, image
+from tests.fakes.desired import desired, image, rehearsed
 from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.planned.machine import Machine
@@ -31,10 +31,11 @@ from onebaton.model import (
 )
 from onebaton.model.survey import CloudSurvey, DriverUser
 from onebaton.planner import plan_roll
-from onebaton.rollout.gates import GATES
+from onebaton.rollout.gates import GATES, same_schema
 from onebaton.rollout.progress import AT_REST, PendingChanges
-from onebaton.rollout.situation import Replacement, Situation
+from onebaton.rollout.situation import CutoverOptions, Replacement, Situation
 from onebaton.rollout.steps.join import Join
+from onebaton.views import TableRow
 
 NOTHING_IN_FLIGHT = Transients((), 12, complete=True)
 ONE_HOST = survey_of(kvm1=software())
@@ -499,8 +500,25 @@ def test_whatever_shuts_a_gate_is_found_by_the_doctor():
         for gate in GATES:
             for finding in gate(situation):
                 asked.add(gate.__name__)
-                assert finding.what in found or not patient.baked, gate.__name__
+                # Another schema is no fault: the next test has that case.
+                is_cut_over = gate is same_schema and situation.changes_schema
+                assert finding.what in found or not patient.baked or is_cut_over, gate.__name__
     assert asked == {gate.__name__ for gate in GATES}
+
+
+def test_a_new_schema_blocks_only_until_it_is_rehearsed():
+    patient = healthy()
+    other_schema_wanted(patient)
+
+    def blockers(*losses: TableRow) -> list[Diagnosis]:
+        cut = CutoverOptions(rehearsal=rehearsed(*losses))
+        patient.lab.desired = replace(patient.lab.desired, cut=cut)
+        return [found for found in patient.diagnose() if found.blocks]
+
+    assert [found.is_next_step for found in patient.diagnose() if found.blocks] == [True]
+    assert blockers() == []
+    (loss,) = blockers(TableRow("document_pool", 7, 0, "lost rows"))
+    assert ("document_pool" in loss.what, loss.is_next_step) == (True, False)
 
 
 def test_a_server_that_came_while_the_term_was_watched_is_no_other_view():

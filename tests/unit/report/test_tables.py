@@ -195,6 +195,8 @@ def test_the_doctor_lists_problems_and_counts_passed_checks(monkeypatch):
     assert text.count("a trap") == 2
     view = replace(view, blocked=False, rows=rows[:2])
     assert "cloud: nothing blocks a rollout" in shown(view, monkeypatch)
+    view = replace(view, blocked=True, rows=(replace(rows[2], is_next_step=True),))
+    assert "cloud: a rehearsal is the next step" in shown(view, monkeypatch)
 
 
 def test_a_machine_that_does_not_answer_is_one_finding(monkeypatch):
