@@ -13,10 +13,51 @@ if TYPE_CHECKING:
 DEFAULT_CONFIG = Path("cluster.yaml")
 #: File in the local directory that holds the zone's machines as last observed.
 MACHINES = "machines.json"
-#: Commands that take ``--accept-loss``, besides those that roll.
-_MAY_LOSE = {
-    *("plan", "rehearse", "rollback", "restore", "replace", "unpark", "switchover"),
-    *("abort", "verify", "finalize"),
+#: The shared options that each command on a zone takes, besides ``--config``, ``--state``,
+#: ``--plain`` and ``--verbose``. Both the parser and printed commands follow this table.
+SHARED_OPTIONS = {
+    "abort": "clone version accept_loss break_lock yes json",
+    "backup create": "json",
+    "backup list": "json",
+    "backup prune": "",
+    "backup verify": "",
+    "bake": "version break_lock",
+    "bootstrap": "version break_lock json",
+    "clone check": "json",
+    "clone create": "version break_lock json",
+    "clone destroy": "break_lock yes",
+    "clone list": "json",
+    "clone refresh": "version break_lock json",
+    "continue": "version cut accept_loss plan until break_lock json",
+    "destroy": "break_lock yes",
+    "doctor": "clone version accept_loss json",
+    "drift": "version json",
+    "drill": "break_lock",
+    "finalize": "clone accept_loss break_lock yes json",
+    "fsck": "clone break_lock",
+    "images add": "version break_lock",
+    "images list": "clone json",
+    "images promote": "break_lock",
+    "images prune": "break_lock yes",
+    "images revoke": "",
+    "images show": "json",
+    "inventory": "",
+    "logs": "clone",
+    "park": "clone break_lock yes json",
+    "plan": "clone version cut accept_loss json",
+    "rebake": "version break_lock json",
+    "rehearse": "clone version accept_loss break_lock json",
+    "replace": "clone accept_loss break_lock yes json",
+    "report list": "json",
+    "report show": "json",
+    "restore": "version accept_loss break_lock yes json",
+    "rollback": "clone accept_loss break_lock yes json",
+    "rollout": "clone yes version cut accept_loss plan until break_lock json",
+    "status": "clone json",
+    "support": "clone version",
+    "switchover": "clone accept_loss break_lock json",
+    "unpark": "clone accept_loss break_lock json",
+    "verify": "accept_loss json",
 }
 
 
@@ -41,25 +82,23 @@ class Options:
 
     def command_line(self, command: str) -> str:
         """The command line that runs ``command`` with those of these options that it takes."""
-        rolls = command in ("rollout", "continue")
-        by_plan = rolls and self.plan is not None
-        words = ["onebaton", *command.split(), "--config", str(self.config)]
-        if self.clone is not None and not command.startswith("clone "):
-            words += ["--clone", self.clone]
-        if by_plan:
-            words += ["--plan", str(self.plan)]
-        elif self.version is not None:
-            words += ["--version", self.version]
-        if self.state is not None:
-            words += ["--state", self.state]
-        if self.cut is not None and (rolls or command == "plan") and not by_plan:
-            words += ["--cut", self.cut]
-        if (rolls or command.partition(" ")[0] in _MAY_LOSE) and not by_plan:
-            for item in self.accepted:
-                words += ["--accept-loss", item]
-        if self.until is not None and rolls:
-            words += ["--until", self.until]
-        return shlex.join(words)
+        words = command.split()
+        takes = SHARED_OPTIONS.get(" ".join(words[:2]), SHARED_OPTIONS.get(words[0], "")).split()
+        # A reviewed plan names its version, its method and its accepted losses.
+        by_plan = "plan" in takes and self.plan is not None
+        values = (
+            ("config", self.config),
+            ("clone", self.clone),
+            ("plan", self.plan) if by_plan else ("version", self.version),
+            ("state", self.state),
+            ("cut", None if by_plan else self.cut),
+            *(("accept_loss", item) for item in self.accepted if not by_plan),
+            ("until", self.until),
+        )
+        for name, value in values:
+            if value is not None and name in ("config", "state", *takes):
+                words += [f"--{name.replace('_', '-')}", str(value)]
+        return shlex.join(["onebaton", *words])
 
     @property
     def selection(self) -> str:

@@ -18,7 +18,7 @@ app.add_typer(
 )
 
 
-@command(backup_app, "json")
+@command(backup_app, "backup create")
 def create(
     call: Call,
     *,
@@ -35,25 +35,25 @@ def create(
     return Answer((usecases.backup.create_backup(call.obj, log_only=log),))
 
 
-@command(backup_app, "json", name="list")
+@command(backup_app, "backup list")
 def list_backups(call: Call) -> Answer:
     """List the zone's backups, oldest first."""
     return Answer(usecases.backup.list_backups(call.obj), empty="there is no backup yet")
 
 
-@command(backup_app)
+@command(backup_app, "backup prune")
 def prune(call: Call) -> Answer:
     """Remove the backups that `backup.keep` does not keep."""
     return Answer(usecases.backup.prune_backups(call.obj))
 
 
-@command(backup_app)
+@command(backup_app, "backup verify")
 def verify(call: Call) -> Answer:
     """Read all backups completely, to check that nothing is missing or altered."""
     return Answer(usecases.backup.verify_backups(call.obj))
 
 
-@command(app, "version", "accept_loss", "break_lock", "yes", "json")
+@command(app, "restore")
 def restore(
     call: Call,
     backup: Annotated[
@@ -78,7 +78,7 @@ def restore(
     return Answer(usecases.restore.restore_zone(call.obj, backup, gone))
 
 
-@command(app, "break_lock")
+@command(app, "drill")
 def drill(call: Call) -> Answer:
     """Restore the newest backup into a fenced clone, and compare it with the zone.
 

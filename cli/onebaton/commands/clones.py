@@ -37,7 +37,7 @@ Dump = Annotated[
 ]
 
 
-@command(clone_app, "version", "break_lock", "json")
+@command(clone_app, "clone create")
 def create(
     call: Call, name: NewName, size: Size = None, ttl: Ttl = None, dump: Dump = None
 ) -> Answer:
@@ -51,7 +51,7 @@ def create(
     return Answer(usecases.clones.create_clone(call.obj, request))
 
 
-@command(clone_app, "version", "break_lock", "json")
+@command(clone_app, "clone refresh")
 def refresh(
     call: Call, name: Name, size: Size = None, ttl: Ttl = None, dump: Dump = None
 ) -> Answer:
@@ -60,13 +60,13 @@ def refresh(
     return Answer(usecases.clones.refresh_clone(call.obj, request))
 
 
-@command(clone_app, "json", name="list")
+@command(clone_app, "clone list")
 def list_clones(call: Call) -> Answer:
     """List the zone's clones, and when they expire."""
     return Answer(usecases.clones.list_clones(call.obj))
 
 
-@command(clone_app, "json")
+@command(clone_app, "clone check")
 def check(call: Call, name: Name) -> Answer:
     """Check again that a clone is isolated from production.
 
@@ -76,7 +76,7 @@ def check(call: Call, name: Name) -> Answer:
     return Answer(usecases.clones.check_clone(call.obj, name))
 
 
-@command(clone_app, "break_lock", "yes")
+@command(clone_app, "clone destroy")
 def destroy(
     call: Call,
     name: Annotated[str | None, Argument(metavar="CLONE", help="The clone's name.")] = None,

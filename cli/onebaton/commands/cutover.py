@@ -10,7 +10,7 @@ from onebaton.commands.framework import Answer, Call, command, new_app
 app = new_app()
 
 
-@command(app, "clone", "version", "accept_loss", "break_lock", "json")
+@command(app, "rehearse")
 def rehearse(
     call: Call,
     name: Annotated[
@@ -32,7 +32,7 @@ def rehearse(
     return Answer(*usecases.rehearse.rehearse(call.obj, name, in_clone=bool(inside), keep=keep))
 
 
-@command(app, "clone", "accept_loss", "break_lock", "yes", "json")
+@command(app, "rollback")
 def rollback(call: Call) -> Answer:
     """Roll back the last cut-over: the old generation serves again.
 
@@ -43,7 +43,7 @@ def rollback(call: Call) -> Answer:
     return Answer(usecases.rollback.roll_back(call.obj))
 
 
-@command(app, "clone", "accept_loss", "break_lock", "yes", "json")
+@command(app, "finalize")
 def finalize(call: Call) -> Answer:
     """Destroy the old generation that the last cut-over left.
 

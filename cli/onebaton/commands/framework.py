@@ -12,7 +12,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from onebaton.errors import InterruptedRunError, OnebatonError, Status, UsageError
-from onebaton.options import DEFAULT_CONFIG, Options
+from onebaton.options import DEFAULT_CONFIG, SHARED_OPTIONS, Options
 from onebaton.report import console
 
 if TYPE_CHECKING:
@@ -130,12 +130,9 @@ def _shared_options() -> list[Any]:
     return _shared_command().params
 
 
-def command(app: typer.Typer, *shared: str, name: str | None = None) -> Callable[[F], F]:
-    """Add a command that works on a zone.
-
-    :param shared: the parameters of :func:`_shared` that it takes besides the usual ones.
-    """
-    names = {"config", "state", "plain", "verbose", *shared}
+def command(app: typer.Typer, words: str) -> Callable[[F], F]:
+    """Add a command that works on a zone, with the parameters of :func:`_shared` that it takes."""
+    names = {"config", "state", "plain", "verbose", *SHARED_OPTIONS[words].split()}
 
     class Command(TyperCommand):
         def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - typer's
@@ -146,7 +143,7 @@ def command(app: typer.Typer, *shared: str, name: str | None = None) -> Callable
             given = {option: ctx.params.pop(option) for option in names}
             _run(ctx.invoke(_shared_command().callback, **given), ctx, super().invoke)
 
-    return app.command(name, cls=Command)
+    return app.command(words.rsplit(maxsplit=1)[-1], cls=Command)
 
 
 def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> None:

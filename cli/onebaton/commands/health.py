@@ -22,7 +22,7 @@ app.add_typer(
 NO_REPORTS = "there is no report yet: each run keeps one at its end"
 
 
-@command(app, "clone", "json")
+@command(app, "status")
 def status(
     call: Call,
     *,
@@ -35,7 +35,7 @@ def status(
     return Answer(read if watch else read())
 
 
-@command(app, "clone", "version", "accept_loss", "json")
+@command(app, "doctor")
 def doctor(
     call: Call,
     window: Annotated[
@@ -57,7 +57,7 @@ def doctor(
     return Answer(view, Status.REFUSED if view.blocked else Status.OK)
 
 
-@command(app, "version", "json")
+@command(app, "drift")
 def drift(call: Call) -> Answer:
     """Show where the zone differs from its configuration; change nothing.
 
@@ -68,7 +68,7 @@ def drift(call: Call) -> Answer:
     return Answer(view, pending_if(view.rows))
 
 
-@command(app, "accept_loss", "json")
+@command(app, "verify")
 def verify(call: Call) -> Answer:
     """Check that the cloud works, from every server.
 
@@ -80,13 +80,13 @@ def verify(call: Call) -> Answer:
     return Answer(*usecases.verify.verify_cloud(call.obj))
 
 
-@command(report_app, "json", name="list")
+@command(report_app, "report list")
 def list_reports(call: Call) -> Answer:
     """List the reports of all runs, oldest first."""
     return Answer(usecases.reports.list_reports(call.obj), empty=NO_REPORTS)
 
 
-@command(report_app, "json")
+@command(report_app, "report show")
 def show(
     call: Call,
     run: Annotated[
@@ -103,7 +103,7 @@ def show(
     return Answer(usecases.reports.read_report(call.obj, run, form, out), empty=NO_REPORTS)
 
 
-@command(app, "clone")
+@command(app, "logs")
 def logs(
     call: Call,
     node: Annotated[str | None, Argument(metavar="NODE", help="Only of this node.")] = None,
@@ -122,7 +122,7 @@ def logs(
     return Answer(usecases.logs.stream_logs(call.obj, node, since, errors=errors, follow=follow))
 
 
-@command(app, "clone", "version")
+@command(app, "support")
 def support(
     call: Call, out: Annotated[Path | None, Option(help="The archive to write (.tar.gz).")] = None
 ) -> Answer:

@@ -26,7 +26,7 @@ Name = Annotated[
 ]
 
 
-@command(app, "version", "break_lock")
+@command(app, "bake")
 def bake(
     call: Call,
     *,
@@ -38,7 +38,7 @@ def bake(
     return Answer((usecases.bake.bake(call.obj, force=force),))
 
 
-@command(app, "version", "break_lock", "json")
+@command(app, "rebake")
 def rebake(
     call: Call,
     packages: Annotated[
@@ -55,19 +55,19 @@ def rebake(
     return Answer(rows or f"no package is newer than in {running.short}", pending_if(rows))
 
 
-@command(images_app, "clone", "json", name="list")
+@command(images_app, "images list")
 def list_images(call: Call) -> Answer:
     """List the baked images, oldest first."""
     return Answer(usecases.images.list_images(call.obj))
 
 
-@command(images_app, "json")
+@command(images_app, "images show")
 def show(call: Call, image: Name) -> Answer:
     """Show one image: what went into it, and which nodes run it."""
     return Answer(usecases.images.show_image(call.obj, image))
 
 
-@command(images_app, "version", "break_lock")
+@command(images_app, "images add")
 def add(
     call: Call,
     image: Annotated[
@@ -83,7 +83,7 @@ def add(
     return Answer((usecases.images.add_image(call.obj, image, schema),))
 
 
-@command(images_app, "break_lock")
+@command(images_app, "images promote")
 def promote(
     call: Call,
     image: Name,
@@ -96,7 +96,7 @@ def promote(
     return Answer(usecases.images.promote_image(call.obj, image, channel))
 
 
-@command(images_app)
+@command(images_app, "images revoke")
 def revoke(
     call: Call,
     image: Name,
@@ -110,7 +110,7 @@ def revoke(
     return Answer(usecases.images.revoke_image(call.obj, image, reason, undo=undo))
 
 
-@command(images_app, "break_lock", "yes")
+@command(images_app, "images prune")
 def prune(
     call: Call,
     keep: Annotated[

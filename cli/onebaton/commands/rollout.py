@@ -18,10 +18,9 @@ if TYPE_CHECKING:
     from onebaton.report.tables import Shown
 
 app = new_app()
-ROLLING = ("version", "cut", "accept_loss", "plan", "until", "break_lock", "json")
 
 
-@command(app, "clone", "version", "cut", "accept_loss", "json")
+@command(app, "plan")
 def plan(
     call: Call,
     out: Annotated[
@@ -51,7 +50,7 @@ def plan(
     return Answer(shown, pending_if(view and view.steps))
 
 
-@command(app, "clone", "yes", *ROLLING)
+@command(app, "rollout")
 def rollout(call: Call) -> Answer:
     """Upgrade the zone to the configured image, step by step.
 
@@ -70,7 +69,7 @@ def _show_plan(view: "Shown") -> None:
         sys.stdout.write("\n")
 
 
-@command(app, *ROLLING, name="continue")
+@command(app, "continue")
 def approve(
     call: Call,
     by: Annotated[
@@ -91,7 +90,7 @@ def _answer(report: ReportView) -> Answer:
     return Answer(report, InterruptedRunError(message, resolution=f"To resume: {report.go_on}"))
 
 
-@command(app, "clone", "version", "accept_loss", "break_lock", "yes", "json")
+@command(app, "abort")
 def abort(call: Call) -> Answer:
     """Abort an unfinished rollout, and return to the old generation.
 

@@ -11,7 +11,7 @@ app = new_app()
 Node = Annotated[str, Argument(metavar="NODE", help="Name of a node, as in `status`.")]
 
 
-@command(app, "clone", "accept_loss", "break_lock", "json")
+@command(app, "switchover")
 def switchover(
     call: Call,
     node: Annotated[
@@ -28,7 +28,7 @@ def switchover(
     return Answer(usecases.switchover.switch_over(call.obj, node))
 
 
-@command(app, "clone", "break_lock", "yes", "json")
+@command(app, "park")
 def park(call: Call, node: Node) -> Answer:
     """Take a server out of service: it is stopped and masked, but stays listed under its id.
 
@@ -39,7 +39,7 @@ def park(call: Call, node: Node) -> Answer:
     return Answer(usecases.park.park(call.obj, node))
 
 
-@command(app, "clone", "accept_loss", "break_lock", "json")
+@command(app, "unpark")
 def unpark(call: Call, node: Node) -> Answer:
     """Return a parked server to service.
 
@@ -48,7 +48,7 @@ def unpark(call: Call, node: Node) -> Answer:
     return Answer(usecases.park.unpark(call.obj, node))
 
 
-@command(app, "clone", "accept_loss", "break_lock", "yes", "json")
+@command(app, "replace")
 def replace(call: Call, node: Node) -> Answer:
     """Replace a failed or suspect node by a new one from the same image.
 

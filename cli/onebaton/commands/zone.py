@@ -91,7 +91,7 @@ def adopt(
     print_lines(usecases.adopt.adopt(access, out, platform, force=force))
 
 
-@command(app)
+@command(app, "inventory")
 def inventory(
     call: Call,
     *,
@@ -136,13 +136,13 @@ def schema() -> None:
     show_json(usecases.configuration.schema())
 
 
-@command(app, "version", "break_lock", "json")
+@command(app, "bootstrap")
 def bootstrap(call: Call) -> Answer:
     """Create a new zone of the configured size from an image."""
     return Answer(usecases.bootstrap.bootstrap(call.obj))
 
 
-@command(app, "break_lock", "yes")
+@command(app, "destroy")
 def destroy(call: Call) -> Answer:
     """Destroy all nodes of the cluster, and the zone with them.
 
