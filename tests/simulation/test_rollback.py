@@ -42,6 +42,23 @@ def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_si
     through(cluster, goal)
 
 
+def test_the_report_counts_the_writes_until_the_new_servers_have_stopped() -> None:
+    goal = goal_of()
+    cluster = zone(goal)
+    Tool(cluster, goal).roll()
+
+    def write_until_the_step() -> None:
+        if cluster.traffic:
+            cluster.clock.sleep(5.0)
+            accept_loss(cluster)
+
+    tool = Tool(cluster, goal, require_lock=write_until_the_step)
+    tool.rollback()
+    (reported,) = (note for note in tool.report.notes if "log records" in note)
+    assert reported in tool.reporter.warnings
+    assert reported not in tool.reporter.notes
+
+
 def test_a_rollback_may_die_before_and_after_each_change() -> None:
     goal = goal_of()
     trunk = zone(goal)

@@ -9,9 +9,9 @@ final; then each old node is destroyed, if it is stopped and masked and no membe
 Machines that onebaton did not create are left unchanged.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from onebaton.cutover.single import route_vips_back
@@ -56,9 +56,9 @@ from onebaton.rollout.steps.step import Step, StepContext, host_named, host_of
 from onebaton.waiting import Pending
 
 
-def plan_rollback(world: World) -> Plan:
+def plan_rollback(world: World, on_loss: Callable[[str], object] = str) -> Plan:
     """Plan to restore the old generation; writes since the cut are lost."""
-    step = choose_rollback(world)
+    step = replace(choose_rollback(world), on_loss=on_loss)
     why = (
         "the cut-over is rolled back: its servers stop, then the old ones start on their databases"
     )
@@ -549,11 +549,15 @@ def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, 
 
 @dataclass(frozen=True, slots=True)
 class RollBack(Step):
-    """Stop the new machines ``stop`` permanently and restart the old ones, losing newer writes."""
+    """Stop the new machines ``stop`` permanently and restart the old ones, losing newer writes.
+
+    :param on_loss: gets each sentence about what was lost in the end.
+    """
 
     restarts_zone = True
     stop: tuple[str, ...]
     servers: tuple[Server, ...]
+    on_loss: Callable[[str], object] = field(default=str, compare=False, repr=False)
 
     @property
     def id(self) -> str:
@@ -586,6 +590,7 @@ class RollBack(Step):
         # Clients kept writing after the operator saw the list of losses, so it is shown again.
         for line in (*lost_writes(world, ctx.standby), *changed_machines(world, ctx.standby)):
             ctx.reporter.warn(line)
+            self.on_loss(line)
         forget(ctx, running)
 
     def verify(self, ctx: StepContext, world: World) -> None:

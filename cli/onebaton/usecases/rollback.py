@@ -14,9 +14,13 @@ from onebaton.views import ReportView
 
 
 def roll_back(context: Context) -> ReportView:
+    lost_in_the_end: list[str] = []
+
     def decide(world: World) -> Plan:
         # The last step forgets the cut-over: after it nothing is left to do.
-        return rollback.plan_rollback(world) if world.last_cutover is not None else Plan()
+        if world.last_cutover is None:
+            return Plan()
+        return rollback.plan_rollback(world, lost_in_the_end.append)
 
     context.platform.check()
     step, lost = _assess(context)
@@ -25,7 +29,7 @@ def roll_back(context: Context) -> ReportView:
     stopped, started = ", ".join(step.stop), ", ".join(server.name for server in step.servers)
     context.confirm(f"stop {stopped or 'no node'} and bring {started} back", "")
     with begin_change(context, "rollback") as change:
-        _, lost = _assess(context)
+        _assess(context)
         record = context.notes.cutover.load()
         # Every server of both generations stops or starts: only the virtual IP is probed.
         change.take_steps(decide, observer=partial(observe, for_rollback=True), probed="vip")
@@ -33,7 +37,7 @@ def roll_back(context: Context) -> ReportView:
         _, drivers = change.follow_up_drivers(every=True)
         version = (record and record.version) or "its old servers"
         title = f"zone {context.config.zone.name} is back on {version}"
-        return change.report(title, notes=(*lost, *drivers))
+        return change.report(title, notes=(*lost_in_the_end, *drivers))
 
 
 def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
