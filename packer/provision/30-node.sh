@@ -32,5 +32,7 @@ for package in $ONEBATON_PACKAGES; do
                 > /etc/systemd/system/opennebula-hem.service.d/onebaton-ks.conf ;;
     esac
 done
+# A recommended package may bring libpam-systemd, which packages.list avoids.
+systemctl mask user@.service
 # Nodes are replaced and never upgraded in place.
 systemctl disable apt-daily.timer apt-daily-upgrade.timer

@@ -227,7 +227,9 @@ class Ssh:
             f"{_PRELUDE} DEADLINE_FACTOR={factor}; {shell.TRACE}\n{script}",
         ]
         options = [*self._options(host), "-o", "ControlMaster=no"]
-        return ["ssh", *options, self._target(host), shlex.join(words)]
+        # A script's own status 255 would be taken for a failed connection.
+        ending = f"exit $(($? == {NO_CONNECTION} ? {NO_CONNECTION - 1} : $?))"
+        return ["ssh", *options, self._target(host), f"{shlex.join(words)}; {ending}"]
 
     def _options(self, host: SshTarget) -> list[str]:
         settings = {

@@ -39,6 +39,11 @@ def local(tmp_path, monkeypatch):
         yield client
 
 
+@pytest.mark.parametrize(("status", "seen"), [(0, 0), (97, 97), (255, 254)])
+def test_no_status_of_a_script_is_taken_for_a_failed_connection(local, status, seen):
+    assert local.run(HOST, f"exit {status}", timeout_s=30, what="x", check=False).status == seen
+
+
 def test_the_factor_reaches_runs_and_scripts_but_no_limit(local):
     local.deadline_factor = 20.5
     script = 'sleep 0.3; echo "$DEADLINE_FACTOR"'
