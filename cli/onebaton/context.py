@@ -14,6 +14,7 @@ from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
 from onebaton.cutover.new_nodes import NewNodes
+from onebaton.cutover.repair import Repairer
 from onebaton.cutover.standby import SshStandBy
 from onebaton.cutover.trial_copy import Migrations
 from onebaton.errors import OnebatonError, RefusedError, UsageError
@@ -273,6 +274,13 @@ class Context(contextlib.ExitStack):
     @cached_property
     def migrations(self) -> Migrations:
         return Migrations(self._new_nodes)
+
+    @cached_property
+    def repairer(self) -> Repairer:
+        def execute(statement: str) -> None:
+            self.open_api(60.0).request(self.vip_endpoint, "system.sql", statement, False)
+
+        return Repairer(self._new_nodes, execute, self.reporter.progress)
 
     @cached_property
     def standby(self) -> StandBy:

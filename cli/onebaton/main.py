@@ -44,6 +44,7 @@ COMMANDS = {
     "report": ("health", "list the reports of all runs, or show one"),
     "doctor": ("health", "examine the zone for anything that blocks a rollout"),
     "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
+    "fsck": ("health", "check the database of the running zone, and repair its counters"),
     "logs": ("health", "show oned's logs of all servers, merged by time"),
     "drift": ("health", "show where the zone differs from its configuration"),
     "support": ("health", "pack what a bug report needs into one archive, without secrets"),

@@ -114,6 +114,19 @@ class TableRow:
 
 
 @dataclass(frozen=True, slots=True)
+class ObjectRow:
+    """An object that a migration removes; ``change`` is ended (a VM) or dropped."""
+
+    table: str
+    id: int
+    name: str
+    change: str
+
+    def __str__(self) -> str:
+        return f"{self.table.removesuffix('_pool')} {self.id} ({self.name})"
+
+
+@dataclass(frozen=True, slots=True)
 class PartRow:
     """How long a part takes; ``source`` is the origin of a figure that was not just measured."""
 
@@ -155,6 +168,9 @@ class RehearsalView:
     :param measured: gaps of a whole rollout in ``clone``, if there was one.
     :param measured_s: the longest one of writes through the virtual IP.
     :param refusals: why a rollout must not continue.
+    :param warnings: what the migrators printed.
+    :param fsck_known: findings of fsck that production has already.
+    :param fsck_caused: its other findings, which a cut-over repairs.
     """
 
     title: str
@@ -193,6 +209,16 @@ class RehearsalView:
     refusals: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     kept_as: str = ""
+    warnings: tuple[str, ...] = ()
+    removed: tuple[ObjectRow, ...] = ()
+    fsck_known: tuple[str, ...] = ()
+    fsck_caused: tuple[str, ...] = ()
+
+    def name_removed(self, table: str, *, limit: int = 10) -> str:
+        """The objects that go with a table's rows. ``vm_import`` lists the VMs that are ended."""
+        pool = "vm_pool" if table == "vm_import" else table
+        names = [str(row) for row in self.removed if row.table == pool]
+        return ", ".join(names[:limit]) + " and more" * (len(names) > limit)
 
     @property
     def losses(self) -> dict[str, str]:

@@ -23,7 +23,7 @@ from onebaton.model import (
     SshTarget,
 )
 from onebaton.rollout.situation import CutoverOptions, DesiredState
-from onebaton.views import RehearsalView
+from onebaton.views import ObjectRow, RehearsalView
 
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
 NEXT = image("7.0.2", schema=NEXT_SCHEMA)
@@ -81,7 +81,7 @@ def test_production_does_not_notice_and_nothing_is_left():
     assert view.node == "z-b1"
     assert view.source == "z-a2"  # a follower
     assert view.refusals == ()
-    assert view.fsck_errors == 2
+    assert view.fsck_errors == 1
     assert view.peak_rss_bytes == 50_000_000
     assert view.migrators == there.migrations.migrator.files
     assert {t.name for t in view.tables if t.change == "new"} == {"plan_pool"}
@@ -380,3 +380,20 @@ def test_an_accepted_file_is_not_reported_as_a_table():
     view = stage().rehearse("/etc/one/sched.conf", "documents_pool")
 
     assert view.notes == ("documents_pool was accepted to lose rows and loses none",)
+
+
+def test_findings_of_fsck_are_told_apart_and_ended_vms_are_named():
+    caused, ended = (
+        ("Host 0 RUNNING_VMS has 1 is 0",),
+        (ObjectRow("vm_pool", 0, "legacy", "ended"),),
+    )
+    migrator = FakeMigrator(NEXT_SCHEMA, leaves=caused, ends=ended)
+    view = stage(migrator).rehearse()
+    assert (view.fsck_known, view.fsck_caused) == (migrator.inconsistencies, caused)
+    assert (view.fsck_errors, view.refusals) == (2, ())
+    assert view.name_removed("vm_import") == "vm 0 (legacy)"
+
+
+def test_a_crash_of_fsck_fails_the_rehearsal():
+    with pytest.raises(StepFailedError, match="onedb fsck of the copy ended with status 255"):
+        stage(FakeMigrator(NEXT_SCHEMA, fsck_status=255)).rehearse()

@@ -27,7 +27,7 @@ from onebaton.errors import (
     UsageError,
 )
 from onebaton.model import Image, Schema
-from onebaton.options import Options
+from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import error_block
 from onebaton.report.status import StatusView
@@ -43,7 +43,9 @@ def command(monkeypatch):
         module = ModuleType("onebaton.commands.trying")
         module.app = framework.new_app()
 
-        @framework.command(module.app, *shared, name="try")
+        monkeypatch.setitem(SHARED_OPTIONS, "try", " ".join(shared))
+
+        @framework.command(module.app, "try")
         def _try(call: framework.Call):
             return framework.Answer(use_case(call.obj))
 
@@ -308,9 +310,7 @@ def test_the_command_to_go_on_with_takes_what_was_said():
     assert by_plan.command_line("rollout") == (
         "onebaton rollout --config x.yaml --clone try --plan p.json --state s --until joined"
     )
-    assert by_plan.command_line("status") == (
-        "onebaton status --config x.yaml --clone try --version 7.0.2 --state s"
-    )
+    assert by_plan.command_line("status") == "onebaton status --config x.yaml --clone try --state s"
 
 
 def test_words_that_are_none_are_refused():

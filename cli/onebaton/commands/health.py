@@ -1,4 +1,4 @@
-"""``status``, ``doctor``, ``drift``, ``verify``, ``report``, ``logs`` and ``support``."""
+"""``status``, ``doctor``, ``drift``, ``verify``, ``fsck``, ``report``, ``logs`` and ``support``."""
 
 from functools import partial
 from pathlib import Path
@@ -78,6 +78,19 @@ def verify(call: Call) -> Answer:
     does not work.
     """
     return Answer(*usecases.verify.verify_cloud(call.obj))
+
+
+@command(app, "fsck")
+def fsck(
+    call: Call,
+    *,
+    repair: Annotated[
+        bool, Option("--repair", help="Repair counters, quotas, leases and lists of ids.")
+    ] = False,
+) -> Answer:
+    """Run `onedb fsck` while the zone serves. The status is 3 if findings are left."""
+    lines, is_left = usecases.fsck.check_database(call.obj, repair=repair)
+    return Answer(iter(lines), pending_if(is_left))
 
 
 @command(report_app, "report list")

@@ -5,8 +5,9 @@ is read from a file on the node.
 """
 
 import re
+import time
 from collections.abc import Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
@@ -36,6 +37,7 @@ class NewNodes:
 
     :param solo_address: of an adopted front-end without Raft; empty if there is none.
     :param monitored_at: the address that its hypervisors are to report to.
+    :param began_at: the time that migrators write into rows, the same on all nodes.
     """
 
     ssh: Ssh
@@ -46,6 +48,7 @@ class NewNodes:
     _: KW_ONLY
     solo_address: str = ""
     monitored_at: str = ""
+    began_at: float = field(default_factory=time.time)
 
     def run(
         self,
@@ -90,7 +93,7 @@ class NewNodes:
     ) -> OnedbRun:
         """Run a command of ``onedb``, with its options; a failure is returned, not raised.
 
-        :param way: ``alone``, ``once`` or ``beside`` a running ``oned``; see ``onedb.sh``.
+        :param way: ``alone``, ``once``, ``beside`` or ``scratch``; see ``onedb.sh``.
         """
         text = script(
             "cutover/onedb.sh",
@@ -99,6 +102,7 @@ class NewNodes:
             user=self.database.user,
             port=self.port,
             way=way,
+            time=int(self.began_at),
         )
         return read_onedb(
             self.run(host, text, f"onedb {command.partition(' ')[0]}", timeout_s=timeout_s)

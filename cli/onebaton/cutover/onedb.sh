@@ -7,8 +7,10 @@
 : "${command:?}" "${database:?}" "${user:?}" "${port:?}"
 # alone: exits with 97 if an oned runs here. once: the same, and exits with 85 if a migration of
 # this seed failed before: migrators rename old tables, and drop those that an earlier run renamed,
-# so a second run would lose rows. beside: an oned may run on another database.
+# so a second run would lose rows. beside: an oned may run on another database. scratch: the same, on a
+# server of the zone, for a copy that is discarded afterwards.
 : "${way:?}"
+: "${time:?}"  # what migrators take for the current time
 source ../node/unit.sh
 source databases.sh
 
@@ -19,6 +21,8 @@ if [ "$way" = beside ]; then
   # A waiting server gets its own back when it is admitted.
   if [ -d $waiting ] && [ -e /var/lock/one/one ]; then mv -f /var/lock/one/one $waiting/one; fi
   # Nothing listens on port 1.
+  endpoint=http://127.0.0.1:1/RPC2
+elif [ "$way" = scratch ]; then
   endpoint=http://127.0.0.1:1/RPC2
 else
   if oned_runs; then exit 97; fi
@@ -35,13 +39,16 @@ cd /var/lib/one || exit
 ONE_DB_PASSWORD=$(cat /var/lib/onebaton/db-password)
 export ONE_DB_PASSWORD ONE_XMLRPC=$endpoint
 out=$(mktemp)
-trap 'rm -f "$out" "$out.peak"' EXIT
+trap 'rm -f "$out" "$out.peak" "$out.rb"' EXIT
+(umask 022; set -C; cat > "$out.rb") <<'RUBY'
+source onedb.rb
+RUBY
 begin=$(date +%s%N)
 set -m
 # $command consists of several words.
 # shellcheck disable=SC2086
-runuser -u oneadmin -- env HOME=/var/lib/one onedb $command -S localhost -u "$user" -d "$database" \
-  </dev/null >"$out" 2>&1 &
+runuser -u oneadmin -- env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" \
+  "ONEBATON_WAY=$way" onedb $command -S localhost -u "$user" -d "$database" </dev/null >"$out" 2>&1 &
 job=$!
 set +m
 if [ "$way" != beside ]; then

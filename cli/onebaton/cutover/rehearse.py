@@ -14,10 +14,10 @@ cut-over unless its table was accepted by name (docs/opennebula.md, "Schema", "M
 """
 
 import json
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 
+from onebaton.cutover import onedb_output
 from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.cutover.premigration import VERSIONS
 from onebaton.cutover.rules import not_too_old, refuse_losses
@@ -69,8 +69,8 @@ NOT_COMPARED = tuple(f"{name}: each migration's own bookkeeping" for name in VER
 SAME_SCHEMA, UPGRADE_NEEDED, DATABASE_NEWER = 0, 2, 3
 #: Output of ``onedb upgrade`` if the packages contain no migrator.
 _NO_MIGRATOR = "missing migration descriptors"
-_RAN = re.compile(r"> Running migrator \S*/((?:shared|local)/\S+)")
-_FSCK_ERRORS = re.compile(r"Total errors found: (\d+)")
+#: How many warnings, and findings of each origin, a report keeps.
+KEPT_LINES = 1000
 
 
 @dataclass(slots=True)
@@ -313,35 +313,59 @@ class Rehearsal:
         watch.note("onedb upgrade of the copy", upgrade.seconds)
         after = migrations.contents(host)
         proof = failed or self._prove(host)
-        ctx.reporter.progress("onedb fsck of the copy")
-        fsck = migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
-        if fsck.status != 0:
-            raise self._onedb_failed("fsck", fsck)
-        watch.note("onedb fsck --dry of the copy", fsck.seconds)
+        view = replace(view, removed=migrations.list_removed(host))
+        view = self._check_consistency(source.host, host, view)
         start_s, pools = self._serve(host, source.server.address, after.rows)
-        ran = tuple(found[1] for line in upgrade.lines if (found := _RAN.search(line)))
-        errors = [found[1] for line in fsck.lines if (found := _FSCK_ERRORS.search(line))]
         tables = compare(before, after, accepted)
         forecast = estimate_offline(upgrade_s=upgrade.seconds, start_s=start_s)
         view = replace(
             view,
             log_index=log_index,
-            migrators=ran,
+            migrators=onedb_output.list_migrators(upgrade),
+            warnings=onedb_output.list_warnings(upgrade)[:KEPT_LINES],
             tables=tables,
             files=changed_files(files, migrations.secret_files(host)),
             pools=tuple(sorted(pools.items())),
             parts=tuple(watch.parts),
             database_bytes=migrations.database_bytes(host),
             peak_rss_bytes=upgrade.peak_rss_bytes,
-            fsck_errors=int(errors[-1]) if errors else None,
             forecast=forecast,
             forecast_s=_sum(forecast),
-            notes=(*unused_acceptances(tables, accepted), *unanswered(after.rows, pools)),
+            notes=(
+                *view.notes,
+                *unused_acceptances(tables, accepted),
+                *unanswered(after.rows, pools),
+            ),
         )
         refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
         way, why = choose_method(self.desired.cut, view)
         return replace(view, way=way, why_this_way=why)
+
+    def _check_consistency(
+        self, source: SshTarget, host: SshTarget, view: RehearsalView
+    ) -> RehearsalView:
+        """Run fsck on the migrated copy; if it finds anything, on production too."""
+        self.ctx.reporter.progress("onedb fsck of the copy")
+        fsck = self.migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
+        if (errors := onedb_output.count_errors(fsck)) is None:
+            raise self._onedb_failed("fsck", fsck)
+        self._watch.note("onedb fsck --dry of the copy", fsck.seconds)
+        view = replace(view, fsck_errors=errors)
+        if not errors:
+            return view
+        self.ctx.reporter.progress(f"onedb fsck --dry of production's database on {source.name}")
+        before = self.migrations.fsck_production(source, timeout_s=ONEDB_TIMEOUT_S)
+        found, known = onedb_output.list_findings(fsck), {*onedb_output.list_findings(before)}
+        if onedb_output.count_errors(before) is None:
+            why = f"status {before.status}, {''.join(before.lines[-1:])}"
+            note = f"it is unknown which findings of fsck production has already ({why})"
+            view, known = replace(view, notes=(*view.notes, note)), set()
+        return replace(
+            view,
+            fsck_known=tuple(line for line in found if line in known)[:KEPT_LINES],
+            fsck_caused=tuple(line for line in found if line not in known)[:KEPT_LINES],
+        )
 
     def _migrate_ahead(self, host: SshTarget) -> PremigrationProof | None:
         """Migrate a copy ahead, as for a stand-by; return a disproof if that fails.

@@ -144,9 +144,11 @@ def losses_accepted(situation: Situation) -> Iterator[Finding]:
 def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[Finding]:
     for table, rows in sorted(found.losses.items()):
         if table not in accepted:
+            names = found.name_removed(table)
+            objects = f"; OpenNebula will no longer manage {names}" if names else ""
             yield Finding(
                 f"the migration loses rows of {table}",
-                f"{rows} in the rehearsal",
+                f"{rows} in the rehearsal{objects}",
                 "Save the rows that you need by other means; to continue without them: "
                 f"--accept-loss {table}.",
             )

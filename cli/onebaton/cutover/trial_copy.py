@@ -14,19 +14,22 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.cutover.new_nodes import NewNodes, response_body
+from onebaton.cutover.new_nodes import NewNodes, read_onedb, response_body
 from onebaton.cutover.premigration import DERIVED, VERSIONS, Premigration, delete_sql
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of
-from onebaton.node.tables import Table
-from onebaton.zone.api import FailedCallError, decode, encode
+from onebaton.node.tables import Table, read_tables
+from onebaton.views import ObjectRow
+from onebaton.zone.api import DONE, FailedCallError, decode, encode
 
 #: For dropping large databases, and for reading a whole pool.
 LONG_TIMEOUT_S = 1800.0
 
+#: How many removed objects of a pool are named.
+NAMED_OBJECTS = 1000
 #: Rows of a table that are left out at first. As many others are transferred unchanged.
 SAMPLE = 200
 #: Rows of a table in the last batch, whose time is measured: about as many as in a cut-over.
@@ -149,6 +152,27 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         """Run ``onedb fsck`` on the copy without repairs; a failure is returned, not raised."""
         # Without --dry it would dump the database first, with its password on a command line.
         return self._nodes.onedb(host, "fsck --dry -v", self._copy, timeout_s=timeout_s)
+
+    def fsck_production(self, source: SshTarget, *, timeout_s: float) -> OnedbRun:
+        """The same by the old release, on the zone's own database."""
+        text = shell.script("cutover/production_fsck.sh")
+        return read_onedb(self._nodes.run(source, text, "onedb fsck --dry", timeout_s=timeout_s))
+
+    def list_removed(self, host: SshTarget) -> tuple[ObjectRow, ...]:
+        """The objects that the migration of the copy has ended or dropped, up to a limit a pool."""
+        warm, copy, limit = self._warm, self._copy, NAMED_OBJECTS
+        with self._nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
+            before, after = read_tables(session, warm, copy)
+            statements = [
+                sql("cutover/removed_objects.sql", table=name, warm=warm, copy=copy, limit=limit)
+                for name, table in before.items()
+                if name in after and {"oid", "name"} <= table.shape.keys()
+            ]
+            statements.append(
+                sql("cutover/ended_machines.sql", done=DONE, warm=warm, copy=copy, limit=limit)
+            )
+            rows = session.rows(";\n".join(statements), what="listing removed objects")
+        return tuple(ObjectRow(table, int(oid), name, change) for table, oid, name, change in rows)
 
     def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
         """Start ``oned`` on the copy, fenced off from ``outside``; return the seconds it took."""

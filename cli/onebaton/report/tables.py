@@ -483,6 +483,24 @@ def _migrated(view: RehearsalView) -> Parts:
         f"database {amount(view.database_bytes)}, migrator's peak memory "
         f"{amount(view.peak_rss_bytes)}, errors found by fsck {view.fsck_errors}"
     )
+    removed = [f"{row} is {row.change}" for row in view.removed]
+    yield from _listed("the migrators print", view.warnings)
+    yield from _listed("OpenNebula will no longer manage these", removed)
+    yield from _listed(
+        "fsck finds in production already; for these, see `onebaton fsck` after the upgrade",
+        view.fsck_known,
+    )
+    yield from _listed(
+        "fsck finds only after the migration; the rollout repairs these", view.fsck_caused
+    )
+
+
+def _listed(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
+    if lines:
+        yield Line(f"{head}:", "yellow")
+        yield from (Line(line, "", "  ", "    ") for line in lines[:limit])
+    if len(lines) > limit:
+        yield f"  and {len(lines) - limit} more: see --json"
 
 
 def _migrated_ahead(view: RehearsalView) -> Parts:

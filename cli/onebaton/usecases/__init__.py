@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         doctor,
         drift,
         drill,
+        fsck,
         images,
         logs,
         park,

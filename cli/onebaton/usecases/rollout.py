@@ -19,6 +19,7 @@ from onebaton.rollout.progress import goal_of
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import itinerary
 from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, decide
 from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
@@ -44,6 +45,7 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
         with rollout.begin():
             if not rollout.take_steps():
                 return rollout.report_pause()
+            rollout.repair_database()
             if not rollout.update_hypervisors():
                 return rollout.report_interruption()
             rollout.verify_cloud()
@@ -140,6 +142,12 @@ class Rollout:
             staged=self._make_boundaries,
         )
         return self._change.recorder.ending == "finished"
+
+    def repair_database(self) -> None:
+        """Repair what the migration of a cut-over has left for ``onedb fsck``."""
+        rehearsal = self._decision.desired.cut.rehearsal
+        if self._is_cut_over and rehearsal is not None and rehearsal.fsck_caused:
+            self._notes += repair_after_migration(self._context, rehearsal.fsck_caused)
 
     def update_hypervisors(self) -> bool:
         """Returns ``False`` if that was interrupted."""

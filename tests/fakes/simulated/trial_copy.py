@@ -17,6 +17,7 @@ from onebaton.cutover.trial_copy import PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import OnedbRun, Schema, Secret, SshTarget
 from onebaton.node.raft_log import Contents
+from onebaton.views import ObjectRow
 
 Tables = dict[str, dict[str, str]]
 
@@ -35,6 +36,9 @@ class FakeMigrator:
     :param fails: ``onedb upgrade`` ends with an error.
     :param misses: a table that it cannot do without a row of.
     :param starts: its ``oned`` starts on what was migrated.
+    :param inconsistencies: what fsck finds in production.
+    :param leaves: what it finds only after the migration, which ``ends`` these objects.
+    :param fsck_status: of a crash.
     """
 
     requires: Schema
@@ -44,6 +48,12 @@ class FakeMigrator:
     fails: bool = False
     misses: tuple[str, str] | None = None
     starts: bool = True
+    inconsistencies: tuple[str, ...] = (
+        "Image 7 is in Datastore 1 image id list, but it should not",
+    )
+    leaves: tuple[str, ...] = ()
+    ends: tuple[ObjectRow, ...] = ()
+    fsck_status: int = 0
 
     def migrate(self, tables: Tables) -> str | None:
         """Change them in place; what is wrong, if anything."""
@@ -169,7 +179,15 @@ class FakeMigrations:
         return OnedbRun(0, 4.0, 50_000_000, ran)
 
     def fsck(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
-        return OnedbRun(0, 1.0, 1, ("Total errors found: 2", "Total unrepaired errors: 2"))
+        """As from 7.2 on, its status is 1 if it finds anything."""
+        found = (*self.migrator.inconsistencies, *self.migrator.leaves)
+        return _fsck_run(self.migrator.fsck_status or int(bool(found)), found)
+
+    def fsck_production(self, source: SshTarget, *, timeout_s: float) -> OnedbRun:
+        return _fsck_run(0, self.migrator.inconsistencies)
+
+    def list_removed(self, host: SshTarget) -> tuple[ObjectRow, ...]:
+        return self.migrator.ends
 
     def start_fenced(self, host: SshTarget, *, outside: str, timeout_s: float) -> float:
         with self.cluster.change(f"start_fenced {host.name}", before_s=5.0):
@@ -248,6 +266,11 @@ class FakeMigrations:
         if left is None or left.copy is None:
             raise StepFailedError(f"{host.name} has no copy")
         return left.copy
+
+
+def _fsck_run(status: int, findings: tuple[str, ...]) -> OnedbRun:
+    lines = ("  > Running fsck", *findings, f"Total errors found: {len(findings)}")
+    return OnedbRun(status, 1.0, 1, lines)
 
 
 def _changed(ahead: PremigratedCopy, warm: Tables, name: str) -> set[str]:

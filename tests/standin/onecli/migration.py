@@ -87,10 +87,14 @@ class _Migration:
         # Only if there are any; an empty table stays, as in the real one.
         if "vm_import" not in self._connection.tables():
             return
-        imported = self._connection.run("SELECT vmid FROM vm_import")
+        imported = self._connection.run("SELECT vmid, deploy_id FROM vm_import")
         if imported:
             self._connection.run("DROP TABLE vm_import")
-            for (vm,) in imported:
+            print(
+                f"\033[1mWarning\033[0m: Found {len(imported)} imported wild VMs.\n\tID\tDEPLOY_ID"
+            )
+            for vm, deploy_id in imported:
+                print(f"\t{vm}\t{deploy_id}")
                 self._connection.run(
                     "UPDATE vm_pool SET state = 6, lcm_state = 0 WHERE oid = %s", (vm,)
                 )

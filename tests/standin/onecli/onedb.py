@@ -279,11 +279,18 @@ def _fsck(options: argparse.Namespace, connection: Connection) -> int:
         )
     if not options.dry:
         _dump_to(connection.address, Path(options.backup or _dump_path(connection.address)))
-    found, repaired = check(connection, dry=options.dry)
-    print(f"Total errors found: {found}")
-    print(f"Total errors repaired: {repaired}")
-    print(f"Total unrepaired errors: {found - repaired}")
-    return 0
+    if options.verbose:
+        print("  > Running fsck\n")
+    found, repairable = check(connection, dry=options.dry)
+    print(f"\nTotal errors found: {found}")
+    if options.dry:
+        print(f"Total repairable errors: {repairable}")
+        print(f"Total unrepairable errors: {found - repairable}")
+        print("Dry run, no changes have been written to the DB")
+    else:
+        print(f"Total errors repaired: {repairable}")
+        print(f"Total errors unrepaired: {found - repairable}")
+    return 1 if found and _ordered(_RELEASE.schema) >= (7, 2) else 0
 
 
 _COMMANDS: dict[str, Callable[[argparse.Namespace, Connection], int]] = {

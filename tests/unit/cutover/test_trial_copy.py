@@ -72,7 +72,13 @@ def test_a_run_that_was_over_before_the_first_poll_has_no_peak():
 
 def test_no_script_names_a_password():
     script = shell.script(
-        "cutover/onedb.sh", command="upgrade -v", database="x", user="u", port=2633, way="alone"
+        "cutover/onedb.sh",
+        command="upgrade -v",
+        database="x",
+        user="u",
+        port=2633,
+        way="alone",
+        time=1,
     )
     assert "export ONE_DB_PASSWORD" in script
     command = next(line for line in script.splitlines() if line.startswith("runuser"))
