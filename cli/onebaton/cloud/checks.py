@@ -16,7 +16,7 @@ _MESSAGES = {
         "nodes' addresses.",
     ),
     "bridge": (
-        "oneadmin on {node} cannot log in to the storage bridge {name}",
+        "oneadmin on {node} cannot log in to {name}, as a storage driver has to",
         "Put its name into inventory.declared.hosts or DNS, and let it accept ssh from the new "
         "nodes' addresses.",
     ),
@@ -56,9 +56,12 @@ _MESSAGES = {
     ),
     "monitoring": (
         "the monitoring of {name} does not reach {node}",
-        "Check /var/log/one/monitor.log there, and zone.monitor_address. If hosts report less "
-        "often "
-        "than verify.timeout_s, raise that.",
+        "Check `onehost show`, /var/log/one/monitor.log there, and zone.monitor_address. If hosts "
+        "report less often than verify.timeout_s, raise that.",
+    ),
+    "web": (
+        "a user cannot log in to FireEdge on {node}",
+        "Check opennebula-fireedge.service and /var/log/one/fireedge.error there.",
     ),
     "canary": ("the canary VM from {name} failed", "Check its log in /var/log/one on the leader."),
     "": ("{node} lacks {name}", "Name it in inventory.carried."),
@@ -79,12 +82,16 @@ Results = Mapping[Key, Result]
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An item that fails on a node, with its failing parts, e.g. a datastore's missing files."""
+    """An item that fails on a node, with its failing parts, e.g. a datastore's missing files.
+
+    :param is_final: waiting would not change it.
+    """
 
     item: str
     node: str
     detail: str
     parts: frozenset[str] = frozenset({""})
+    is_final: bool = False
 
     @property
     def _kind_and_name(self) -> tuple[str, str]:

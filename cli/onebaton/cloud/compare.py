@@ -16,7 +16,7 @@ from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.model import Member, SshTarget, World
 from onebaton.model.survey import CloudSurvey
-from onebaton.node.listening import is_operator_port, is_stable
+from onebaton.node.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
@@ -26,6 +26,7 @@ from onebaton.zone.api import OneZone
 #: Before failed checks are repeated: a service may still be starting.
 PAUSE_S = 2.0
 CONNECT_S = 2.0
+WEB_LOGIN = ("web:fireedge", "")
 _EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
 
 
@@ -68,6 +69,9 @@ class SshCloud(Cloud):
 
         seen, failures = self._check_twice(ctx, world, leader, nodes, evaluate)
         baseline = self._record(seen, leader, seen.services[nodes[0]])
+        # An old server may have Sunstone instead, so only a login that fails there is excused.
+        if self._log_in_to_web(ctx, leader).status != "fail":
+            baseline = replace(baseline, passed=(*baseline.passed, WEB_LOGIN))
         return baseline, self._classify(failures, checked=_count(seen.results[nodes[0]]))
 
     def verify(
@@ -94,9 +98,26 @@ class SshCloud(Cloud):
             if (f"hypervisor:{name}", "") in own and self._is_required(f"monitoring:{name}")
         ]
         silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
-        failures += self._wait(ctx, "the ports of the virtual IP", silent)
-        failures += self._wait(ctx, "the monitoring", partial(self._unmonitored, leader, hosts))
+        logins: list[Result] = []
+
+        def find_web_failure() -> list[Failure]:
+            logins.append(self._log_in_to_web(ctx, leader))
+            return find_failures(leader.name, {WEB_LOGIN: logins[-1]}, (), strict=True)
+
+        waits: list[tuple[str, Callable[[], list[Failure]]]] = [
+            ("the ports of the virtual IP", silent),
+            ("the monitoring", partial(self._unmonitored, leader, hosts)),
+        ]
+        if self._is_required(WEB_LOGIN[0]) and (strict or WEB_LOGIN in baseline.passed):
+            waits.append(("a login to FireEdge", find_web_failure))
+        for what, find in waits:
+            # Once the result is known, nothing is waited for.
+            is_failed = bool(self._classify(failures, checked=()).failures)
+            failures += (
+                [f for f in find() if f.is_final] if is_failed else self._wait(ctx, what, find)
+            )
         checked = [plural(len(ports), "port answers", "ports answer")]
+        checked += ["a user logged in to FireEdge"] if Result("ok") in logins else []
         checked += [plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
         findings = self._classify(failures, checked=checked)
         return findings if findings.failures else self._run_canary(ctx, leader, findings)
@@ -166,7 +187,7 @@ class SshCloud(Cloud):
                 port
                 for port, unit in self._at_vip(seen.services[leader])
                 if is_stable(port, unit) and unit not in gone
-                if unit.startswith("opennebula") or is_operator_port(port, unit)
+                if unit in OPENNEBULA_UNITS or is_operator_port(port, unit)
             }
         )
         keys = passed(seen.results[leader])
@@ -195,6 +216,10 @@ class SshCloud(Cloud):
                 "drivers cannot run there, and OpenNebula installs them on a host that was silent "
                 "for 3 minutes"
             )
+            if (old := self.probe.config.zone.solo_address) in names:
+                warnings[-1] += (
+                    f". On {old}, a rollback needs the old ones: run `onebaton finalize` first"
+                )
         others = (
             failure for failure in failures if syncs or not failure.item.startswith("drivers:")
         )
@@ -208,12 +233,15 @@ class SshCloud(Cloud):
     def _wait(
         self, ctx: StepContext, what: str, find: Callable[[], list[Failure]]
     ) -> list[Failure]:
-        """The failures that remain until the deadline."""
+        """The failures that remain until the deadline, or those that are final before it."""
         left: list[Failure] | None = None
 
         def poll() -> bool | Pending:
             nonlocal left
             left = find()
+            if final := [failure for failure in left if failure.is_final]:
+                left = final
+                return True
             return Pending(f"{len(left)} missing, e.g. {left[0].item}") if left else True
 
         try:
@@ -266,11 +294,20 @@ class SshCloud(Cloud):
         if not hosts:
             return []
         timeout_s = self._settings.timeout_s
-        fresh = self.probe.read_monitored(leader, window_s=timeout_s)
-        why = f"no report within {timeout_s:g} s, or the host is not on"
+        errors = self.probe.read_monitored(leader, window_s=timeout_s)
+        silent = f"no report within {timeout_s:g} s, or the host is not on"
         return [
-            Failure(f"monitoring:{name}", leader.name, why) for name in hosts if name not in fresh
+            Failure(
+                f"monitoring:{name}", leader.name, f"its state is ERROR: {error}", is_final=True
+            )
+            if (error := errors.get(name))
+            else Failure(f"monitoring:{name}", leader.name, silent)
+            for name in hosts
+            if errors.get(name) != ""
         ]
+
+    def _log_in_to_web(self, ctx: StepContext, leader: SshTarget) -> Result:
+        return self.probe.log_in_to_web(leader, ctx.vips[0].address, *ctx.credentials())
 
     def _run_canary(self, ctx: StepContext, leader: SshTarget, findings: Findings) -> Findings:
         template = self._settings.template
@@ -316,7 +353,7 @@ def _count(results: Results) -> list[str]:
     items = {item.partition(":") for item, _ in passed(results) if item != f"way-back:{LOCALHOST}"}
     words = {
         "hypervisor": ("hypervisor", "hypervisors"),
-        "bridge": ("storage bridge", "storage bridges"),
+        "bridge": ("storage server", "storage servers"),
         "way-back": ("login back", "logins back"),
         "datastore": ("datastore", "datastores"),
         "hook": ("hook", "hooks"),

@@ -1,6 +1,7 @@
 """Checks over ssh that front-ends have what the cloud depends on."""
 
 import html
+import json
 import posixpath
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -11,7 +12,7 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.config.schema import ClusterConfig
-from onebaton.model import SshTarget
+from onebaton.model import Secret, SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.oned_conf import choose_hostname
 from onebaton.node.ssh import Ssh
@@ -28,6 +29,8 @@ REVERSE_PER_CLUSTER, REVERSE_TOTAL = 2, 16
 TIMEOUT_S = 60.0
 #: Exit status of the script on a hypervisor that lacks the drivers' library.
 NO_LIBRARY = 7
+#: How a backup server may answer a successful login.
+SFTP_ONLY = "sftp connections only"
 #: STATE of a host.
 _MONITORED, _DISABLED = ("1", "2"), ("4", "7")
 #: TYPE of a datastore that holds images, or kernels and files.
@@ -43,6 +46,7 @@ class Targets:
     :param hypervisors: the cluster of each enabled one, by its name.
     :param disabled: hypervisors that only get the host keys of new nodes.
     :param monitored: hypervisors in the state ``on``.
+    :param bridges: other machines that drivers log in to, such as backup servers.
     :param datastores: the directory of each, by its id.
     :param images: the names of the files that each datastore on the front-end must have.
     :param hooks: the command of each hook that runs on the leader, by its name.
@@ -59,12 +63,17 @@ class Targets:
 
 def parse_targets(output: str) -> Targets:
     """Read the output of ``targets.sh``."""
-    rows: dict[str, list[list[str]]] = {"host": [], "datastore": [], "image": [], "hook": []}
+    kinds = ("host", "datastore", "image", "hook", "login")
+    rows: dict[str, list[list[str]]] = {kind: [] for kind in kinds}
     for kind, *fields in (line.split("\t") for line in output.splitlines()):
         rows.get(kind, []).append([html.unescape(field) for field in fields])
-    stores = [row for row in rows["datastore"] if row[1].startswith("/")]
+    # The drivers of a datastore with a bridge work there, and not in the front-end's directory.
+    stores = [row for row in rows["datastore"] if row[1].startswith("/") and not row[3]]
+    bridges = [name for row in rows["datastore"] for name in row[3].split()]
+    for names, user in rows["login"]:
+        bridges += [f"{user}@{name}" if user else name for name in names.split()]
     paths = {number: posixpath.normpath(path) for number, path, *_ in stores}
-    images: dict[str, set[str]] = {n: set() for n, _, k, b in stores if k in _IMAGE_TYPES and not b}
+    images: dict[str, set[str]] = {n: set() for n, _, kind, _ in stores if kind in _IMAGE_TYPES}
     for number, source in rows["image"]:
         directory, name = posixpath.split(posixpath.normpath(source))
         if number in images and directory == paths[number]:
@@ -73,7 +82,7 @@ def parse_targets(output: str) -> Targets:
         hypervisors={name: cid for name, cid, state in rows["host"] if state not in _DISABLED},
         disabled=tuple(name for name, _, state in rows["host"] if state in _DISABLED),
         monitored=tuple(name for name, _, state in rows["host"] if state in _MONITORED),
-        bridges=tuple(dict.fromkeys(name for row in rows["datastore"] for name in row[3].split())),
+        bridges=tuple(dict.fromkeys(bridges)),
         datastores=paths,
         images={number: frozenset(names) for number, names in images.items()},
         hooks={name: command for name, command in rows["hook"] if command},
@@ -131,11 +140,22 @@ class Probe:
         machine, library = "".join(of("machine")), "".join(of("library"))
         return Services(machine, ports, frozenset(of("unit")), tuple(of("down")), library)
 
-    def read_monitored(self, leader: SshTarget, *, window_s: float) -> frozenset[str]:
+    def read_monitored(self, leader: SshTarget, *, window_s: float) -> Mapping[str, str]:
+        """OpenNebula's error for each host in that state, and "" for each that has reported."""
         script = shell.script(
             "cloud/monitored.sh", database=self.config.database.name, window_s=ceil(window_s)
         )
-        return frozenset(self._run(leader, script, "reading the monitoring").splitlines())
+        lines = self._run(leader, script, "reading the monitoring").splitlines()
+        rows = (line.partition("\t") for line in lines)
+        return {name: " ".join(error.replace("\\n", " ").split())[:300] for name, _, error in rows}
+
+    def log_in_to_web(self, leader: SshTarget, address: str, user: str, password: Secret) -> Result:
+        """Log in to FireEdge at one of the leader's addresses."""
+        script = shell.script("cloud/web_login.sh", vip=address)
+        login = json.dumps({"user": user, "token": password.reveal()})
+        output = self._run(leader, script, "logging in to FireEdge", stdin=login)
+        status, _, reason = output.strip().rpartition("\n")[2].partition(" ")
+        return Result("absent", reason) if status == "absent" else _result(status == "ok", reason)
 
     def check_local(self, host: SshTarget, targets: Targets, servers: Iterable[str]) -> Results:
         """Datastores, hooks, LDAP, baked units, interfaces, and the names of these servers."""
@@ -149,7 +169,7 @@ class Probe:
         ]
         output = self._run(
             host,
-            shell.script("cloud/local.sh"),
+            shell.script("cloud/local.sh", database=self.config.database.name),
             "checking datastores, hooks and LDAP",
             stdin="".join("\t".join(row) + "\n" for row in rows),
             timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
@@ -172,7 +192,8 @@ class Probe:
         for kind, judged in (("hypervisor", targets.hypervisors), ("bridge", targets.bridges)):
             for name in judged:
                 status, last_line = answers[name]
-                results[f"{kind}:{name}", ""] = _result(status in (0, NO_LIBRARY), last_line)
+                is_in = status in (0, NO_LIBRARY) or (kind == "bridge" and SFTP_ONLY in last_line)
+                results[f"{kind}:{name}", ""] = _result(is_in, last_line)
                 if kind == "hypervisor" and status in (0, NO_LIBRARY):
                     lacking = f"its Ruby lacks {services.library}"
                     results[f"drivers:{name}", ""] = _result(status == 0, lacking)

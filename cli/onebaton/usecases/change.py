@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 from typing import Literal, Protocol
 
+from onebaton.cloud import prometheus
 from onebaton.cloud.baseline import baselines
 from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
@@ -177,6 +178,7 @@ class Change:
         if self.cloud is None:
             return ()
         world = observe(self.context)
+        self.cloud.warnings += update_prometheus(self.context, world)
         self.cloud.again = self.context.options.command_line(retry or self._command)
         if strict or self.cloud.is_due(world):
             with self._reporting_failure(self.cloud.again, notes):
@@ -191,7 +193,9 @@ class Change:
         if self.cloud is None:
             return ()
         try:
-            self.cloud.warn_of_differences(observe(self.context))
+            world = observe(self.context)
+            self.cloud.warnings += update_prometheus(self.context, world)
+            self.cloud.warn_of_differences(world)
         except OnebatonError as error:
             return (f"the cloud was not checked ({error.message}): run `onebaton verify`",)
         return tuple(self.cloud.warnings)
@@ -278,6 +282,14 @@ def guard_cloud(context: Context, command: str) -> CloudGuard | None:
         return None
     retry = context.options.command_line(command)
     return CloudGuard(context.cloud, make_step_context(context), baselines(context.store), retry)
+
+
+def update_prometheus(context: Context, world: World) -> list[str]:
+    """Returns warnings."""
+    if prometheus.PACKAGE not in context.config.image.packages:
+        return []
+    context.reporter.progress("updating the targets of Prometheus")
+    return [*prometheus.update_targets(context.ssh, world)]
 
 
 def name_run(context: Context, command: str) -> str:

@@ -4,7 +4,7 @@ from onebaton.cloud.checks import CloudError
 from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.rollout.runner import RunRecorder
-from onebaton.usecases.change import guard_cloud, name_run
+from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
 from onebaton.usecases.observation import observe
 from onebaton.views import ReportView
 
@@ -17,8 +17,10 @@ def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
             resolution="Use the cluster.yaml of the zone that it copies (--config).",
         )
     recorder = RunRecorder(name_run(context, "verify"), context.clock)
+    world = observe(context)
+    guard.warnings += update_prometheus(context, world)
     try:
-        guard.verify(observe(context), recorder, strict=True)
+        guard.verify(world, recorder, strict=True)
     except CloudError as error:
         recorder.ending = "failed"
         return recorder.view(f"zone {zone}: {error.message}", (), ()), error
