@@ -19,10 +19,12 @@ from onebaton.cutover.standby import SshStandBy
 from onebaton.cutover.trial_copy import Migrations
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import CutoverPhase, Secret, SshTarget, xmlrpc_endpoint
+from onebaton.model import CutoverPhase, Reference, Secret, SshTarget, xmlrpc_endpoint
 from onebaton.node.facts import Examiner
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.hypervisors import SshHypervisors
+from onebaton.node.names import ServerNames, names_note
+from onebaton.node.references import find_references
 from onebaton.node.seed import Seeding
 from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.seed_s3 import S3Staging, SeedInParts
@@ -169,6 +171,16 @@ class Context(contextlib.ExitStack):
             timeout_s=timeout_s,
             connect_timeout_s=min(connect_timeout_s, timeout_s),
             deadline_factor=self.config.deadline_factor if scale else 1.0,
+            resolve=self.server_names.resolve,
+        )
+
+    @cached_property
+    def server_names(self) -> ServerNames:
+        config = self.config
+        lines = map(str.split, reversed(config.fates.declared.hosts))
+        declared = {name: address for address, *names in lines for name in names}
+        return ServerNames(
+            config.ssh, config.zone.vips[0].address, declared, names_note(self.store)
         )
 
     @cached_property
@@ -227,6 +239,7 @@ class Context(contextlib.ExitStack):
             known_hosts=known_hosts,
             host_key=self.platform.host_key,
             deadline_factor=self.config.deadline_factor,
+            resolve=self.server_names.resolve,
         )
         return self.enter_context(ssh)
 
@@ -254,10 +267,18 @@ class Context(contextlib.ExitStack):
     def examiner(self) -> Examiner:
         return Examiner(self.ssh, self.config, self.clock)
 
+    def find_references(self, hosts: Sequence[SshTarget]) -> tuple[Reference, ...]:
+        config, fates = self.config, self.config.fates
+        paths = [entry for entry in (*fates.baked, *fates.carried) if entry.startswith("/")]
+        vips = [vip.address for vip in config.zone.vips]
+        return find_references(
+            self.ssh, hosts, database=config.database.name, vips=vips, paths=paths
+        )
+
     def take_inventory(self, hosts: Sequence[SshTarget]) -> "Inventory":
         from onebaton.adoption.inventory import take
 
-        return take(self.ssh, hosts)
+        return take(self.ssh, hosts, self.config.database.name)
 
     @cached_property
     def _new_nodes(self) -> NewNodes:

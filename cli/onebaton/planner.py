@@ -21,6 +21,7 @@ from onebaton.rollout.plan import (
 )
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import WAYS, CutoverOptions, DesiredState, Situation
+from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap
 
 
@@ -100,7 +101,7 @@ def describe_roll(
         return replace(
             view,
             strategy=f"cut-over, {WAYS[way]}",
-            warnings=(*warnings, *_driver_warnings(desired, plan), *rollback),
+            warnings=(*warnings, *_service_warnings(desired, plan), *rollback),
         )
     if len(plan):
         old, new = len(situation.old), len(situation.new)
@@ -115,7 +116,7 @@ def describe_roll(
     return replace(
         view,
         reason=f"{reason}{_rolled_in_clone(situation, dated=dated)}",
-        warnings=(*_swap_warnings(plan), *_driver_warnings(desired, plan), *rollback),
+        warnings=(*_swap_warnings(plan), *_service_warnings(desired, plan), *rollback),
     )
 
 
@@ -145,7 +146,9 @@ def _swap_warnings(plan: Plan) -> Iterator[str]:
         )
 
 
-def _driver_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
+def _service_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
+    if desired.has_web_interface and any(isinstance(s, HandOver | CutOver) for s in plan.steps):
+        yield "users of the web interface have to log in again after the leader has changed"
     if plan.steps and desired.syncs_hypervisors:
         yield "the drivers of the hypervisors are updated at the end"
 

@@ -541,6 +541,12 @@ class StandBy(Protocol):
         :raises RefusedError: if another machine has one of them; nothing is changed then.
         """
 
+    def keep_hypervisor(self, old: SshTarget, objects: Sequence[str]) -> None:
+        """Write the machine's address into its ``FrontEndFacts.bound_objects``.
+
+        :raises RefusedError: if oneadmin cannot log in at that address; nothing is changed then.
+        """
+
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         """Make its hypervisors report to the zone's address; returns those on which that failed."""
 

@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
-_COMMENT = {".sh": "#", ".sql": "--", ".rb": "#"}
+_COMMENT = {".sh": "#", ".sql": "--", ".rb": "#", ".awk": "#"}
 #: Read at import: a run needs them until it ends, even if the package is updated meanwhile.
 _FILES = {
     path: path.read_text(encoding="utf-8")

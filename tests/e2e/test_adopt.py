@@ -242,6 +242,18 @@ def test_what_is_added_to_its_own_nodes_is_a_warning_and_drift(old: ForeignZone)
     assert places == {f"harbour-a2: {job}"}
 
 
+def test_verify_does_not_wait_for_a_host_in_error(old: ForeignZone):
+    lab, error = old.lab, "<TEMPLATE><ERROR><![CDATA[probe failed]]></ERROR></TEMPLATE></HOST>"
+    update = """mariadb opennebula -e "UPDATE host_pool
+        SET state = {}, body = REPLACE(body, '{}', '{}')" """
+    lab.sh(lab.leader(), update.format(3, "</HOST>", error))
+    patient = lab.variant("patient", ("timeout_s: 30", "timeout_s: 3600"))
+    failed = run(lab.command("verify", config=patient))
+    lab.sh(lab.leader(), update.format(0, error, "</HOST>"))
+    assert failed.status == FAILED
+    assert "its state is ERROR: probe failed" in in_one_line(failed)
+
+
 def test_verify_names_what_does_not_work(old: ForeignZone):
     lab = old.lab
     # The stand-in monitors no host.

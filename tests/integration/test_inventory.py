@@ -137,9 +137,9 @@ def test_the_proposal_leaves_nothing_without_a_fate(lab, old, inventory, tmp_pat
 
 
 def test_datastores_are_not_searched(lab, old):
-    before = scan(lab.ssh, old)
+    before = scan(lab.ssh, old, "opennebula")
     lab.sh(old, "cd /var/lib/one/datastores; mkdir 7; cd 7; seq 20000 | xargs touch")
-    after = scan(lab.ssh, old)
+    after = scan(lab.ssh, old, "opennebula")
     lab.sh(old, "rm -r /var/lib/one/datastores/7")
     assert after.entries == before.entries
 

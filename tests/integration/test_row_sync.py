@@ -34,6 +34,8 @@ INSERT INTO document_pool (oid, name) VALUES {", ".join(f"({n}, 'd')" for n in r
 """  # noqa: S608 - the test's own
 #: Makes MariaDB read texts as SQLite does.
 NO_ESCAPES = "SET sql_mode = 'NO_BACKSLASH_ESCAPES';\n"
+#: Of a database that is seeded from SQLite.
+COLLATION = "utf8mb4_nopad_bin"
 NUMBERS = itertools.count()
 
 
@@ -64,7 +66,7 @@ def create(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., L
         def create(statements: str | bytes) -> LocalDatabase:
             name = f"d{next(NUMBERS)}"
             LocalDatabase(socket, "mysql", "").change(
-                f"CREATE DATABASE {name} COLLATE utf8mb4_bin", what="creating", timeout_s=60
+                f"CREATE DATABASE {name} COLLATE {COLLATION}", what="creating", timeout_s=60
             )
             database = LocalDatabase(socket, name, name)
             database.rows(statements, what="loading", timeout_s=60)
@@ -198,3 +200,10 @@ def test_a_corrupt_file_is_refused(sqlite: Pair, file: Path):
         assert b"Dump completed" not in done.stdout
     with pytest.raises(RefusedError, match="corrupt"):
         sqlite.sync()
+
+
+def test_names_that_differ_in_a_trailing_blank_both_arrive(sqlite: Pair):
+    sqlite.write("INSERT INTO user_pool (oid, name) VALUES (7, 'debian'), (8, 'debian ')")
+    assert sqlite.sync() == 2
+    assert sqlite.rows("SELECT oid FROM user_pool WHERE name LIKE 'debian%'") == [("7",), ("8",)]
+    assert f"\\t{COLLATION}\\t" in shell.text_of("node/look_before_seed.sh")

@@ -166,3 +166,12 @@ def test_servers_with_raft_are_left_to_their_hooks() -> None:
     Tool(cluster, ONE_TO_ONE.goal).roll()
     Tool(cluster, ONE_TO_ONE.goal).rollback()
     assert routes == []
+
+
+def test_a_front_end_that_is_a_hypervisor_is_registered_by_its_address_first() -> None:
+    cluster = SOLO_TO_THREE.build()
+    cluster.machines[SOLO].bound_objects = ("host:0", "datastore:1")
+    steps = Tool(cluster, SOLO_TO_THREE.goal).roll()
+    assert steps[0] == f"keep-hypervisor:{SOLO}"
+    assert cluster.machines[SOLO].bound_objects == ()
+    SOLO_TO_THREE.assert_served_by_the_new(cluster)

@@ -1,20 +1,24 @@
 """Adopts a zone: reads it, then writes its ``cluster.yaml`` and the files that it names."""
 
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.hypervisors import examine_hypervisors
+from onebaton.adoption.image import Target, lacks_release
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, own_address, survey_zone
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
-from onebaton.errors import UsageError
-from onebaton.model import SshTarget
+from onebaton.errors import RefusedError, UsageError
+from onebaton.model import SshTarget, version_key
+from onebaton.node.names import ServerNames
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
@@ -29,10 +33,17 @@ class Adopted:
     module: Path | None
     directory: Path
     baked: list[str]
+    needs_rehearsal: bool
 
 
 def adopt_zone(
-    access: Access, out: Path, platform: str | None, reporter: Reporter, *, force: bool
+    access: Access,
+    out: Path,
+    platform: str | None,
+    version: str | None,
+    reporter: Reporter,
+    *,
+    force: bool,
 ) -> Adopted:
     """The zone and its machines are only read."""
     base = out.absolute().parent
@@ -40,17 +51,26 @@ def adopt_zone(
     source = SecretSource(file=access.password_file)
     session = session_of(access.user, resolve(source, key="--password-file", reporter=reporter))
     settings = SshConfig(user=access.ssh_user, port=access.ssh_port, key=access.ssh_key)
-    with Ssh(settings, known_hosts=base / ".onebaton" / "known_hosts", host_key=str) as ssh:
+    names = ServerNames(settings, urlsplit(access.endpoint).hostname or "")
+    known_hosts = base / ".onebaton" / "known_hosts"
+    with Ssh(settings, known_hosts=known_hosts, host_key=str, resolve=names.resolve) as ssh:
         zone_id = OneZone(session).settings(access.endpoint).zone_id
-        api = OneZone(session, zone_id=zone_id, timeout_s=60.0)
-        found = survey_zone(access, OneZone(session, zone_id=zone_id), ssh, reporter)
+        open_api = partial(OneZone, session, zone_id=zone_id, resolve=names.resolve)
+        found = survey_zone(access, open_api(), ssh, reporter)
+        installed = found.machine.version
+        if version is not None and version_key(version) < version_key(installed):
+            raise RefusedError(
+                f"--version: the zone runs {installed}, and OpenNebula cannot downgrade",
+                resolution=f"Name {installed} or a later release.",
+            )
         platform = platform or platform_of(found.machine)
         if platform == "kvm":
             reporter.progress("examining the hypervisors")
             subnet = own_address(found.machine, found.host.address).network
+            api = open_api(timeout_s=60.0)
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)
-        draft = describe(found, platform, base)
+        draft = describe(found, platform, base, Target(version, lacks_release) if version else None)
         entries = [str(entry.value) for entry in draft.proposals if entry.key == "baked"]
         if not force:
             _require_free(directory, entries)
@@ -58,7 +78,8 @@ def adopt_zone(
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
-    return Adopted(draft, module, directory, baked)
+    is_new_series = version_key(draft.version)[:2] != version_key(installed)[:2]
+    return Adopted(draft, module, directory, baked, is_new_series or len(found.zone.servers) == 1)
 
 
 def _require_free(directory: Path, entries: list[str]) -> None:

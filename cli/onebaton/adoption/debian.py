@@ -8,6 +8,8 @@ import re
 from collections.abc import Callable
 from fnmatch import translate
 
+from onebaton.node.listening import OPENNEBULA_UNITS
+
 
 def _matcher(*patterns: str) -> Callable[[str], bool]:
     either = re.compile(
@@ -24,7 +26,22 @@ def _below(directory: str, names: str) -> tuple[str, ...]:
     return tuple(f"{directory}/{name}" for name in names.split())
 
 
-SEARCHED = ("/etc", "/var/spool/cron", "/usr/local", "/var/lib/one", "/opt")
+#: Where operators put logos and icons for FireEdge.
+_WEB_IMAGES = "/usr/lib/one/fireedge/dist/client/assets/images"
+SEARCHED = (
+    *("/etc", "/var/spool/cron", "/usr/local", "/var/lib/one", "/opt", "/var/lib/gems"),
+    _WEB_IMAGES,
+)
+#: Data of services, which is too large or too volatile to carry: what it is, by directory.
+SERVICE_DATA = {
+    "/var/lib/prometheus": "the metrics of Prometheus",
+    "/var/lib/alertmanager": "the silences of Alertmanager",
+    "/var/lib/grafana": "the dashboards and users of Grafana",
+    "/var/lib/influxdb": "the data of InfluxDB",
+    "/var/lib/ldap": "the directory of OpenLDAP",
+    "/var/lib/postgresql": "the databases of PostgreSQL",
+    "/var/lib/redis": "the data of Redis",
+}
 
 #: Never items: a machine's identity, generated files, copies, and files that are read separately.
 MACHINE_STATE = (
@@ -34,14 +51,14 @@ MACHINE_STATE = (
         """passwd passwd- group group- shadow shadow- gshadow gshadow- subuid* subgid* .pwd.lock
         .updated machine-id machine-info hostname mailname adjtime mtab ssh/ssh_host_* hosts fstab
         resolv.conf shells ld.so.cache alternatives rc?.d rc.d/rc?.d security/opasswd .git*
-        .etckeeper runit
+        .etckeeper runit localtime timezone
         systemd/*.wants systemd/*.requires ssl/certs/ca-certificates.crt ssl/certs/java
         ssl/certs/????????.[0-9] ca-certificates.conf pki/ca-trust/extracted udev/hwdb.bin
         mysql/debian.cnf mysql/my.cnf dpkg/origins/default fonts/conf.d xml sgml apparmor.d/local
         python3*/debian_config console-setup one onecfg.conf onebaton *onebaton*
         systemd/system/opennebula.service""",
     ),
-    *_below("/usr/local", "man lib/site_ruby share/ruby/site_ruby share/applications"),
+    *_below("/usr/local", "man share/applications"),
     *_below(
         "/var/lib/one",
         """datastores remotes .one .ssh .ssh-oneprovision .onebaton-* vms config one.db* .cache
@@ -59,7 +76,7 @@ is_platform_file = _matcher(
         """apt dpkg yum* dnf rpm pki/rpm-gpg cloud one-context* netplan network networks
         NetworkManager systemd/network systemd/resolved.conf* resolvconf dhcp udev default/grub*
         grub* kernel* initramfs-tools dracut* crypttab lvm mdadm selinux apparmor* sysconfig tuned
-        locale* default/locale timezone localtime default/keyboard default/console-setup
+        locale* default/locale default/keyboard default/console-setup
         vconsole.conf X11 motd* update-motd.d issue* sudoers.d/90-cloud-init-users
         ssh/sshd_config.d/*cloud* pam.d/common-* authselect crypto-policies libaudit.conf
         popularity-contest.conf discover* papersize debian_version os-release hosts.allow hosts.deny
@@ -67,6 +84,31 @@ is_platform_file = _matcher(
         vmware-tools pki/nssdb pki/product* rhsm ec2_version amazon snap* systemd/system/snap*""",
     ),
 )
+#: Platform files that an operator has written, and that change how a front-end behaves. ``scan.sh``
+#: finds further ones by their content.
+_is_own_setting = _matcher(
+    *_below(
+        "/etc",
+        """lvm/lvm*.conf udev/rules.d network/if-*.d NetworkManager/dispatcher.d apparmor.d
+        sysconfig/ip*tables sysconfig/nftables.conf sysconfig/crond pki/nssdb/*.pem""",
+    )
+)
+_is_generated_setting = _matcher(
+    *_below("/etc/udev/rules.d", "*net* *cloud* *snap* *context*"), "/etc/apparmor.d/tunables"
+)
+
+
+def changes_behaviour(path: str) -> bool:
+    return _is_own_setting(path) and not _is_generated_setting(path)
+
+
+#: Of a front-end that is a hypervisor too, these stay with the hypervisor.
+is_hypervisor_file = _matcher(*_below("/etc", "libvirt qemu* lxc openvswitch apparmor.d/libvirt"))
+is_hypervisor_package = _name_matcher(
+    """libvirt-daemon* libvirt-clients qemu-system* qemu-kvm* ovmf swtpm* ksmtuned lxc lxcfs
+    openvswitch-switch"""
+)
+HYPERVISOR_UNITS = ("opennebula-libvirt-exporter.service",)
 #: Replaced by ``declared.time_servers``.
 is_time_file = _matcher(*_below("/etc", "chrony* ntp* systemd/timesyncd.conf*"))
 #: An error in these locks onebaton out of a node, or stops its database.
@@ -84,6 +126,7 @@ is_shared_directory: Callable[[str], object] = re.compile(
             *SEARCHED,
             r"/usr/local/(s?bin|etc|lib(64|exec)?|share|src|include|share/ca-certificates)",
             r"/usr/local/lib(64)?/python[\d.]+",
+            rf"{_WEB_IMAGES}/\w+",
             r"/var/spool/cron/crontabs|/var/lib/one/datastores",
             r"/etc/(ssl|pki|systemd|sudoers\.d|cron\.\w+)(/[\w.-]+)*",
         )
@@ -100,11 +143,19 @@ is_platform_package = _name_matcher(
     kbd locales lvm2 mdadm cryptsetup* os-prober apparmor mariadb-* mysql-* galera-* ntp
     ntpsec*"""
 )
-#: Started by systemd itself, by a platform, or by onebaton.
-is_platform_unit = _name_matcher(
-    """systemd-* *getty@* *.target ssh.* sshd.* mariadb.* mysql* opennebula* onebaton-*
-    apt-daily* cloud-* one-context* qemu-guest-agent.*"""
+#: Packages whose units a platform, the image's recipe or systemd itself enables.
+_has_platform_units = _name_matcher(
+    """systemd systemd-* udev apt openssh-server mariadb-* mysql-* cloud-* one-context
+    qemu-guest-agent"""
 )
+
+
+def is_platform_unit(unit: str, package: str) -> bool:
+    """Whether an image has its own rule for a unit; ``package`` is empty for an operator's file."""
+    is_ours = unit in OPENNEBULA_UNITS or unit.startswith("onebaton-")
+    return is_ours or _has_platform_units(package)
+
+
 #: The first user of a distribution's cloud images, and OpenNebula's own.
 _USERS = "debian ubuntu admin ec2-user almalinux rocky centos cloud-user oneadmin"
 PLATFORM_USERS = frozenset(_USERS.split())

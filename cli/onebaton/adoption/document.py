@@ -3,9 +3,8 @@
 from dataclasses import dataclass, field
 
 from onebaton.adoption import proposal
-from onebaton.config.starter import (
-    render_short,
-)
+from onebaton.config.distributions import Distribution, baseline
+from onebaton.config.starter import render_short
 
 
 @dataclass(slots=True)
@@ -17,7 +16,7 @@ class Draft:
     :ivar notes: what else the operator has to know.
     :ivar missing: commands that create the files that it names.
     :ivar key: of the repository: a path on the machine, or the key itself; empty if none was found.
-    :ivar removed_packages: OpenNebula's on the old servers that the drafted release lacks.
+    :ivar version: the drafted release; new nodes run it on ``system``.
     """
 
     title: str
@@ -27,7 +26,8 @@ class Draft:
     notes: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     key: str = ""
-    removed_packages: list[str] = field(default_factory=list)
+    version: str = ""
+    system: Distribution = field(default_factory=baseline)
     proposals: list[proposal.Proposal] = field(default_factory=list)
 
     @property

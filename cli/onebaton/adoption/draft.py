@@ -11,19 +11,21 @@ from urllib.parse import urlsplit
 from onebaton.adoption import proposal
 from onebaton.adoption.document import Draft
 from onebaton.adoption.foreign import ForeignMachine
-from onebaton.adoption.image import draft_image
+from onebaton.adoption.image import Target, draft_image
+from onebaton.adoption.interpreters import fit_to_system
 from onebaton.adoption.item import Item
 from onebaton.adoption.kvm import draft_kvm
 from onebaton.adoption.network import bound_directory
 from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, own_address, vips_of
+from onebaton.config.packages import is_removed
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import (
     GENERATIONS,
     PLATFORMS,
     interface_of,
 )
-from onebaton.model import VENDOR_HOOK, is_same_charset
+from onebaton.model import VENDOR_HOOK, describe_bound, is_same_charset
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.
@@ -34,7 +36,7 @@ _PLATFORMS: Mapping[str, str] = {
 }
 
 
-def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
+def describe(found: ForeignZone, platform: str, base: Path, target: Target | None = None) -> Draft:
     """Draft the configuration; paths below ``base`` are written relative to it."""
     access, machine, zone = found.access, found.machine, found.zone
     servers = ", ".join(f"{server.name} ({server.address})" for server in zone.servers)
@@ -47,7 +49,7 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
     )
     draft.settings["zone"] = _zone(draft, found, platform, base)
     draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
-    draft_image(draft, machine)
+    draft_image(draft, machine, target or Target())
     if platform == "kvm":
         draft_kvm(draft, found)
     else:
@@ -68,26 +70,39 @@ def describe(found: ForeignZone, platform: str, base: Path) -> Draft:
         draft.settings["rollout"] = {"steered_election_timeout_ms": 2 * broadcast_ms}
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += _losses(found)
-    if found.has_local_images and len(zone.servers) == 1:
-        draft.notes.append(
-            f"the images on the disk of {found.host.name} will be copied: for more than one "
-            "server, declare shared storage at /var/lib/one/datastores (docs/single.md)"
-        )
+    draft.notes += _notes(found)
     draft.proposals = proposal.propose(_place_items(draft, found, platform))
     return draft
+
+
+def _notes(found: ForeignZone) -> Iterator[str]:
+    facts = found.facts
+    if facts is not None and facts.local_datastores and len(found.zone.servers) == 1:
+        yield (
+            f"the images on the disk of {found.host.name} will be copied: for more than one "
+            f"server, declare shared storage at {facts.local_places} (docs/single.md)"
+        )
+    if facts is not None and facts.bound_objects:
+        yield (
+            f"{found.host.name} is a hypervisor too, and stays one with its VMs. The rollout gives "
+            f"its address to {describe_bound(facts.bound_objects)} (docs/single.md)"
+        )
+    for reference in found.references:
+        remedy = reference.remedy or "The rollout moves it to the new nodes."
+        yield f"points at {reference.target}: {reference.what}. {remedy}"
 
 
 def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[Item]:
     """The items for ``inventory``; some belong in other sections."""
     volumes = []
     is_moved = platform == "aws" and found.machine.virtualisation != "amazon"
-    for item in found.inventory.items:
+    for item in fit_to_system(found.inventory.items, draft.system):
         kind, _, name = item.id.partition(":")
         if platform == "podman" and (directory := bound_directory(item)):
             volumes.append(f"{directory}:{name}")
         elif is_moved and kind in ("nameserver", "route", "time-server") and not item.doubt:
             yield replace(item, doubt="it may not be reachable from AWS")
-        elif kind == "package" and name in draft.removed_packages:
+        elif kind == "package" and is_removed(name, draft.version):
             yield replace(item, fate="dropped", doubt="")
         elif not item.id.startswith("package:opennebula"):  # the others are in image.packages
             yield item
@@ -196,9 +211,6 @@ def _describe_solo(draft: Draft, solo: Solo) -> None:
             "nothing answers at this address now. The rollout's first step adds it to the old "
             "front-end, and the cut-over moves it.",
         )
-    for found in solo.references:
-        remedy = found.remedy or "The cut-over moves it to the virtual IP."
-        draft.notes.append(f"points at {solo.address}: {found.what}. {remedy}")
 
 
 def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
@@ -211,9 +223,11 @@ def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, objec
         f"DHCP range. {GENERATIONS}",
     )
     own: dict[str, object] = {}
-    if platform in ("kvm", "module") and found.machine.gateway:
-        nameservers = list(found.machine.nameservers)
-        own = {"gateway": found.machine.gateway, "nameservers": nameservers}
+    gateway = found.machine.gateway
+    if platform in ("kvm", "module") and gateway:
+        own = {"gateway": gateway, "nameservers": list(found.machine.nameservers)}
+    elif platform == "podman" and gateway not in ("", str(subnet.network_address + 1)):
+        own = {"gateway": gateway}
     return {
         "subnet": str(subnet),
         **own,
@@ -259,11 +273,10 @@ def _losses(found: ForeignZone) -> Iterator[str]:
     for name, why in found.unread.items():
         yield f"the machine of {name}, which ssh does not reach: {why}"
     for name, machine in found.machines.items():
-        if any(package.startswith("opennebula-node") for package in machine.packages):
-            yield f"virtual machines on {name}, which is a hypervisor too: it stays one"
         if any(":" in address for _, address in machine.hook("leader").vips):
             yield f"the virtual IPv6 address of {name}: only IPv4 is moved"
     for name, why in found.inventory.unread.items():
         yield f"what was added to {name}, which could not be inventoried: {why}"
-    if found.has_local_images and len(found.zone.servers) > 1:
-        yield f"images on the disk of {found.host.name}: move the datastores to shared storage"
+    for name, facts in found.all_facts.items() if len(found.zone.servers) > 1 else ():
+        if facts.local_datastores:
+            yield f"files on the disk of {name}: move {facts.local_places} to shared storage"

@@ -10,8 +10,8 @@ from pathlib import PurePosixPath
 from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
-from onebaton.adoption.software import Software
-from onebaton.config.inventory import can_move
+from onebaton.adoption.software import SERVES_A_BRIDGE, Software
+from onebaton.config.inventory import can_move, is_below
 from onebaton.node.carried import debian_path, is_link_directory
 
 #: Size limits for proposing a file for git, and for a copy through memory.
@@ -89,20 +89,37 @@ class Files:
             what = "directory"
         owner = software.package_item(package)
         item = Item(group, what, "carried", group=debian_path(group))
-        if debian.is_time_file(group):
-            return replace(item, fate="dropped", group=group)
-        if debian.is_platform_file(group):
-            return replace(item, fate="dropped", group=self._platform_area(group))
+        if (dropped := self._drop_if_machines_own(item)) is not None:
+            return dropped
         if is_changed and owner is not None and not owner.group:
             item = replace(item, package=owner.id)
             if owner.fate == "dropped":
                 return replace(item, fate="dropped")
+        if not {entry.path for entry in entries}.isdisjoint(self.scan.names("bound")):
+            return replace(item, fate="dropped", doubt=SERVES_A_BRIDGE)
+        if first.kind == "l" and any(is_below(path, group) for path in self.scan.names("local")):
+            doubt = "its files are on this machine's own disk, like images: see `onebaton doctor`"
+            return replace(item, what=f"link to {first.target}", fate="dropped", doubt=doubt)
         if first.path == group and first.kind == "l":
             entry = ("links", {"path": group, "target": first.target})
             item = replace(item, what=f"link to {first.target}", fate="declared", entry=entry)
         elif self._is_plain(entries):
             item = replace(item, fate="baked")
         return self._with_doubts(item, entries, is_changed=is_changed)
+
+    def _drop_if_machines_own(self, item: Item) -> Item | None:
+        """Drop what belongs to the platform or the hypervisor; ask if it changes behaviour."""
+        group = item.id
+        if debian.is_time_file(group):
+            return replace(item, fate="dropped", group=group)
+        if self.scan.is_hypervisor and debian.is_hypervisor_file(group):
+            return replace(item, fate="dropped", group="/".join(group.split("/")[:3]))
+        if group in self.scan.names("setting") or debian.changes_behaviour(group):
+            doubt = "it changes how the machine behaves; new nodes have their own version"
+            return replace(item, fate="dropped", doubt=doubt, group=group)
+        if debian.is_platform_file(group):
+            return replace(item, fate="dropped", group=self._platform_area(group))
+        return None
 
     def _with_doubts(self, item: Item, entries: list[Entry], *, is_changed: bool) -> Item:
         size = sum(entry.size for entry in entries)

@@ -14,7 +14,8 @@ from onebaton.node import oned_conf
 from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 
-TIMEOUT_S = 30.0
+#: The first query of a large database on a cold disk may take minutes.
+TIMEOUT_S = 300.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,10 +114,12 @@ def _decode(text: str) -> str:
 
 
 def parse_sources(text: str) -> Iterator[Repository]:
-    """Repositories in both formats of apt (sources.list(5)), and in that of dnf."""
-    for paragraph in re.split(r"\n[ \t]*\n", text):
+    """Enabled repositories in both formats of apt (sources.list(5)), and in that of dnf."""
+    for paragraph in re.split(r"\n[ \t]*\n|\n(?=\[)", text):
         lines = [line for line in paragraph.splitlines() if not line.startswith("#")]
         fields = dict(re.findall(r"^([\w-]+):[ \t]*(.*(?:\n[ \t].*)*)", "\n".join(lines), re.M))
+        if re.search(r"^enabled\s*[:=]\s*(no|false|0)\s*$", "\n".join(lines), re.I | re.M):
+            continue
         if "URIs" in fields and "deb" in fields.get("Types", "").split():
             suite = fields.get("Suites", "./").split()[0]
             components = tuple(fields.get("Components", "").split())
@@ -162,7 +165,7 @@ def _taken(output: str, addresses: Iterable[IPv4Address]) -> Iterator[IPv4Addres
 
 def candidates(subnet: IPv4Network, after: IPv4Address) -> list[IPv4Address]:
     """Up to 250 usable addresses of a subnet, starting after ``after``."""
-    first = subnet.network_address + 2  # the previous one is usually the gateway
+    first = subnet.network_address + 2  # platforms take the previous one for their gateway
     size = max(0, subnet.num_addresses - 3)
     start = int(after) + 1 - int(first)
     return [first + (start + i) % size for i in range(min(size, 250))]

@@ -1,8 +1,8 @@
 """Drafts the section ``image`` from the packages of the old servers."""
 
 import re
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from onebaton.adoption.document import Draft
@@ -13,34 +13,45 @@ from onebaton.config.distributions import (
     Distribution,
     baseline,
     choose_for_release,
+    list_for_release,
     named_by_base,
     named_by_repository,
     url_for,
 )
+from onebaton.config.packages import describe_removal, is_removed, with_successors
+from onebaton.config.schema import RepositoryConfig
 from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
+from onebaton.errors import ConfigError, UnavailableError
+from onebaton.image.recipe import read_index
 
 LOGIN_FILE = "repository_login"
-#: Packages of 6.x that the current release lacks, and their successors.
-_SUCCESSORS = {
-    "opennebula-sunstone": "opennebula-fireedge",
-    "opennebula-provision": None,
-    "opennebula-provision-data": None,
-}
+#: The series in a repository's URL, as in ``/repo/6.10/Debian/12`` and ``/repo/6.10.2/``.
+_SERIES_IN_URL = re.compile(r"(?<=/)\d\.\d+(\.\d+)*(?=/|$)")
+
+#: Whether a repository is known to lack a release.
+Lacks = Callable[[Repository, str], bool]
 
 
-def draft_image(draft: Draft, machine: ForeignMachine) -> None:
+@dataclass(frozen=True, slots=True)
+class Target:
+    """The release to draft; by default that of the old servers."""
+
+    version: str | None = None
+    lacks: Lacks = lambda _repository, _version: False
+
+
+def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
     """Fill in the section ``image``. The section ``platform`` must have been drafted."""
-    source = _choose(machine.repositories)
-    version = machine.version
-    packages = [name for name in machine.packages if not IMPLIED_PACKAGES.fullmatch(name)]
-    if choose_for_release(version) is None:
-        version, packages = CURRENT_RELEASE, _replace_removed(draft, packages)
+    source = choose_source(machine.repositories, machine.version)
+    version = target.version or machine.version
+    if target.version is None and choose_for_release(version) is None:
+        version = CURRENT_RELEASE
         draft.guess(
             "image.version",
             f"the current release. The old servers run {machine.version}, which supports none of "
             "the systems that onebaton bakes.",
         )
-    system, repository = _draft_repository(draft, machine, source, version)
+    system, repository = _draft_repository(draft, machine, source, replace(target, version=version))
     settings = draft.settings["image"] = {"version": version, "repository": repository}
     if source is not None and source.needs_login:
         _ask_for_login(draft, settings, source)
@@ -48,29 +59,61 @@ def draft_image(draft: Draft, machine: ForeignMachine) -> None:
     if system is not (named or baseline()):
         key = name_base(draft.settings, system)
         draft.guess(key, f"new nodes run {system.name}, as the old servers do.")
-    settings["packages"] = packages or ["opennebula"]
+    packages = [name for name in machine.packages if not IMPLIED_PACKAGES.fullmatch(name)]
+    if removed := [describe_removal(name) for name in packages if is_removed(name, version)]:
+        draft.remarks["image.packages"] = f"{'. '.join(removed)}."
+    settings["packages"] = with_successors(packages, version) or ["opennebula"]
+    draft.version, draft.system = version, system
 
 
 def _draft_repository(
-    draft: Draft, machine: ForeignMachine, source: Repository | None, version: str
+    draft: Draft, machine: ForeignMachine, source: Repository | None, target: Target
 ) -> tuple[Distribution, dict[str, object]]:
     """The system of new nodes, and a repository with packages for it."""
-    distribution, release, codename = machine.system
+    distribution, release, _ = machine.system
+    version = target.version or machine.version
+    for system, found in _list_mirrors(machine, source, version):
+        if not target.lacks(found, version):
+            if found != source:
+                draft.guess("image.repository", _describe_change(machine, system))
+            return system, _reuse(draft, machine, found)
     system = choose_for_release(version) or baseline()
-    reason = f"new nodes run {system.name}. The old servers run {distribution} {release}"
-    if source is not None and distribution == "debian" and version == machine.version:
-        old = named_by_base(codename)
-        if url := url_for(source.url, system):
-            if system is not baseline() or old is not system:
-                draft.guess("image.repository", f"{reason}.")
-            return system, _reuse(draft, machine, replace(source, url=url))
-        # This repository is known to have packages for the old servers' system only.
-        if old is not None and old.supports(version):
-            return old, _reuse(draft, machine, source)
     draft.missing.append(KEY_LINE)
     where = f"from {source.url}" if source is not None else "from an unknown source"
-    draft.guess("image.repository", f"{reason}, with packages {where}.")
+    draft.guess(
+        "image.repository",
+        f"new nodes run {system.name}. The old servers run {distribution} {release}, with "
+        f"packages {where}.",
+    )
     return system, vendors_repository(version, system)
+
+
+def _list_mirrors(
+    machine: ForeignMachine, source: Repository | None, version: str
+) -> Iterator[tuple[Distribution, Repository]]:
+    """Where the old servers' repository may have a release, the newest system first."""
+    distribution, _, codename = machine.system
+    if source is None or distribution not in ("debian", "ubuntu"):
+        return
+    url, old = source.url, named_by_base(codename)
+    if _series_of(version) != _series_of(machine.version):
+        url = _SERIES_IN_URL.sub(_series_of(version), url, count=1)
+    for system in list_for_release(version):
+        # Without a system in its URL, it is known to have packages for the old one only.
+        if found := url_for(url, system) or (url if system is old else None):
+            yield system, replace(source, url=found)
+
+
+def _describe_change(machine: ForeignMachine, system: Distribution) -> str:
+    distribution, release, _ = machine.system
+    return (
+        f"the old servers' repository, at its address for this release and {system.name}. They "
+        f"run {machine.version} on {distribution} {release}."
+    )
+
+
+def _series_of(version: str) -> str:
+    return ".".join(version.split(".")[:2])
 
 
 def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[str, object]:
@@ -86,15 +129,6 @@ def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[st
         text = "a directory on the old servers: set its path on this machine."
         draft.guess("image.repository.url", text)
     return repository
-
-
-def _replace_removed(draft: Draft, packages: Sequence[str]) -> list[str]:
-    removed = draft.removed_packages = [name for name in packages if name in _SUCCESSORS]
-    if removed:
-        changes = (f"{name} ({_SUCCESSORS[name] or 'nothing'} instead)" for name in removed)
-        draft.guess("image.packages", f"OpenNebula {CURRENT_RELEASE} lacks {', '.join(changes)}.")
-    kept = (_SUCCESSORS.get(name, name) for name in packages)
-    return [*dict.fromkeys(filter(None, kept))]
 
 
 def _ask_for_login(draft: Draft, image: dict[str, object], source: Repository) -> None:
@@ -117,8 +151,37 @@ def _is_key(text: str) -> bool:
     return text.startswith(("/", "-----BEGIN"))
 
 
-def _choose(repositories: Sequence[Repository]) -> Repository | None:
-    """OpenNebula's repository: by its name, or else the last that is not the distribution's."""
-    named = [repo for repo in repositories if "opennebula" in repo.url.lower()]
-    others = [repo for repo in repositories if not re.search(r"debian\.|ubuntu\.", repo.url)]
-    return next(iter((*named, *reversed(others))), None)
+def choose_source(repositories: Sequence[Repository], version: str) -> Repository | None:
+    """The repository of the installed release.
+
+    It has OpenNebula or the release's series in its address; otherwise it is the last one that is
+    not the distribution's.
+    """
+
+    def rank(repository: Repository) -> tuple[bool, bool, bool]:
+        found = _SERIES_IN_URL.search(repository.url)
+        is_series = found is not None and _series_of(found[0]) == _series_of(version)
+        is_named = "opennebula" in f"{repository.url} {repository.components}".lower()
+        return is_named and is_series, is_named and found is None, is_named or is_series
+
+    others = [
+        repository
+        for repository in reversed(repositories)
+        if any(rank(repository)) or not re.search(r"debian\.|ubuntu\.", repository.url)
+    ]
+    return max(others, key=rank, default=None)
+
+
+def lacks_release(repository: Repository, version: str) -> bool:
+    """Read a repository's index. If it is unreachable from here, nothing is known."""
+    if not repository.url.startswith("http") or repository.needs_login:
+        return False
+    settings = RepositoryConfig.model_construct(
+        url=repository.url, suite=repository.suite, components=repository.components
+    )
+    try:
+        return all(package.upstream_version != version for package in read_index(settings))
+    except ConfigError:
+        return True
+    except UnavailableError:
+        return False

@@ -7,11 +7,13 @@ from dataclasses import dataclass, replace
 
 from onebaton.adoption import network
 from onebaton.adoption.files import Files
+from onebaton.adoption.interpreters import find_mismatch, fit_to_system
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan, scan
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate
 from onebaton.config.kvm import KvmConfig
+from onebaton.config.packages import is_removed
 from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.errors import ConfigError
 from onebaton.image import baked
@@ -32,9 +34,9 @@ class Inventory:
     unread: Mapping[str, str]
 
 
-def take(ssh: Ssh, hosts: Sequence[SshTarget]) -> Inventory:
+def take(ssh: Ssh, hosts: Sequence[SshTarget], database: str = "opennebula") -> Inventory:
     """Read all machines in parallel; changes nothing."""
-    answers = query_each(hosts, lambda host: scan(ssh, host))
+    answers = query_each(hosts, lambda host: scan(ssh, host, database))
     scans = {name: answer for name, answer in answers.items() if isinstance(answer, Scan)}
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     return Inventory(compare({name: find_items(found) for name, found in scans.items()}), unread)
@@ -43,8 +45,9 @@ def take(ssh: Ssh, hosts: Sequence[SshTarget]) -> Inventory:
 def find_items(machine: Scan) -> Iterator[Item]:
     files = Files(machine)
     software = Software(machine, files.edited_packages)
-    yield from software.items()
-    yield from files.items(software)
+    paths = {item.id: item for item in files.items(software)}
+    yield from software.items(paths)
+    yield from paths.values()
     yield from network.find_items(machine)
 
 
@@ -87,7 +90,8 @@ def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
         return fate
     if kind == "package" and name in (*config.image.packages, *fates.packages):
         return "baked"
-    if item.package and fates.fate_of(item.package) == "dropped":
+    is_gone = kind == "package" and is_removed(name, config.image.version)
+    if is_gone or (item.package and fates.fate_of(item.package) == "dropped"):
         return "dropped"
     if kind == "unit" and item.package.removeprefix("package:") in fates.packages:
         return "baked"  # Debian enables a package's units
@@ -111,7 +115,8 @@ def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
 
 
 def without_fate(inventory: Inventory, config: ClusterConfig) -> list[Item]:
-    return [item for item in inventory.items if fate_of(item, config) is None]
+    items = fit_to_system(inventory.items, config.distribution)
+    return [item for item in items if fate_of(item, config) is None]
 
 
 def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]:
@@ -128,7 +133,18 @@ def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]
         Undecided(name, "could not be inventoried", (name,), problem=why)
         for name, why in inventory.unread.items()
     ]
-    return (*found, *_outdated_copies(inventory, config))
+    return (*found, *_outdated_copies(inventory, config), *_for_other_system(inventory, config))
+
+
+def _for_other_system(inventory: Inventory, config: ClusterConfig) -> Iterator[Undecided]:
+    """Files that were baked or carried before the operating system of new nodes was changed."""
+    system = config.distribution
+    unusable = (item for item in inventory.items if find_mismatch(item.id, system))
+    kept = (item for item in unusable if fate_of(item, config) in ("baked", "carried"))
+    for name, items in by_name(kept).items():
+        remedy = "move it to inventory.dropped, and install it again with a script in image.scripts"
+        problem = f"{find_mismatch(items[0].id, system)}: {remedy}"
+        yield Undecided(name, items[0].what, servers_of(items), problem=problem)
 
 
 def review_image(

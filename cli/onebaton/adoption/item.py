@@ -30,6 +30,10 @@ class Item:
     servers: tuple[str, ...] = ()
 
     @property
+    def is_kept_file(self) -> bool:
+        return self.id.startswith("/") and self.fate in ("baked", "carried")
+
+    @property
     def name(self) -> str:
         """Its name in ``cluster.yaml`` and in messages."""
         return self.group or self.id

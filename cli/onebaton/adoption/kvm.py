@@ -58,9 +58,11 @@ def _choose_hosts(answers: Mapping[str, Candidate | Unknown], count: int) -> dic
 def _draft_hosts(draft: Draft, found: ForeignZone, hosts: Mapping[str, Candidate]) -> None:
     # This machine may not know the names that only the front-ends' /etc/hosts has.
     local = {"localhost", *(item.id.removeprefix("host:") for item in found.inventory.items)}
-    places = (
+    reached = (
         host.address if name in local and host.address else name for name, host in hosts.items()
     )
+    own = str(own_address(found.machine, found.host.address).ip)
+    places = (own if place == "::1" or place.startswith("127.") else place for place in reached)
     draft.settings["platform"]["hosts"] = [
         f"qemu+ssh://root@{f'[{place}]' if ':' in place else place}/system" for place in places
     ]

@@ -70,6 +70,9 @@ def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
             subnet = str(next(ip.network for other, ip in addresses if other == name))
             item = _declared("interface", name, f"interface in {subnet}", "interfaces")
             doubt = "on kvm, add it to platform.interfaces instead; a `module` must provide it"
+            if name in scan.names("bridge"):
+                item = replace(item, fate="dropped")
+                doubt = "a bridge of the hypervisor, which stays; declare it if front-ends need it"
             yield replace(item, doubt=doubt, value=subnet)
     for network, gateway, interface in scan.rows("route"):
         cidr = network if "/" in network else f"{network}/32"

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
-# Print what points at this single front-end.
-source ../node/sqlite.sh
-source ../node/references.sh
+# Print who uses this single front-end's own address now.
+source ../node/solo_references.sh
 
-list_references
+list_solo_references

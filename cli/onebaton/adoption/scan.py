@@ -12,12 +12,12 @@ from onebaton.model import SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.ssh import Ssh
 
-TIMEOUT_S = 120.0
+TIMEOUT_S = 300.0
 #: Limit on files and links in the searched directories.
 MAX_FILES = 200_000
 #: How many fields these kinds of records have; the last one is a path, and may hold tabs.
-_FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2}
-_WHOLE = ("target", "secret", "text", "directory")
+_FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2, "needs": 3}
+_WHOLE = ("target", "secret", "text", "directory", "bound", "local")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +57,10 @@ class Scan:
         return bool(self.rows("own"))
 
     @property
+    def is_hypervisor(self) -> bool:
+        return bool(self.rows("hypervisor"))
+
+    @property
     def distribution(self) -> str:
         return self.rows("system")[0][0]
 
@@ -71,15 +75,17 @@ class Scan:
         return self.by_path("owned")
 
 
-def scan(ssh: Ssh, host: SshTarget) -> Scan:
+def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:
     script = shell.script(
         "adoption/scan.sh",
         roots="\n".join(debian.SEARCHED),
         pruned="\n".join(debian.MACHINE_STATE),
         most=MAX_FILES,
+        database=database,
+        data=" ".join(debian.SERVICE_DATA),
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="taking the inventory")
-    found = understand(host.name, lambda: parse(done.stdout, host.address))
+    found = understand(host.name, lambda: parse(done.stdout, ssh.resolve(host.address)))
     if len(found.entries) + sum(bool(file.target) for file in found.entries) >= MAX_FILES:
         raise StepFailedError(
             f"{host.name} has more than {MAX_FILES} files in {', '.join(debian.SEARCHED)}",

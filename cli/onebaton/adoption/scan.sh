@@ -5,9 +5,14 @@
 # A record is its kind and its fields, separated by tabs and ended by a zero byte.
 : "${roots:?}" "${pruned:?}"  # directories to search, and patterns to leave out; a line each
 : "${most:?}"  # number of files
+: "${database:?}" "${data:?}"  # the zone's, and directories with data of services
 source ../node/packages.sh
 source ../node/listening.sh
+source ../node/datastores.sh
+source ../node/sqlite.sh
 
+read_storage "$database" 2>/dev/null || true
+local_directories=$(local_datastores)
 set -f
 mapfile -t roots <<< "$roots"
 records() { sed "s/^/$1\t/" | tr '\n' '\0'; }
@@ -40,7 +45,7 @@ if has_dpkg; then
     sed -E 's,^\./([^:]+)(:[a-z0-9]+)?\.list:,\1\t,' | records owned
   {
     dpkg-query -W -f='${Conffiles}\n' | awk 'NF > 1 { print $2 "\t" $1 }'
-    find . -name '*.md5sums' -exec grep -h -E '^\w+  (etc|opt|usr/local|var/lib/one)/' {} + | sed 's,  ,\t/,' || true
+    find . -name '*.md5sums' -exec grep -h -E "^\w+  ($(IFS='|'; echo "${roots[*]#/}"))/" {} + | sed 's,  ,\t/,' || true
     sed -E 's/ +/\t/' /var/lib/ucf/hashfile 2>/dev/null || true
   } | records packaged
   find /var/lib/systemd/deb-systemd-helper-enabled -mindepth 2 -type f -printf 'preset\t%f\0' 2>/dev/null || true
@@ -81,8 +86,44 @@ if has_dpkg; then
 fi
 [ -e $born ] || search -type d -printf 'directory\t%p\0' | sed -z -n "1,$most p"
 
+# Platform files whose content shows that an operator wrote them.
+{
+  grep -l -s -E '^[[:blank:]]*[^#[:blank:]]' /etc/hosts.allow /etc/hosts.deny || true
+  grep -l -s -P '^(LANG|LC_\w+)="?(?!C\b|POSIX|en_US)\w' /etc/default/locale /etc/locale.conf || true
+  grep -r -l -s -E '^[^#]*pam_(sss|ldap|krb5|winbind|radius|google|duo|faillock|pwquality)' /etc/pam.d || true
+  grep -l -s -E '^(FIPS|FUTURE|LEGACY)' /etc/crypto-policies/config || true
+} | records setting
+[ -z "$local_directories" ] || records local <<< "$local_directories"
+for directory in $data; do
+  [ -z "$(find -H "$directory" -type f -size +0 -print -quit 2>/dev/null)" ] || echo "$directory"
+done | records data
+
+# A hypervisor's bridges for its VMs, and the files that name one.
+if [ -n "$resident_vms" ] || [[ $(opennebula_packages) == *opennebula-node* ]]; then
+  echo yes | records hypervisor
+  main=$(ip -4 route show default | sed -n -E '1 s/.* dev ([^ ]+).*/\1/p')
+  ip -o -4 route show scope link | while read -r subnet _ device _; do
+    [[ $device != "$main" && -d /sys/class/net/$device/bridge ]] || continue
+    echo "$device" | records bridge
+    xargs -0 -r grep -l -Z -w -F -e "$device" -e "$subnet" < "$scratch/small" 2>/dev/null |
+      sed -z 's/^/bound\t/' || true
+  done
+fi
+
 find /etc/systemd/system -mindepth 2 -maxdepth 2 -type l \( -path '*.wants/*' -o -path '*.requires/*' \) \
-  "${is_new[@]}" -printf 'unit\t%f\0'
+  "${is_new[@]}" -printf '%f\n' | sort -u > "$scratch/units"
+records unit < "$scratch/units"
+# The programs and files that an operator's own units name, with their packages.
+while read -r unit; do
+  cat "/etc/systemd/system/"{"$unit","${unit%.*}.service","$unit.d/override.conf"} 2>/dev/null |
+    sed -n -E 's,^(Exec\w*|EnvironmentFile)=[@+!:]*/,/,p' | tr -s " \t\"';" '\n' | grep '^/' | sort -u |
+    while read -r path; do
+      [[ -f $path && ! $path =~ ^/(run|proc|sys|tmp|var/(log|tmp|lock|run))/ ]] || continue
+      real=$(realpath "$path")
+      package=$(package_of "$path" || package_of "$real" || package_of "${real#/usr}") 2>/dev/null || package=
+      printf '%s\t%s\t%s\n' "$unit" "${package##*$'\n'}" "$path"
+    done || true
+done < "$scratch/units" 2>/dev/null | records needs
 listening | records port
 if is_recent /etc/passwd; then
   awk -F : '$3 >= 1000 && $3 < 60000 { print $1 }' /etc/passwd | records user

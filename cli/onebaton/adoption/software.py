@@ -9,11 +9,13 @@ from functools import cached_property
 from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
+from onebaton.config.inventory import is_below
 from onebaton.image.recipe import debian_packages
 from onebaton.node.listening import is_operator_port
 
 #: Dependencies of other OpenNebula packages, or always in the image.
 IMPLIED_PACKAGES = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")
+SERVES_A_BRIDGE = "it is configured for a bridge of the hypervisor, which stays on the old machine"
 
 
 @dataclass(frozen=True)
@@ -66,8 +68,8 @@ class Software:
         """The package of each enabled unit; empty if it has none."""
         paths = self.scan.owners.items()
         files = {path.rpartition("/")[2]: pkg for path, pkg in paths if "/systemd/system/" in path}
-        enabled = (unit for unit in self.scan.names("unit") if not debian.is_platform_unit(unit))
-        return {unit: files.get(re.sub(r"@.*\.", "@.", unit), "") for unit in enabled}
+        owners = {u: files.get(re.sub(r"@.*\.", "@.", u), "") for u in self.scan.names("unit")}
+        return {u: owner for u, owner in owners.items() if not debian.is_platform_unit(u, owner)}
 
     @cached_property
     def _active(self) -> frozenset[str]:
@@ -88,12 +90,14 @@ class Software:
     @cached_property
     def _chosen(self) -> Mapping[str, Item]:
         """The item of each package that was installed on purpose, not as a dependency."""
-        own = {name for name in self._packages if name.startswith("opennebula")}
+        own = {name for name in self._packages if re.match(r"opennebula(?!-node)", name)}
         if self.scan.is_like_image:
             names = set(self.scan.names("manual"))
             names = {name for name in names if not name.startswith("lib") or name in self._leaves}
             services = {*self._units.values(), *self._active} - {""}
             names |= services - self._closure(names) - self._closure(own, recommended=True)
+            # No image has these, even if they came as dependencies.
+            names |= set(filter(self._stays, services))
             names &= set(self.scan.names("installed"))
         else:
             names = {*self._leaves, *self._active, *debian.DEBIAN_NAMES, *own}
@@ -108,14 +112,16 @@ class Software:
     def _propose(self, name: str) -> Item:
         item = Item(f"package:{name}", "package", "baked")
         system = self.scan.distribution
-        if name.startswith("opennebula"):
-            return item
-        if self.scan.is_like_image and debian.is_platform_package(name):
+        if self._stays(name) or (self.scan.is_like_image and debian.is_platform_package(name)):
             return replace(item, fate="dropped")
-        if self.scan.is_like_image and name in self.scan.names("third-party"):
-            return replace(item, doubt="not from Debian: a bake finds it only if Debian has it too")
-        if self.scan.is_like_image or name in debian.DEBIAN_NAMES:
-            return replace(item, id=f"package:{self._debian_name(name)}")
+        if name in map(self.scan.owners.get, self.scan.names("bound")):
+            return replace(item, fate="dropped", doubt=SERVES_A_BRIDGE)
+        if self.scan.is_like_image or name.startswith("opennebula"):
+            is_foreign = name in self.scan.names("third-party") and "opennebula" not in name
+            doubt = "not from Debian: a bake finds it only if Debian has it too"
+            return replace(item, doubt=doubt if is_foreign else "")
+        if name in debian.DEBIAN_NAMES:
+            return replace(item, id=f"package:{debian.DEBIAN_NAMES[name]}")
         if name in self._active and not debian.is_platform_package(name):
             doubt = f"configured or listening on {system}: to keep it, bake Debian's package"
             return replace(item, fate="dropped", doubt=doubt)
@@ -127,8 +133,14 @@ class Software:
             group=f"package:{system}/*",
         )
 
-    def _debian_name(self, name: str) -> str:
-        return name if self.scan.is_like_image else debian.DEBIAN_NAMES[name]
+    def _stays(self, name: str) -> bool:
+        """Whether a package belongs to the machine's role as a hypervisor."""
+        return self.scan.is_hypervisor and debian.is_hypervisor_package(name)
+
+    def is_in_image(self, name: str) -> bool:
+        """Whether new nodes have an installed package, if the proposals are accepted."""
+        item = self.package_item(name)
+        return item is None or item.fate == "baked"
 
     @cached_property
     def _reasons(self) -> Mapping[str, Item]:
@@ -143,9 +155,11 @@ class Software:
         """The item that installs or drops a package."""
         return self._reasons.get(name)
 
-    def items(self) -> Iterator[Item]:
+    def items(self, files: Mapping[str, Item]) -> Iterator[Item]:
+        """``files`` are the machine's items that are paths."""
         yield from self._chosen.values()
-        units = {unit: item for unit in self._units if (item := self._unit(unit)) is not None}
+        found = ((unit, self._unit(unit)) for unit in self._units)
+        units = {unit: self._with_needs(unit, item, files) for unit, item in found if item}
         yield from units.values()
         yield from self._disabled()
         for port, _, unit in self._ports:
@@ -157,18 +171,42 @@ class Software:
                 yield replace(item, fate="dropped")
             else:
                 yield item
+        for directory in self.scan.names("data"):
+            doubt = "it stays on the old machines, and new nodes start without it"
+            yield Item(directory, debian.SERVICE_DATA[directory], "dropped", doubt)
         for name in set(self.scan.names("user")) - debian.PLATFORM_USERS:
             doubt = "a baked user has no password, no keys and an empty home directory"
             yield Item(f"user:{name}", "local user", "baked", doubt=doubt)
 
+    def _with_needs(self, unit: str, item: Item, files: Mapping[str, Item]) -> Item:
+        """A unit is baked only if new nodes get the programs and files that it names."""
+
+        def is_provided(package: str, path: str) -> bool:
+            if path in files:
+                return files[path].fate != "dropped"
+            if package in self._packages:
+                return self.is_in_image(package)
+            return any(is_below(path, directory) for directory in debian.SEARCHED)
+
+        needs = (row[1:] for row in self.scan.rows("needs") if row[0] == unit)
+        lacking = [path for package, path in needs if not is_provided(package, path)]
+        if item.fate != "baked" or not lacking:
+            return item
+        doubt = f"new nodes lack {', '.join(lacking)}: to bake the unit, bake or carry that too"
+        return replace(item, fate="dropped", doubt=doubt)
+
     def _unit(self, unit: str) -> Item | None:
         package, is_preset = self._units[unit], unit in self.scan.names("preset")
         item = Item(f"unit:{debian.DEBIAN_UNITS.get(unit, unit)}", "enabled unit", "baked")
+        if unit in debian.HYPERVISOR_UNITS:
+            return replace(item, fate="dropped")
         if not package:
             return item
         owner = self.package_item(package)
-        if owner is None or owner.id.startswith("package:opennebula"):
-            return item if self.scan.is_like_image and not is_preset else None
+        # OpenNebula's units have the same names on all distributions.
+        if package.startswith("opennebula") or owner is None:
+            is_same = self.scan.is_like_image or package.startswith("opennebula")
+            return item if is_same and not is_preset else None
         is_kept = owner.fate == "baked"
         # Another distribution's package has other units than Debian's, except for its main one.
         is_main = item.id == f"unit:{owner.id.removeprefix('package:')}.service"
@@ -181,8 +219,9 @@ class Software:
         if self.scan.is_own or not self.scan.is_like_image:
             return
         for unit in set(self.scan.names("preset")) - set(self.scan.names("unit")):
-            owner = self.package_item(self.scan.owners.get(f"/lib/systemd/system/{unit}", ""))
-            if owner is not None and owner.fate == "baked" and not debian.is_platform_unit(unit):
+            package = self.scan.owners.get(f"/lib/systemd/system/{unit}", "")
+            owner = None if debian.is_platform_unit(unit, package) else self.package_item(package)
+            if owner is not None and owner.fate == "baked":
                 yield Item(f"disabled:{unit}", "disabled unit", "baked", package=owner.id)
 
 

@@ -54,7 +54,6 @@ def survey_solo(
     script = shell.script(
         "adoption/references.sh",
         old_address=solo.address,
-        database=machine.settings.get("DB/DB_NAME", "opennebula"),
         port=machine.settings.get("PORT", "2633"),
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="searching for uses of its address")

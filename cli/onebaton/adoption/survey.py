@@ -1,10 +1,12 @@
 """Reads an existing zone through its API and ssh. Changes nothing."""
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
+from typing import NoReturn
 from urllib.parse import urlsplit
 
 from onebaton.adoption import foreign
@@ -20,6 +22,7 @@ from onebaton.model import (
     SOLO_ID,
     FrontEndFacts,
     RaftState,
+    Reference,
     Server,
     SshTarget,
     Unknown,
@@ -28,8 +31,11 @@ from onebaton.model import (
 )
 from onebaton.node.facts import facts_script, parse_facts, query_each
 from onebaton.node.mariadb import CORRUPT
+from onebaton.node.references import find_references
 from onebaton.node.ssh import Ssh
+from onebaton.parallel import on_all
 from onebaton.ports import Reporter, ZoneApi
+from onebaton.rollout.gates import Finding, bound_finding
 
 
 def endpoint_of(text: str) -> str:
@@ -57,10 +63,11 @@ class ForeignZone:
     :param machines: by name of the server.
     :param unread: why the others could not be read, by name.
     :param host: the machine that the configuration is taken from: the leader's, if it was read.
-    :param facts: of this machine; ``None`` without a MariaDB there.
+    :param all_facts: by name of the server, if its database could be read.
     :param free: addresses for new nodes, beside those of the servers.
     :param solo: ``None`` unless it is a single front-end without Raft.
     :param hypervisors: by name; only examined if new nodes are to run on them.
+    :param references: to the front-ends' own addresses and names.
     """
 
     access: Access
@@ -69,11 +76,12 @@ class ForeignZone:
     machines: Mapping[str, ForeignMachine]
     unread: Mapping[str, str]
     host: SshTarget
-    facts: FrontEndFacts | None
+    all_facts: Mapping[str, FrontEndFacts]
     free: tuple[IPv4Address, ...]
     inventory: Inventory
     solo: Solo | None = None
     hypervisors: Mapping[str, Candidate | Unknown] = field(default_factory=dict)
+    references: tuple[Reference, ...] = ()
 
     @property
     def hosts(self) -> list[SshTarget]:
@@ -86,8 +94,8 @@ class ForeignZone:
         return self.machines[self.host.name]
 
     @property
-    def has_local_images(self) -> bool:
-        return self.facts is not None and self.facts.local_datastores
+    def facts(self) -> FrontEndFacts | None:
+        return self.all_facts.get(self.host.name)
 
     @property
     def size(self) -> int:
@@ -116,34 +124,41 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
             "no machine of the zone can be read over ssh",
             details=[f"{name}: {why}" for name, why in unread.items()],
             resolution="Correct --ssh-user, --ssh-port and --ssh-key; the servers are "
-            f"{', '.join(host.address for host in hosts)}. Add names that only their /etc/hosts "
-            "has to this machine's.",
+            f"{', '.join(host.address for host in hosts)}.",
         )
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
     machine = machines[host.name]
     if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
-        found = too_old(host.name, machine.version)
-        raise RefusedError(found.what, details=[found.evidence], resolution=found.way_out)
+        _refuse(too_old(host.name, machine.version))
     database = machine.settings.get("DB/DB_NAME", "opennebula")
-    vips = " ".join(str(vip.ip) for _, vip in vips_of(machine)) or "192.0.2.100"
-    script = facts_script(vips=vips, database=database)
-    done = ssh.run(host, script, timeout_s=30, what="inspecting the machine", check=False)
-    if done.status == CORRUPT:
-        raise RefusedError(
-            f"the SQLite file of {host.name} is corrupt", resolution=CORRUPTION_REMEDY
-        )
+    vips = [str(vip.ip) for _, vip in vips_of(machine)]
+    all_facts = _read_facts(ssh, read, vips, database)
+    for name, facts in all_facts.items() if len(hosts) > 1 else ():
+        if facts.bound_objects:
+            _refuse(bound_finding(name, facts.bound_objects))
     reporter.progress("searching for free addresses")
     own = own_address(machine, host.address)
-    after = max(_address(other) or own.ip for other in hosts)
+    listed = [_address(ssh.resolve(other.address)) for other in hosts]
+    after = max(address or own.ip for address in listed)
     addresses = foreign.candidates(own.network, after)
     taken = set(foreign.find_taken(ssh, host, addresses, database=database))
     for other in machines.values():
         taken |= {address.ip for _, address in (*other.addresses, *vips_of(other))}
-    taken |= {address for address in map(_address, hosts) if address is not None}
+    taken |= {address for address in (*listed, _address(machine.gateway)) if address is not None}
     free = [address for address in addresses if address not in taken]
     solo = survey_solo(ssh, host, machine, own, free) if is_solo else None
     reporter.progress("taking the inventory of the machines")
+    inventory = take(ssh, sorted(read, key=host.__ne__), database)
+    references = solo.references if solo is not None else ()
+    vips = [str(solo.vip.ip)] if solo is not None else vips
+    if vips and host.name in all_facts:
+        reporter.progress("searching the configuration and the pools for the old addresses")
+        paths = (item.id for item in inventory.items if item.is_kept_file)
+        followers_last = sorted(read, key=host.__ne__)
+        references += find_references(
+            ssh, followers_last, database=database, vips=vips, paths=paths
+        )
     return ForeignZone(
         access=access,
         zone=zone,
@@ -151,11 +166,34 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
         machines=machines,
         unread=unread,
         host=host,
-        facts=parse_facts(done.stdout) if done.status == 0 else None,
+        all_facts=all_facts,
         free=tuple(address for address in free if solo is None or address != solo.vip.ip),
         solo=solo,
-        inventory=take(ssh, sorted(read, key=host.__ne__)),
+        inventory=inventory,
+        references=references,
     )
+
+
+def _read_facts(
+    ssh: Ssh, hosts: Sequence[SshTarget], vips: Sequence[str], database: str
+) -> dict[str, FrontEndFacts]:
+    script = facts_script(vips=" ".join(vips) or "192.0.2.100", database=database)
+    run = partial(
+        ssh.run, script=script, timeout_s=foreign.TIMEOUT_S, what="inspecting it", check=False
+    )
+    answers = on_all(hosts, run)
+    for host, done in answers.items():
+        if done.status == CORRUPT:
+            raise RefusedError(
+                f"the SQLite file of {host.name} is corrupt", resolution=CORRUPTION_REMEDY
+            )
+    return {
+        host.name: parse_facts(done.stdout) for host, done in answers.items() if not done.status
+    }
+
+
+def _refuse(found: Finding) -> NoReturn:
+    raise RefusedError(found.what, details=[found.evidence], resolution=found.way_out)
 
 
 def _leads(api: ZoneApi, server: Server) -> bool:
@@ -164,10 +202,9 @@ def _leads(api: ZoneApi, server: Server) -> bool:
     return False
 
 
-def _address(host: SshTarget) -> IPv4Address | None:
-    """A server's IPv4 address; ``None`` if the zone lists it by a host name."""
+def _address(text: str) -> IPv4Address | None:
     with contextlib.suppress(ValueError):
-        return IPv4Address(host.address)
+        return IPv4Address(text)
     return None
 
 

@@ -30,7 +30,7 @@ def update_section(
     :param base: the configuration's directory.
     :param fetch: copy the baked files, also the proposed ones.
     """
-    found = take(ssh, hosts)
+    found = take(ssh, hosts, config.database.name)
     if found.unread:
         raise UnavailableError(
             "not all front-ends could be inventoried",

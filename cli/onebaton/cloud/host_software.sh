@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Runs on a hypervisor as oneadmin. Prints one line: "software", the distribution, its version, the
-# package manager, and NAME=VERSION of each installed node package, separated by "|".
+# package manager, and NAME=VERSION of each installed node or front-end package, separated by "|".
 ID='' ID_LIKE='' VERSION_ID=''
 [ -r /etc/os-release ] || { echo "it has no /etc/os-release"; exit 1; }
 # shellcheck disable=SC1091 # a file of the hypervisor
@@ -12,9 +12,9 @@ case "$ID $ID_LIKE" in
 esac
 if [ $manager = apt ]; then
   # Status 1: no package matches. A removed package is listed while its configuration exists.
-  listed=$(dpkg-query -W -f '${db:Status-Status} ${Package}=${Version}\n' 'opennebula-node-*') ||
+  listed=$(dpkg-query -W -f '${db:Status-Status} ${Package}=${Version}\n' 'opennebula-node-*' opennebula) ||
     [ $? = 1 ] || exit 1
 else
-  listed=$(rpm -qa --qf 'installed %{NAME}=%{VERSION}\n' 'opennebula-node-*') || exit 1
+  listed=$(rpm -qa --qf 'installed %{NAME}=%{VERSION}\n' 'opennebula-node-*' opennebula) || exit 1
 fi
 echo "software|$ID|$VERSION_ID|$manager|$(echo "$listed" | sed -n 's/^installed //p' | tr '\n' ' ')"

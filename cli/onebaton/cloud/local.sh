@@ -1,6 +1,11 @@
 # shellcheck shell=bash
 # Check what the cloud needs on this front-end. Reads one kind and its fields per line. Prints one
 # line per result: item, part, ok|fail|absent, detail. "absent" fails only if the old leader has it.
+: "${database:?}"
+source ../node/datastores.sh
+source ../node/sqlite.sh
+
+read_storage "$database" </dev/null 2>/dev/null || true
 set -f
 cd /
 result() { printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "${4-}"; }
@@ -12,6 +17,8 @@ check_datastore() {
     result "$item" "" absent "oneadmin cannot list $2"
     return
   fi
+  # A front-end that is a hypervisor too keeps the disks of its VMs.
+  names=$(grep -v -x -F -e "${resident_vms// /$'\n'}" <<< "$names" || true)
   [ -z "$names" ] || sed "s/.*/$item\t&\tok\t/" <<< "$names"
   if [ -n "$names" ] && as_oneadmin test -w "$2"; then
     result "$item" / ok

@@ -80,6 +80,10 @@ def adopt(
         PlatformName | None,
         Option(help="Where new nodes are to run. Default: kvm, except for containers and AWS."),
     ] = None,
+    version: Annotated[
+        str | None,
+        Option(help="OpenNebula version to upgrade to, e.g. 7.4.0. Default: the installed one."),
+    ] = None,
     out: Annotated[Path, Option(help="The file to write.")] = DEFAULT_CONFIG,
     force: Force = False,
 ) -> None:
@@ -88,7 +92,7 @@ def adopt(
     The zone is read through its API, its machines over ssh; nothing is changed there.
     """
     access = usecases.adopt.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
-    print_lines(usecases.adopt.adopt(access, out, platform, force=force))
+    print_lines(usecases.adopt.adopt(access, out, platform, version, force=force))
 
 
 @command(app, "inventory")

@@ -28,6 +28,7 @@ class Distribution:
     tested: bool
     source_ami: Mapping[str, str]
     last_release: str | None = None
+    interpreters: Mapping[str, str] = field(default_factory=dict)
     mirrors: Sequence[str] = ()
     keyring: str = ""
     packages: Mapping[str, Sequence[str]] = field(default_factory=dict)
@@ -61,10 +62,14 @@ def baseline() -> Distribution:
     return next(known for known in distributions() if known.suite == "bookworm")
 
 
+def list_for_release(version: str) -> list[Distribution]:
+    """The tested systems that support a release, the newest first."""
+    fit = (known for known in distributions() if known.tested and known.supports(version))
+    return sorted(fit, key=lambda known: _series(known.first_release), reverse=True)
+
+
 def choose_for_release(version: str) -> Distribution | None:
-    """The newest tested system that supports a release."""
-    fit = [known for known in distributions() if known.tested and known.supports(version)]
-    return max(fit, key=lambda known: _series(known.first_release), default=None)
+    return next(iter(list_for_release(version)), None)
 
 
 def named_by_base(base: str) -> Distribution | None:

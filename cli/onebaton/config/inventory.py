@@ -41,7 +41,7 @@ _BAKED = {
 _OTHER_KINDS = (
     *("host", "nameserver", "search", "time-server", "mount", "route", "interface", "port"),
     *("hypervisor", "bridge", "way-back", "drivers", "monitoring", "datastore", "hook", "ldap"),
-    *("server", "canary", "removed-driver"),
+    *("server", "canary", "removed-driver", "web"),
 )
 #: Each machine has its own of these, or onebaton writes them.
 _RESERVED = (

@@ -11,7 +11,8 @@ from typing import TypeVar
 
 from onebaton.config.aws import AwsConfig
 from onebaton.config.distributions import named_by_base, system_of_repository
-from onebaton.config.schema import ClusterConfig, PodmanConfig, VipConfig
+from onebaton.config.packages import describe_removal, is_removed
+from onebaton.config.schema import ClusterConfig, NetworkConfig, PodmanConfig, VipConfig
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
@@ -83,25 +84,28 @@ def _duplicate_vips(config: ClusterConfig) -> Iterator[Conflict]:
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     for key, address in node_addresses(config):
-        yield from _unusable(key, address, config.network.subnet)
+        yield from _unusable(key, address, config.network)
 
 
 def _vip_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
     platform = config.platform
     # An Elastic IP is not in the nodes' own network.
     if not (isinstance(platform, AwsConfig) and platform.address.via == "elastic-ip"):
-        yield from _unusable("zone.vip.address", config.zone.vip.address.ip, config.network.subnet)
+        yield from _unusable("zone.vip.address", config.zone.vip.address.ip, config.network)
 
 
-def _unusable(key: str, address: IPv4Address, subnet: IPv4Network) -> Iterator[Conflict]:
+def _unusable(key: str, address: IPv4Address, network: NetworkConfig) -> Iterator[Conflict]:
+    subnet = network.subnet
     if address not in subnet:
         yield key, f"{address} is outside the subnet {subnet}"
     elif address == subnet.network_address:
         yield key, f"{address} is the address of the subnet itself"
     elif address == subnet.broadcast_address:
         yield key, f"{address} is the broadcast address of {subnet}"
-    elif address == subnet.network_address + 1:
-        yield key, f"{address}, the first of {subnet}, is its gateway"
+    elif address == network.gateway:
+        yield key, f"{address} is network.gateway"
+    elif address == network.gateway_address:
+        yield key, f"{address}, the first of {subnet}, is its gateway unless network.gateway is set"
 
 
 def find_examples(config: ClusterConfig) -> Iterator[Conflict]:
@@ -165,6 +169,12 @@ def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
     repository = config.image.repository
     if repository.login is not None and not repository.url.startswith(("http://", "https://")):
         yield "image.repository.login", "applies only to a remote repository"
+
+
+def _packages_of_release(config: ClusterConfig) -> Iterator[Conflict]:
+    for key, name in entries("image.packages", config.image.packages):
+        if is_removed(name, config.image.version):
+            yield key, describe_removal(name)
 
 
 def _base_of_repository(config: ClusterConfig) -> Iterator[Conflict]:
@@ -247,6 +257,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _repository_key,
     _repository_components,
     _repository_login,
+    _packages_of_release,
     _base_of_repository,
     _one_fate,
     _encryption,

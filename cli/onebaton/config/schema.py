@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, time, timedelta
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar
 from zoneinfo import ZoneInfo
@@ -248,6 +249,10 @@ class NetworkConfig(Section):
     nameservers: Many[Address] = ()
     """Name servers of nodes that are virtual machines."""
     generations: GenerationsConfig
+
+    @property
+    def gateway_address(self) -> IPv4Address:
+        return self.gateway or self.subnet.network_address + 1
 
 
 class SshConfig(Section):
@@ -745,6 +750,11 @@ class ClusterConfig(Section):
         if isinstance(self.platform, AwsConfig):
             return "platform.source_ami.name", self.platform.source_ami.name
         return "image.base", self.image.base
+
+    @property
+    def distribution(self) -> Distribution:
+        """The operating system of new nodes."""
+        return self.image.distribution_of(self.base_setting[1])
 
     @property
     def fates(self) -> InventoryConfig:

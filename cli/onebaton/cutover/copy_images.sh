@@ -1,13 +1,14 @@
 # shellcheck shell=bash
-# On a single front-end: copy the datastores on its own disk to a new node, as oneadmin. Reads the
+# On a single front-end: copy the zone's files on its own disk to a new node, as oneadmin. Reads the
 # node's ssh host keys from stdin, and prints rsync's progress. rsync checks each file that it
 # transfers by a checksum, resumes a partial one, and skips those that have not changed.
-: "${new:?}"
+: "${new:?}" "${database:?}"
 : "${is_shared:?}"  # yes: several servers will need the images
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
 source ../node/datastores.sh
 source ask_new_node.sh
 source refuse.sh
+source ../node/sqlite.sh
 
 # Marks a directory as a copy of this machine's, in which files may be deleted.
 mark=.onebaton-copy
@@ -36,8 +37,9 @@ prepare() {
   df -P -k "$directory/." | awk 'NR == 2 { print $4 }'
 }
 
-directories=$(local_datastores)
-[ -n "$directories" ] || exit 0
+read_storage "$database"
+mapfile -t directories < <(local_datastores)
+[ ${#directories[@]} != 0 ] || exit 0
 # The copy of a killed run may still be running.
 exec 9> /run/onebaton-images.lock
 flock -w 150 9 || refuse "an earlier copy of the images is still running" "Wait until it ends."
@@ -55,7 +57,7 @@ if [ "$is_last" = no ]; then
       "Add oneadmin's public key to its own ~/.ssh/authorized_keys on the old front-end."
 fi
 needed=0
-for directory in $directories; do
+for directory in "${directories[@]}"; do
   sizes=$({
     declare -p directory new is_shared is_last mark origin
     declare -f refuse prepare
@@ -63,17 +65,20 @@ for directory in $directories; do
   } | ask_s=$((300 * ${DEADLINE_FACTOR:-1})) ask) || exit
   [ "$is_last" = no ] || continue
   { read -r there; read -r free; } <<< "$sizes"
-  needed=$((needed + $(du -s -k "$directory" | cut -f 1 || true) - there))
+  needed=$((needed + $(find_local "$directory" -type f -printf '%k\n' |
+    awk '{ sum += $1 } END { printf "%.0f", sum }') - there))
   [ "$needed" -le "$free" ] ||
     refuse "the images need $((needed >> 10)) MiB more on $new, and $((free >> 10)) MiB are free" \
       "Enlarge the storage of $directory there."
 done
-for directory in $directories; do
+excluded=(--exclude "/$mark" --exclude /lost+found)
+for id in $resident_vms; do excluded+=(--exclude "/$id/"); done
+for directory in "${directories[@]}"; do
   echo "datastore=${directory##*/}"
   # Times are compared in nanoseconds: a file may change in the second in which it is copied.
   # Status 24: a file vanished meanwhile.
-  runuser -u oneadmin -- rsync -rlptHS --delete --modify-window=-1 \
-    --exclude "/$mark" --exclude /lost+found --filter 'protect /.*' \
+  runuser -u oneadmin -- rsync -rlptHS --protect-args --delete --modify-window=-1 \
+    "${excluded[@]}" --filter 'protect /.*' \
     --partial-dir=.onebaton-partial --timeout=$((120 * ${DEADLINE_FACTOR:-1})) --no-inc-recursive --info=progress2 \
     -e "ssh $(ssh_options)" "$directory/" "oneadmin@$address:$directory/" </dev/null ||
     [ "$?$is_last" = 24no ]

@@ -33,7 +33,10 @@ class SshImages:
         timeout_s: float,
     ) -> None:
         nodes, what = self._nodes, f"copying the images to {node.name}"
-        host_keys = nodes.run(node, shell.script("cutover/image_target.sh"), "reading host keys")
+        listing = shell.script("node/local_datastores.sh", database=nodes.database.name)
+        directories = "" if is_last else nodes.run(source, listing, "listing the datastores")
+        target = shell.script("cutover/image_target.sh", directories=directories)
+        host_keys = nodes.run(node, target, "reading host keys")
         if not host_keys and not is_last:
             return
         script = shell.script(
@@ -41,6 +44,7 @@ class SshImages:
             address=node.address,
             ssh_port=nodes.ssh_port,
             new=node.name,
+            database=nodes.database.name,
             is_shared="yes" if is_shared else "no",
             is_last="yes" if is_last else "no",
         )

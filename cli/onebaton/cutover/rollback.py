@@ -107,7 +107,7 @@ def plan_finalize(world: World, size: int) -> Plan:
         found += _incomplete(world, last_cutover, size)
         # The cut-over has copied the images of a single server.
         found += [
-            local_images_finding(name)
+            local_images_finding(name, facts.local_places)
             for name, facts in seen.items()
             if facts and facts.local_datastores and len(last_cutover.zone.servers) > 1
         ]

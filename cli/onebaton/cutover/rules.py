@@ -23,8 +23,8 @@ from collections.abc import Collection, Iterator
 
 from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.single import AssignVip
-from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, version_key
+from onebaton.cutover.single import AssignVip, KeepHypervisor
+from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, describe_bound, version_key
 from onebaton.rollout.gates import (
     Finding,
     Gate,
@@ -274,6 +274,14 @@ def assign_vip(situation: Situation) -> Choice | None:
     return AssignVip(solo.host.name), "clients can move there now; the cut moves it on"
 
 
+def keep_hypervisor(situation: Situation) -> Choice | None:
+    single = situation.single
+    if single is None or single.facts is None or not single.facts.bound_objects:
+        return None
+    changed = describe_bound(single.facts.bound_objects)
+    return KeepHypervisor(single.host.name), f"it stays one, with its VMs; this sets {changed}"
+
+
 def provision_all(situation: Situation) -> Choice | None:
     """Create all new nodes before the cut, so that the new zone soon has more than one server."""
     return provision(
@@ -325,6 +333,7 @@ def cut(situation: Situation) -> Choice | None:
 
 RUNBOOK: tuple[Rule, ...] = (
     finish_cut,
+    keep_hypervisor,
     assign_vip,
     destroy_blocking,
     provision_all,

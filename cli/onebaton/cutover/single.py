@@ -1,4 +1,4 @@
-"""What a cut-over needs if the zone is a single front-end: a virtual IP, and a copy of its images.
+"""What a cut-over needs if the zone is a single front-end: a virtual IP, its images, its own VMs.
 
 Several servers have both already: a Raft hook moves their address, and they share their datastores.
 """
@@ -6,8 +6,8 @@ Several servers have both already: a Raft hook moves their address, and they sha
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from onebaton.errors import RefusedError
-from onebaton.model import Server, SshTarget, World
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import Server, SshTarget, World, describe_bound
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
 from onebaton.rollout.steps.step import Step, StepContext, host_named, with_facts
@@ -47,6 +47,43 @@ class AssignVip(Step):
     def verify(self, ctx: StepContext, world: World) -> None:
         wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
         wait_one_vip_holder(ctx, host_named(world, self.machine))
+
+
+@dataclass(frozen=True, slots=True)
+class KeepHypervisor(Step):
+    """Let a zone use its front-end's machine as a hypervisor from other machines too.
+
+    The host ``localhost`` gets the machine's address as its name. Datastores that the two roles
+    share on its disk get that address as their ``BRIDGE_LIST``, so the drivers work there by ssh.
+    The old front-end works with both changes as before, so a rollback leaves them.
+    """
+
+    stage = "provisioned"
+    machine: str
+
+    @property
+    def id(self) -> str:
+        return f"keep-hypervisor:{self.machine}"
+
+    def __str__(self) -> str:
+        return f"register the hypervisor on {self.machine} by its address"
+
+    def world_after(self, situation: Situation) -> World:
+        return with_facts(
+            situation.world, (self.machine,), lambda facts: replace(facts, bound_objects=())
+        )
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        host = host_named(world, self.machine)
+        ctx.standby.keep_hypervisor(host, ctx.frontends.facts(host).bound_objects)
+
+    def verify(self, ctx: StepContext, world: World) -> None:
+        if left := ctx.frontends.facts(host_named(world, self.machine)).bound_objects:
+            raise StepFailedError(
+                f"the address of {self.machine} is still missing in {describe_bound(left)}",
+                resolution="Set it with `onehost rename` and `onedatastore update`, then run the "
+                "same command again.",
+            )
 
 
 def _assign_vips(ctx: StepContext, old: SshTarget) -> None:

@@ -12,6 +12,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
@@ -61,6 +62,8 @@ _CHANGE = re.compile(
 )
 #: The table of the highest ids; it holds no objects.
 _COUNTERS = "pool_control"
+#: Of ``one.datastore.update``: keep the other attributes.
+_MERGE = 1
 _DECISION = shell.script("cutover/decision.sh")
 
 
@@ -349,6 +352,18 @@ class SshStandBy(SshImages):
         cidrs = " ".join(vip.cidr for vip in vips)
         text = shell.script("cutover/assign_vips.sh", cidrs=cidrs, is_routed=int(is_routed))
         self._nodes.run(old, text, "adding the virtual IP")
+
+    def keep_hypervisor(self, old: SshTarget, objects: Sequence[str]) -> None:
+        address = self._nodes.ssh.resolve(old.address)
+        text = shell.script("cutover/log_in_to_itself.sh", address=address)
+        self._nodes.run(old, text, "logging in to the hypervisor")
+        transport = SshRpcTransport(self._nodes, old)
+        call = partial(OneZone(self._session(), post=transport.post).request, transport.endpoint)
+        for kind, _, number in (entry.partition(":") for entry in objects):
+            if kind == "host":
+                call("host.rename", int(number), address)
+            else:
+                call("datastore.update", int(number), f'BRIDGE_LIST = "{address}"', _MERGE)
 
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         nodes = self._nodes

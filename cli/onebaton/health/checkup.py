@@ -8,6 +8,7 @@ from onebaton.model import (
     ConfigChange,
     Examination,
     Member,
+    Reference,
     SshTarget,
     Transients,
     Undecided,
@@ -43,6 +44,7 @@ class Checkup:
     :param window_s: seconds between the observation and the second readings.
     :param readings: by server id, without servers that did not answer again.
     :param transients: ``None`` if the zone did not list them.
+    :param references: to the front-ends, in their configuration and in the pools.
     """
 
     window_s: float
@@ -52,6 +54,7 @@ class Checkup:
     changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
     survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
+    references: tuple[Reference, ...] | Unknown = ()
 
     @property
     def carried(self) -> tuple[str, ...]:

@@ -158,25 +158,29 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
     removed = find_removed(target)
     drivers = {user.name: user.drivers for user in survey.users if user.kind == "host"}
 
-    def describe(name: str, found: HostSoftware) -> tuple[str, str, str] | None:
+    def describe(name: str, found: HostSoftware) -> tuple[str, str, str, bool] | None:
         if any(("host", driver) in removed for driver in drivers[name]):
             return None
         package = "opennebula-node-lxc" if "lxc" in drivers[name] else "opennebula-node-kvm"
-        return found.manager, package, dict(found.packages).get(package, "")
+        installed = dict(found.packages)
+        return found.manager, package, installed.get(package, ""), "opennebula" in installed
 
     current = []
-    for (manager, package, version), names in _group(survey, describe).items():
+    for (manager, package, version, is_front_end), names in _group(survey, describe).items():
         if version and numbers_of(version) >= numbers_of(target):
             current.append(f"{package} {version} on {abridge(names)}")
             continue
         directory, upgrade, install = _MANAGERS[manager]
         problem = f"{version} is older than {target}" if version else "is not installed"
         restart = " and `systemctl restart libvirtd` (or virtqemud)" * package.endswith("kvm")
+        caution = " A rollback needs its front-end packages: wait until `onebaton finalize`."
         yield warning(
             f"{package} {problem}",
             f"on {abridge(names)}",
             f"As root on each, before `onehost sync`: point OpenNebula's repository in {directory} "
-            f"at {target}, then run `{upgrade if version else install} {package}`{restart}.",
+            f"at {target}, then run `{upgrade if version else install} {package}`{restart}."
+            + caution
+            * is_front_end,
         )
     if current:
         yield seen("; ".join(current))

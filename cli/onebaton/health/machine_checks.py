@@ -217,30 +217,44 @@ def _uncopyable(name: str, machine: Examination) -> Iterator[Result]:
         )
 
 
-@check("sqlite", because="rows that cannot be read would be missing from the copy")
+@check("sqlite", because="rows that cannot be read or stored would be missing from the copy")
 def sqlite(case: DoctorInputs) -> Iterator[Result]:
-    """No SQLite file is corrupt."""
+    """SQLite files are intact, and MariaDB can store all their values."""
     for name, machine in case.machines.items():
-        if machine.corruption:
-            yield blocker(
-                f"the SQLite file of {name} is corrupt", machine.corruption, CORRUPTION_REMEDY
-            )
+        for found in find_sqlite_problems(name, machine):
+            yield blocker(found.what, found.evidence, found.way_out)
     yield from not_examined(case)
     yield seen("there is none, or all of its rows were read")
 
 
-@check("old-address", because="no server has a single front-end's address afterwards", blocks=False)
+def find_sqlite_problems(name: str, machine: Examination) -> Iterator[gates.Finding]:
+    if machine.corruption:
+        what = f"the SQLite file of {name} is corrupt"
+        yield gates.Finding(what, machine.corruption, CORRUPTION_REMEDY)
+    for misfit in machine.misfits:
+        yield gates.Finding(
+            f"MariaDB cannot store a value in the SQLite file of {name}",
+            misfit,
+            "Rename, update or delete that object, or correct its XML with `onedb update-body`. "
+            "For another column, stop opennebula.service and correct it with sqlite3.",
+        )
+
+
+@check("old-address", because="no server has an old machine's address afterwards", blocks=False)
 def old_address(case: DoctorInputs) -> Iterator[Result]:
-    """Nothing depends on the own address of a single front-end."""
-    moved = []
-    for name, machine in case.machines.items():
-        for found in machine.references:
-            if found.remedy:
-                yield warning(f"something still points at {name}", found.what, found.remedy)
-            else:
-                moved.append(found.what)
+    """Nothing depends on the own address or name of a front-end."""
+    searched = case.checkup.references
+    references = [found for machine in case.machines.values() for found in machine.references]
+    if isinstance(searched, Unknown):
+        yield from unknown(["the configuration and the pools"], searched.reason)
+    else:
+        references += searched
+    for found in references:
+        if found.remedy:
+            yield warning(f"something points at {found.target}", found.what, found.remedy)
     yield from not_examined(case)
-    yield seen(f"the cut-over moves {' and '.join(moved)}" if moved else "nothing was found")
+    moved = ", ".join(found.what for found in references if not found.remedy)
+    yield seen(f"the rollout moves {moved}" if moved else "nothing was found")
 
 
 @check("clock", because="a clock that jumps by more than the election timeout starts an election")

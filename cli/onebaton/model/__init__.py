@@ -25,6 +25,7 @@ from onebaton.model.facts import (
     Undecided,
     Unknown,
     WaitingState,
+    describe_bound,
     is_same_charset,
 )
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema, short_name

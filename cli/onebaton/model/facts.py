@@ -94,8 +94,10 @@ class FrontEndFacts:
     :param waiting: ``None`` unless its ``oned`` is a waiting server.
     :param has_no_voting_peers: started outside of the zone, and unable to request votes.
     :param disk_free_bytes: where MariaDB keeps its data.
-    :param local_datastores: ``/var/lib/one/datastores`` has files on the machine's own disk, which
-        would be lost with the machine.
+    :param local_datastores: datastores or marketplaces have files on the machine's own disk, which
+        would be lost with the machine. They are in ``local_directories``.
+    :param bound_objects: ``host:ID`` and ``datastore:ID`` of the objects that work only while the
+        front-end and the hypervisor are this one machine.
     :param election_timeout_ms: of its ``oned.conf``: ``oned`` reads it at its next start.
     :param is_reconfigured: onebaton wrote ``oned.conf`` after it last started ``oned``, which may
         therefore run with another election timeout.
@@ -125,6 +127,19 @@ class FrontEndFacts:
     has_no_voting_peers: bool = False
     is_reconfigured: bool = False
     lacks_vips: tuple[str, ...] = ()
+    local_directories: tuple[str, ...] = ()
+    bound_objects: tuple[str, ...] = ()
+
+    @property
+    def local_places(self) -> str:
+        return ", ".join(self.local_directories) or "/var/lib/one/datastores"
+
+
+def describe_bound(objects: Collection[str]) -> str:
+    """What has to name a hypervisor's address before ``oned`` can run on another machine."""
+    settings = {"host": "the name of host", "datastore": "BRIDGE_LIST of datastore"}
+    parts = (entry.partition(":") for entry in objects)
+    return ", ".join(f"{settings[kind]} {number}" for kind, _, number in parts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,6 +231,7 @@ class Examination:
     :param secret_files: a digest of each shared secret in ``/var/lib/one/.one``, by its name.
     :param references: what points at its own address, if it is a front-end without Raft.
     :param corruption: SQLite's error if its file is corrupt.
+    :param misfits: values in that file that MariaDB cannot store unchanged and distinct.
     :param unreadable: a path in a datastore on its own disk that oneadmin cannot read.
     :param exported: a directory with such a datastore that it exports by NFS.
     """
@@ -242,6 +258,7 @@ class Examination:
     corruption: str = ""
     unreadable: str = ""
     exported: str = ""
+    misfits: tuple[str, ...] = ()
 
 
 def is_same_charset(one: str, other: str) -> bool:

@@ -1,4 +1,4 @@
-"""What points at the own address of a single front-end, which no server has after the cut-over."""
+"""What points at an old front-end's own address or name, which no server has after a rollout."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -9,28 +9,21 @@ _NAMED = 10
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """``remedy`` is empty if the cut-over moves it to the virtual IP."""
+    """``remedy`` is empty if the rollout moves it; ``target`` is the address or name."""
 
     what: str
     remedy: str = ""
+    target: str = "the old front-end"
 
 
 def read_references(values: Mapping[str, str], vip: str) -> Iterator[Reference]:
-    """The references in the output of ``references.sh``."""
+    """The references in the output of ``solo_references.sh``."""
     if address := values.get("reference_monitoring"):
         yield Reference(f"the monitoring of the hypervisors (MONITOR_ADDRESS {address})")
-    if endpoint := values.get("reference_onegate"):
-        yield Reference(f"OneGate for new VMs (ONEGATE_ENDPOINT {endpoint})")
     if name := values.get("reference_name"):
         yield Reference(
             f"the name {name} in ONEGATE_ENDPOINT",
             f"Point it at {vip} once the old front-end has that address.",
-        )
-    if ids := values.get("reference_vms"):
-        yield Reference(
-            f"OneGate in the context of the VMs {_name_some(ids)}",
-            "They keep running, but cannot reach OneGate after the cut-over until "
-            f"ONEGATE_ENDPOINT in their context names {vip} (`onevm updateconf`).",
         )
     if clients := values.get("reference_clients"):
         yield Reference(

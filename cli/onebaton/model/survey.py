@@ -27,7 +27,7 @@ class HostSoftware:
 
     :param distribution: ``ID`` of ``os-release``; ``version`` is its ``VERSION_ID``.
     :param manager: ``apt``, ``dnf`` or ``zypper``.
-    :param packages: the name and the OpenNebula release of each node package.
+    :param packages: the name and the OpenNebula release of each node package, and the front-end's.
     """
 
     distribution: str

@@ -4,12 +4,14 @@
 # the digests of all originals in the file "digests", because not every original may be found.
 #
 # Further files: "mounts" has a line of fstab(5) for each network file system below /var/lib/one;
-# "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine.
+# "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine;
+# "addresses" has its own, without the virtual IPs; etc/localtime is there unless the zone is UTC.
 #
 # A machine that onebaton created has the originals in an archive. Elsewhere, packages have them.
 : "${vips:?}"
 source packages.sh
 source read_conf.sh
+source own_names.sh
 
 cd / || exit
 folders=(etc/one var/lib/one/remotes)
@@ -84,8 +86,13 @@ while read -r source place kind _; do
     echo "$source $place $kind _netdev 0 0"
 done < /proc/mounts > "$scratch/mounts"
 tail -n 1 var/lib/one/remotes/VERSION > "$scratch/version" 2>/dev/null || true
+own_addresses | { grep -v -x -F -e "${vips// /$'\n'}" || true; } > "$scratch/addresses"
+# Both halves of a year count: London has UTC's offset in winter.
+if [ "$(date -d 2025-01-15 +%z)$(date -d 2025-07-15 +%z)" != +0000+0000 ]; then
+  echo etc/localtime >> "$scratch/changed"
+fi
 {
-  printf '%s\n' digests mounts version
+  printf '%s\n' digests mounts version addresses
   if names_this_machine; then touch "$scratch/own-hostname"; echo own-hostname; fi
   while read -r file; do
     [ ! -e "$scratch/original/$file" ] || echo "original/$file"

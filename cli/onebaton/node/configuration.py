@@ -11,7 +11,7 @@ import hashlib
 import io
 import re
 import tarfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from difflib import SequenceMatcher
 from functools import partial
@@ -20,6 +20,7 @@ from typing import Self
 from onebaton.errors import OnebatonError
 from onebaton.model import ConfigChange
 from onebaton.node import oned_conf
+from onebaton.node.web_views import place_in
 
 #: The files of an image as they were baked, on each of its nodes (``85-configuration.sh``).
 IMAGE_ARCHIVE = "/usr/share/onebaton/configuration.tar.gz"
@@ -27,6 +28,8 @@ REMEDY = (
     "Make the change in a script of image.scripts and bake again, or discard it: `--accept-loss` "
     "with the file's path."
 )
+#: It is in these archives only if it is not UTC.
+TIME_ZONE = "etc/localtime"
 #: The path under which changed mounts are reported.
 MOUNTS = "/etc/fstab"
 #: The path that is reported if the changes on a machine cannot be read at all.
@@ -36,12 +39,15 @@ _ONED_CONF = "etc/one/oned.conf"
 _STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.oned_conf.merge` begins with (``packaged_conf.sh``).
 _BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
-#: How the lines begin that hold an address of OneGate or OneFlow, by file.
-_SERVICE_ADDRESSES = {
-    _BASIS[_ONED_CONF]: "ONEGATE_ENDPOINT",
-    "etc/one/onegate-server.conf": ":",
-    "etc/one/oneflow-server.conf": ":",
+#: The settings, by file, in which a front-end's own address gives way to the virtual IP.
+MOVED_SETTINGS = {
+    _ONED_CONF: ("ONEGATE_ENDPOINT",),
+    "etc/one/onegate-server.conf": ("host", "bind", "one_xmlrpc", "oneflow_server", "ssl_server"),
+    "etc/one/oneflow-server.conf": ("host", "bind", "one_xmlrpc", "subscriber_endpoint"),
+    "etc/one/fireedge-server.conf": ("host", "one_xmlrpc", "oneflow_server", "endpoint"),
 }
+#: FireEdge starts on every server, so it cannot listen at the virtual IP alone.
+_ON_EVERY_SERVER = ("etc/one/fireedge-server.conf", "host")
 #: Read by the migrators of the next release, which does not ship them.
 FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
@@ -79,6 +85,8 @@ class Edited:
     :param mounts: a line of ``fstab(5)`` for each network file system below ``/var/lib/one``.
     :param version: of OpenNebula there; empty if it is not known.
     :param migrated: files that ``onecfg`` has migrated to the new release.
+    :param addresses: the server's own, without the virtual IPs.
+    :param time_zone: its ``/etc/localtime``, unless that is UTC.
     """
 
     present: Files
@@ -87,6 +95,8 @@ class Edited:
     mounts: tuple[str, ...] = ()
     version: str = ""
     migrated: frozenset[str] = frozenset()
+    addresses: tuple[str, ...] = ()
+    time_zone: File | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +142,8 @@ def read_edited(archive: bytes) -> Edited:
     # Backups of an earlier onebaton have no such files.
     mounts = files.pop(_MOUNTS, File(b"")).text.splitlines()
     version = files.pop("version", File(b"")).text.strip()
+    addresses = files.pop("addresses", File(b"")).text.split()
+    time_zone = files.pop(TIME_ZONE, None)
     if files.pop("own-hostname", None) and (conf := files.get(_ONED_CONF)):
         # Each new node is given its own.
         files[_ONED_CONF] = conf.with_text(oned_conf.without(conf.text, "HOSTNAME"))
@@ -145,6 +157,8 @@ def read_edited(archive: bytes) -> Edited:
         digests={name: digest for digest, name in pairs},
         mounts=tuple(mounts),
         version=version,
+        addresses=tuple(addresses),
+        time_zone=time_zone,
     )
 
 
@@ -155,6 +169,12 @@ def unread(error: OnebatonError) -> ConfigChange:
 
 def inherit(edited: Edited, fresh: Files) -> Inheritance:
     """Apply an operator's changes to ``fresh``, the configuration files of a new image."""
+    edited = replace(
+        edited,
+        present={place_in(fresh, name): file for name, file in edited.present.items()},
+        originals={place_in(fresh, name): file for name, file in edited.originals.items()},
+        digests={place_in(fresh, name): digest for name, digest in edited.digests.items()},
+    )
     changes: list[ConfigChange] = []
     files: dict[str, File] = {}
     removed: list[str] = []
@@ -187,19 +207,28 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
             changes.append(ConfigChange(f"/{name}", what, conflict))
         if file is not None:
             files[_BASIS.get(name, name)] = file
-    for source, place, *_ in map(str.split, edited.mounts):
-        changes.append(ConfigChange(MOUNTS, f"{source} at {place}"))
+    mounts = map(str.split, edited.mounts)
+    changes += [ConfigChange(MOUNTS, f"{source} at {place}") for source, place, *_ in mounts]
+    # An image that sets a time zone of its own keeps it.
+    if edited.time_zone is not None and TIME_ZONE not in fresh:
+        zone = edited.time_zone.text.rpartition("zoneinfo/")[2] if edited.time_zone.link else ""
+        changes.append(ConfigChange(f"/{TIME_ZONE}", f"time zone {zone}".strip()))
+        files[TIME_ZONE] = edited.time_zone
     return Inheritance(tuple(changes), files, tuple(removed))
 
 
-def move_services(files: Files, old: str, new: str) -> Files:
-    """Replace a single front-end's own address where OneGate and OneFlow use or announce it."""
-    address = rf"(?<![\d.]){re.escape(old)}(?![\d.])"
+def move_services(files: Files, addresses: Collection[str], vip: str) -> Files:
+    """Replace an old front-end's own addresses where services listen at them or announce them."""
+    if not addresses:
+        return files
+    own = rf"(?<![\d.])(?:{'|'.join(map(re.escape, addresses))})(?![\d.])"
     moved = dict(files)
-    for name, setting in _SERVICE_ADDRESSES.items():
-        if name in files:
-            line = re.compile(rf"^([ \t]*{setting}[^#\n]*){address}", re.MULTILINE | re.IGNORECASE)
-            moved[name] = files[name].with_text(line.sub(rf"\g<1>{new}", files[name].text))
+    for name, keys in MOVED_SETTINGS.items():
+        place = _BASIS.get(name, name)
+        for key in keys if place in files else ():
+            new = "0.0.0.0" if (name, key) == _ON_EVERY_SERVER else vip  # noqa: S104 - its default
+            line = re.compile(rf"^([ \t]*:?{key}[ \t]*[=:][^#\n]*){own}", re.M | re.I)
+            moved[place] = moved[place].with_text(line.sub(rf"\g<1>{new}", moved[place].text))
     return moved
 
 

@@ -5,7 +5,7 @@ source unit.sh
 source secret_digest.sh
 source datastores.sh
 source sqlite.sh
-source references.sh
+source solo_references.sh
 
 conf=/etc/one/oned.conf
 as_oneadmin() { runuser -u oneadmin -- "$@" </dev/null >/dev/null 2>&1; }
@@ -47,13 +47,13 @@ sizes=$(sql -e "SELECT COALESCE(SUM(IF(table_name = 'logdb', data_length + index
   WHERE table_schema = '$database'" 2>/dev/null || true)
 if uses_sqlite; then
   sizes="0 $(stat -L -c %s $sqlite_file)"
-  # The seed reads a file that is too large for this deadline.
-  echo "corruption=$(sqlite check 15 2>&1 | sed -n 's/^ERROR 11 (SQLite): //p' || true)"
+  echo sqlite=yes
 fi
 echo "sizes=$sizes"
+read_storage "$database" 2>/dev/null || true
 echo "unreadable=$(find_unreadable)"
 echo "exported=$(find_export)"
-[ -z "$old_address" ] || list_references
+[ -z "$old_address" ] || list_solo_references
 echo "charset=$(sql "$database" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
 secret_files | sed -E 's,^(\w+)  \./(.*),secret_\2=\1,'
 timeout 5 timedatectl show -p NTPSynchronized 2>/dev/null || true

@@ -6,7 +6,7 @@ Passwords stay on the machine; most statements of ``oned.conf`` leave it as dige
 
 import base64
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from onebaton import shell
@@ -26,7 +26,7 @@ from onebaton.model import (
     read_references,
 )
 from onebaton.node import oned_conf
-from onebaton.node.mariadb import sql, standby_names
+from onebaton.node.mariadb import SLOWEST_BYTES_S, WHOLE_S, sql, standby_names
 from onebaton.node.object_xml import UNREACHABLE_ENDPOINTS
 from onebaton.node.raft_log import POSITION_SQL, position_of
 from onebaton.node.ssh import Ssh
@@ -37,6 +37,8 @@ from onebaton.ports import Clock
 _ACTIVE = frozenset({"active", "activating", "deactivating", "reloading"})
 #: Never compared: each machine may have its own.
 PASSWORD = "DB/PASSWD"  # noqa: S105 - the name of a setting
+#: How many values that MariaDB cannot store are named.
+NAMED_MISFITS = 20
 
 T = TypeVar("T")
 
@@ -88,6 +90,7 @@ def facts_script(*, vips: str, database: str) -> str:
     return shell.script(
         "node/facts.sh",
         vips=vips,
+        database=database,
         questions=questions,
         sqlite_questions=sql("node/facts_sqlite.sql"),
         warm_database=standby_names(database).warm,
@@ -104,6 +107,7 @@ def parse_facts(output: str) -> FrontEndFacts:
     if "position" in values:
         position = position_of(values["position"].split())
         schema = Schema(shared=values["shared"], local=values["local"])
+    directories = tuple(filter(None, values.get("stores", "").split("\t")))
     has_no_voting_peers = int(values.get("nobody", 0)) > 0 or "outside" in values
     is_masked = values["LoadState"] == "masked" or values["retired"] == "yes"
     return FrontEndFacts(
@@ -121,7 +125,9 @@ def parse_facts(output: str) -> FrontEndFacts:
         known_servers=frozenset(values["next" if has_no_voting_peers else "known"].split()),
         disk_free_bytes=int(values["free"]),
         database_bytes=int(values["size"]),
-        local_datastores=values.get("stores") == "local",
+        local_datastores=bool(directories),
+        local_directories=directories,
+        bound_objects=tuple(values.get("bound", "").split()),
         election_timeout_ms=_number(conf.get("RAFT/ELECTION_TIMEOUT_MS")),
         ahead=_ahead(values),
         cluster=values.get("cluster") or None,
@@ -167,8 +173,23 @@ class Examiner:
         )
         done = self.ssh.run(host, script, timeout_s=30, what="examining the machine")
         now = self.clock.now()
-        return understand(
+        found = understand(
             host.name, lambda: parse_examination(done.stdout, now=now, vip=zone.vips[0].address)
+        )
+        return self._check_sqlite(host, found) if "sqlite" in _pairs(done.stdout) else found
+
+    def _check_sqlite(self, host: SshTarget, found: Examination) -> Examination:
+        script = shell.script("node/check_sqlite.sh", limit=NAMED_MISFITS)
+        timeout_s = WHOLE_S + (found.database_bytes or 0) / SLOWEST_BYTES_S
+        output = self.ssh.run(host, script, timeout_s=timeout_s, what="checking SQLite").stdout
+        rows = [line.split("\t") for line in output.splitlines()]
+        misfits = (row[1:] for row in rows if row[0] == "misfit")
+        return replace(
+            found,
+            corruption="".join(row[1] for row in rows if row[0] == "corrupt"),
+            misfits=tuple(
+                f"{table}, {key}, {column}: {why}" for table, key, column, why in misfits
+            ),
         )
 
 
@@ -201,7 +222,6 @@ def parse_examination(output: str, *, now: float, vip: str = "") -> Examination:
         database_charset=values.get("charset", ""),
         secret_files={key[7:]: text for key, text in values.items() if key.startswith("secret_")},
         references=tuple(read_references(values, vip)),
-        corruption=values.get("corruption", ""),
         unreadable=values.get("unreadable", ""),
         exported=values.get("exported", ""),
     )

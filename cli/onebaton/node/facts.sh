@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Print what a plan needs to know about a node, as key=value lines.
 #
-# This runs on every machine at each observation, so it starts few processes and queries once.
-: "${vips:?}"
+# This runs on every machine at each observation, so it starts few processes and queries twice.
+: "${vips:?}" "${database:?}"
 # SQL for the data directory and one key=value a row; and for the log position of the warm
 # database, which only a stand-by has.
 : "${questions:?}" "${sqlite_questions:?}" "${warm_database:?}" "${position:?}"
@@ -36,7 +36,6 @@ note parked /var/lib/onebaton/parked
 note known /var/lib/onebaton/known-servers
 note next /var/lib/onebaton/known-servers.next
 echo "config=$(section /etc/one/oned.conf 'FEDERATION|RAFT' | base64 -w 0)"
-if has_local_files $datastores; then echo stores=local; else echo stores=none; fi
 if uses_sqlite; then
   echo "size=$(stat -L -c %s $sqlite_file)"
   questions=$sqlite_questions
@@ -45,6 +44,11 @@ said=$(sql <<< "$questions")
 read -r blocks size < <(stat -f -c '%a %S' "${said%%$'\n'*}")
 echo "free=$(( blocks * size ))"
 echo "${said#*$'\n'}"
+# A new node has no database yet, or half of one.
+[[ $said != *position=* ]] || read_storage "$database" 2>/dev/null || true
+directories=$(local_datastores)
+echo "stores=${directories//$'\n'/$'\t'}"
+echo "bound=${bound[*]-}"
 if [ -s /var/lib/onebaton/ahead ]; then
   note ahead /var/lib/onebaton/ahead
   echo "warm=$(sql "$warm_database" -e "$position" 2>/dev/null | tr '\t' ' ' || true)"

@@ -12,9 +12,9 @@ printf 'network\t\t%s\n' "$(section /etc/one/monitord.conf NETWORK | base64 -w 0
 for folder in /etc/one /var/lib/one/remotes; do
   cd "$folder" 2>/dev/null || continue
   # monitord.conf is compared without its address, which is printed above. `onehost sync` touches
-  # .update on the leader.
+  # .update on the leader. Each server's Prometheus has targets of its own.
   find -H . -mindepth 1 -type f ! -path './oned.conf*' ! -path ./monitord.conf ! -name '*.pyc' \
-    ! -path ./.update \
+    ! -path ./.update ! -path ./prometheus/prometheus.yml \
     -print0 | sort -z | xargs -0 -r sha256sum | while IFS= read -r line; do
       path=${line#*  ./}
       printf '%s\t%s\n' "$folder/${path%%/*}" "$line"

@@ -133,6 +133,10 @@ class SshFrontEnds(OnedService, FrontEnds):
         if archive:
             carried.write_carried(self.ssh, target, archive, self.config.fates)
         apply_declared(self.ssh, target, self.config.fates.declared)
+        if units := self.config.fates.baked_names("unit"):
+            script = shell.script("node/start_failed.sh", units="\n".join(units))
+            timeout_s = SHORT_TIMEOUT_S * (1 + len(units))
+            self.ssh.run(target, script, timeout_s=timeout_s, what="starting the baked units")
 
     # The database
 

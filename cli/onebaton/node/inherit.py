@@ -86,9 +86,8 @@ class ConfigurationCopier:
             )
         if not found.files and not found.removed:
             return
-        files, zone = found.files, self.config.zone
-        if zone.solo_address:
-            files = configuration.move_services(files, zone.solo_address, zone.vips[0].address)
+        vip = self.config.zone.vips[0].address
+        files = configuration.move_services(found.files, edited.addresses, vip)
         script = shell.script("node/write_configuration.sh", removed="\n".join(found.removed))
         for target in targets:
             what = "writing configuration files"

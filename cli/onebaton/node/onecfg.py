@@ -16,6 +16,7 @@ from onebaton.errors import RefusedError
 from onebaton.model import ConfigChange, version_key
 from onebaton.node import oned_conf
 from onebaton.node.configuration import FOR_MIGRATORS, Edited, File, Files
+from onebaton.node.web_views import place_in
 
 #: ``onecfg``'s list of files. An image's archive has it only if the image has migrators too.
 FILE_LIST = "usr/share/one/onecfg/etc/files.yaml"
@@ -45,6 +46,7 @@ def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) 
         for name in edited.present.keys() & edited.digests.keys()
         if any(fnmatchcase(name, pattern) for pattern in patterns)
         and not edited.present[name].link
+        and place_in(image, name) == name
         and not is_accepted(f"/{name}", accepted)
     )
 

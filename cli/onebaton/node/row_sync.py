@@ -179,8 +179,8 @@ def _sync_table(
             raise StepFailedError(
                 f"after the last rows, {table.name} on {copy.client.place} differs from "
                 f"{original.client.place}",
-                resolution="Look for values in that table that MariaDB stores differently, such "
-                "as names that differ only in trailing blanks. Then run the same command again.",
+                resolution="Run `onebaton doctor`, which names values that MariaDB cannot store. "
+                "To copy the database again: `onebaton abort`, then the same command.",
             )
     return len(keys)
 

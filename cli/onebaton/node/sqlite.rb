@@ -3,7 +3,8 @@
 #
 #   query  run the statements on standard input, and print rows as `mariadb --batch` does
 #   dump   print the whole database as statements for MariaDB
-#   check  read every row, and print nothing
+#   check  read every row, and print each value that MariaDB cannot store unchanged and distinct
+#   copy   copy the database to the file that standard input names
 #
 # A reader blocks oned's writes, and oned gives up after 2.5 s. So nothing is printed while a
 # statement runs, and tables are read in pages. A dump is therefore no snapshot: a comparison
@@ -14,6 +15,11 @@ require 'sqlite3'
 PAGE_ROWS = 500
 # oned writes this number for "no index". SQLite can only keep it as a float.
 NO_INDEX = 2**64 - 1
+NUMBERS = {
+  'BOOLEAN' => -128..127, 'INTEGER' => -2**31...2**31, 'INT' => -2**31...2**31,
+  'BIGINT' => -2**63...2**63, 'BIGINT UNSIGNED' => 0..NO_INDEX
+}.freeze
+TEXT_BYTES = { 'TEXT' => 2**16 - 1, 'MEDIUMTEXT' => 2**24 - 1 }.freeze
 ESCAPES = { "\0" => '\0', "\t" => '\t', "\n" => '\n', '\\' => '\\\\' }.freeze
 
 # The functions of MariaDB that onebaton's statements use, and the digest of row_sync.py.
@@ -98,8 +104,65 @@ def dump(db)
   puts '-- Dump completed'
 end
 
+def copy(db)
+  target = SQLite3::Database.new($stdin.read.chomp)
+  target.execute('PRAGMA synchronous = OFF')
+  definitions(db, 'table').each do |table, create|
+    target.execute(create)
+    each_page(db, table) do |rows|
+      insert = %(REPLACE INTO "#{table}" VALUES (#{(['?'] * rows.first.size).join(',')}))
+      target.transaction { rows.each { |row| target.execute(insert, row) } }
+    end
+  end
+  definitions(db, 'index').each { |_, create| target.execute(create) }
+end
+
+# SQLite stores any value in any column. Returns why MariaDB's column of this type does not.
+def misfit(value, type, is_key)
+  return (is_key ? 'it is NULL in the primary key' : nil) if value.nil?
+
+  if (range = NUMBERS[type])
+    return 'it is not a whole number' if value.is_a?(String) || value != value.floor
+
+    return range.cover?([value, NO_INDEX].min) ? nil : "it is out of range for #{type}"
+  end
+  text = value.to_s.dup.force_encoding('UTF-8')
+  return 'it is not valid UTF-8' unless text.valid_encoding? || type.include?('BLOB')
+  return "it is longer than #{type} allows" if text.bytesize > TEXT_BYTES.fetch(type, Float::INFINITY)
+
+  "it is longer than #{type} allows" if type =~ /CHAR\((\d+)\)/ && text.length > $1.to_i
+end
+
+# The positions of the columns of each unique index.
+def unique_columns(db, table)
+  unique = db.execute(%(PRAGMA index_list("#{table}"))).select { |index| index[2] == 1 }
+  unique.map { |index| db.execute(%(PRAGMA index_info("#{index[1]}"))).map { |column| column[1] } }
+end
+
 def check(db)
-  definitions(db, 'table').each { |table, _| each_page(db, table) { nil } }
+  definitions(db, 'table').each do |table, _|
+    columns = db.execute(%(PRAGMA table_info("#{table}")))
+    key = columns.select { |column| column[5] > 0 }
+    # Text and a blob with the same bytes are two values here, and one there.
+    seen = unique_columns(db, table).map { |places| [places, {}] }
+    each_page(db, table) do |rows|
+      rows.each do |row|
+        wrong = columns.map { |at, name, type, _, _, pk| [name, misfit(row[at], type.upcase, pk > 0)] }
+        seen.each do |places, values|
+          value = row.values_at(*places)
+          next unless value.all? && value.any?(String)
+
+          bytes = value.map { |part| part.to_s.b }
+          wrong << [columns[places.first][1], 'another row has the same bytes'] if values[bytes]
+          values[bytes] = true
+        end
+        wrong.select(&:last).each do |column, problem|
+          id = key.map { |at, name| "#{name} #{row[at].to_s.scrub('?')[0, 128]}" }.join(', ')
+          puts ['misfit', table, id, column, problem].map { |value| field(value) }.join("\t")
+        end
+      end
+    end
+  end
 end
 
 file, mode = ARGV

@@ -62,6 +62,7 @@ class Ssh:
 
     :param host_key: returns a machine's public host key by its identity; empty if unknown.
     :param deadline_factor: multiplies the deadline of :meth:`run`, and those of the connection.
+    :param resolve: returns the address to connect to for a host name.
     """
 
     def __init__(
@@ -71,6 +72,7 @@ class Ssh:
         known_hosts: Path,
         host_key: Callable[[str], str],
         deadline_factor: float = 1.0,
+        resolve: Callable[[str], str] = str,
     ) -> None:
         process.require_program("ssh", package="the Debian package openssh-client")
         self._config = config
@@ -79,6 +81,7 @@ class Ssh:
         self._connect_s = config.connect_timeout_s * (1 if is_set else deadline_factor)
         self._known_hosts = known_hosts.absolute()
         self._host_key = host_key
+        self.resolve = resolve
         self._sudo = [] if config.user == "root" else ["sudo", "-n"]
         # A short directory, because a socket's path may have 107 bytes at most.
         _sweep(SOCKETS)
@@ -251,6 +254,8 @@ class Ssh:
             "ClearAllForwardings": "yes",
             "LogLevel": "ERROR",
         }
+        if (address := self.resolve(host.address)) != host.address:
+            settings["HostName"] = address
         words = [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
         return ["-T", *words]
 

@@ -324,7 +324,7 @@ class ModulePlatform(TerraformPlatform):
 
     def _first_boot(self, spec: NodeSpec) -> FirstBoot:
         network = self._network
-        gateway = network.gateway or network.subnet.network_address + 1
+        gateway = network.gateway_address
         link = Link(self._interface, f"{spec.address}/{network.subnet.prefixlen}", str(gateway))
         return FirstBoot(spec.name, self._authorized_key, [link], [*map(str, network.nameservers)])
 

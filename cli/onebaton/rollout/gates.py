@@ -19,6 +19,7 @@ from onebaton.model import (
     Member,
     Node,
     NodeState,
+    describe_bound,
     machine_of,
     version_key,
 )
@@ -373,16 +374,30 @@ def machines_inspected(situation: Situation) -> Iterator[Finding]:
 def no_local_datastores(situation: Situation) -> Iterator[Finding]:
     """A cut-over copies the images of a single server; of several, each may have other ones."""
     for member in situation.old:
-        if member is not situation.single and member.facts and member.facts.local_datastores:
-            yield local_images_finding(member.host.name)
+        if member is situation.single or member.facts is None:
+            continue
+        if member.facts.local_datastores:
+            yield local_images_finding(member.host.name, member.facts.local_places)
+        if member.facts.bound_objects:
+            yield bound_finding(member.host.name, member.facts.bound_objects)
 
 
-def local_images_finding(name: str) -> Finding:
+def local_images_finding(name: str, places: str) -> Finding:
     return Finding(
         f"{name} holds images on its own disk",
-        "files under /var/lib/one/datastores, which is not mounted from elsewhere",
-        "New nodes would lack them, and a node is destroyed with what is on it: move the "
-        "datastores to storage that all front-ends share.",
+        f"files in {places}, which no other machine shares",
+        "New nodes would lack them, and a node is destroyed with what is on it: move these "
+        "directories to storage that all front-ends share.",
+    )
+
+
+def bound_finding(name: str, objects: Collection[str]) -> Finding:
+    return Finding(
+        f"the zone has a hypervisor that works only while {name} leads",
+        f"no address of a machine is in {describe_bound(objects)}",
+        "Name each such host by its machine's address (`onehost rename ID ADDRESS`). Move each "
+        "such datastore to shared storage, or set its BRIDGE_LIST to that address "
+        "(`onedatastore update`).",
     )
 
 

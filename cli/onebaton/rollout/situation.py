@@ -122,6 +122,7 @@ class DesiredState:
     revoked: str = ""
     given_up: str = ""
     syncs_hypervisors: bool = False
+    has_web_interface: bool = False
 
     def replaces(self, node: Node | None, address: str = "") -> bool:
         """Whether this is the machine to replace; ``address`` decides if the node is gone."""

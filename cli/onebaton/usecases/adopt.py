@@ -7,6 +7,8 @@ from pathlib import Path
 from onebaton.adoption.adopt import adopt_zone
 from onebaton.adoption.survey import Access, endpoint_of
 from onebaton.adoption.update import Update, update_section
+from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
+from onebaton.config.types import Version, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.options import DEFAULT_CONFIG
@@ -16,8 +18,11 @@ from onebaton.usecases.observation import observe
 __all__ = ["Access"]
 
 
-def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> Iterator[str]:
+def adopt(
+    access: Access, out: Path, platform: str | None, version: str | None, *, force: bool
+) -> Iterator[str]:
     """Write the files; yields the summary."""
+    _require_bakeable(version)
     if out.exists() and not force:
         raise UsageError(f"{out} exists already", resolution="Name another file, or add --force.")
     key = access.ssh_key.expanduser()
@@ -26,7 +31,7 @@ def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> It
             raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
     access = replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
     with open_reporter() as reporter:
-        adopted = adopt_zone(access, out, platform, reporter, force=force)
+        adopted = adopt_zone(access, out, platform, version, reporter, force=force)
     draft = adopted.draft
     if adopted.module is not None:
         yield f"wrote {adopted.module}: put your machine into it"
@@ -42,9 +47,21 @@ def adopt(access: Access, out: Path, platform: str | None, *, force: bool) -> It
     yield from draft.notes
     yield "then, in this order:"
     named = "" if out == DEFAULT_CONFIG else f" --config {out}"
-    is_single = "single_server" in draft.settings["zone"]
-    commands = ("config check", "doctor", "bake", *(["rehearse"] if is_single else []), "plan")
+    rehearsal = ["rehearse"] if adopted.needs_rehearsal else []
+    commands = ("config check", "bake", *rehearsal, "doctor", "plan")
     yield from (f"  onebaton {command}{named}" for command in commands)
+
+
+def _require_bakeable(version: str | None) -> None:
+    if version is None:
+        return
+    if problem := find_problem(version, Version):
+        raise UsageError(f"--version: {problem}", resolution="See: onebaton adopt --help")
+    if choose_for_release(version) is None:
+        raise UsageError(
+            f"--version: OpenNebula {version} supports none of the systems that onebaton bakes",
+            resolution=f"Name a later release, such as {CURRENT_RELEASE}.",
+        )
 
 
 def propose_inventory(context: Context, *, fetch: bool) -> Update:

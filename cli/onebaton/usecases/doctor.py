@@ -9,7 +9,7 @@ from onebaton.errors import OnebatonError
 from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
-from onebaton.model import ConfigChange, Undecided, Unknown, World
+from onebaton.model import ConfigChange, Reference, Undecided, Unknown, World
 from onebaton.model.hosts import Placement
 from onebaton.model.survey import CloudSurvey
 from onebaton.node.configuration import unread
@@ -25,7 +25,8 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
     desired, world = Target(context).desired_or_unbaked, observe(context, with_rate=True)
     context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")
     inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
-    rows = diagnose(replace(inputs, under_way=context.notes.read_pending()))
+    checkup = replace(inputs.checkup, references=_find_references(context, world))
+    rows = diagnose(replace(inputs, checkup=checkup, under_way=context.notes.read_pending()))
     is_blocked = any(row.blocks for row in rows)
     return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)
 
@@ -80,6 +81,18 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     files = context.catalogue.configuration(desired.image) if desired.image.digest else None
     of_image = review_image(config, files, tuple(host.name for host in hosts))
     return (*review(context.take_inventory(hosts), config), *of_image)
+
+
+def _find_references(context: Context, world: World) -> tuple[Reference, ...] | Unknown:
+    """They block nothing, so a plan does not wait for this search."""
+    hosts = [member.host for member in world.leader_first if member.facts is not None]
+    if context.config.clone is not None or not hosts:
+        return ()
+    context.reporter.progress("searching the configuration and the pools for the old addresses")
+    try:
+        return context.find_references(hosts)
+    except OnebatonError as error:
+        return Unknown(error.message)
 
 
 def _find_changed_files(

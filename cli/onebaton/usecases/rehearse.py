@@ -6,7 +6,9 @@ from onebaton.clone.clone import find_clones
 from onebaton.context import Context
 from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.model import ClonePhase
+from onebaton.health.machine_checks import find_sqlite_problems
+from onebaton.model import ClonePhase, Examination, SshTarget
+from onebaton.rollout.gates import refuse_if_any
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import CloneRequest, create_clone, remove_clone
 from onebaton.usecases.rollout import roll_out
@@ -39,8 +41,18 @@ def rehearse(
 def _migrate(context: Context, *, keep: bool) -> RehearsalView:
     with begin_change(context, "rehearse") as change:
         ctx, retry = make_step_context(context), context.options.command_line("rehearse")
+        _require_storable(context, retry)
         rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry)
         return _save(context, rehearsal.run(accepted=context.options.accepted, keep=keep))
+
+
+def _require_storable(context: Context, retry: str) -> None:
+    """Only a single front-end can have SQLite; refuse before a node is created for it."""
+    if address := context.config.zone.solo_address:
+        context.reporter.progress(f"examining the database of {address}")
+        found = context.examiner.examine([SshTarget(address, address)])[address]
+        problems = find_sqlite_problems(address, found) if isinstance(found, Examination) else ()
+        refuse_if_any(context.config.zone.name, [*problems], again=retry)
 
 
 def rehearse_in_clone(context: Context, name: str | None, *, keep: bool) -> RehearsalView:

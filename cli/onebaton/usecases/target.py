@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from onebaton.backup.restore import restore_note
+from onebaton.config.packages import WEB_PACKAGES
 from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError
@@ -84,6 +85,7 @@ class Target:
             revoked=self.revoked.get(image.digest, ""),
             # The hosts in a clone's database are those of the zone that it copies.
             syncs_hypervisors=config.rollout.hypervisors.sync and config.clone is None,
+            has_web_interface=not WEB_PACKAGES.isdisjoint(config.image.packages),
         )
 
     def list_candidates(self) -> tuple[Image, ...]:

@@ -85,9 +85,15 @@ class _DeadlineSocket(socket.socket):
         self.settimeout(left)
 
 
-def post_once(endpoint: str, body: bytes, *, connect_timeout_s: float, timeout_s: float) -> bytes:
+def post_once(
+    endpoint: str,
+    body: bytes,
+    *,
+    connect_timeout_s: float,
+    timeout_s: float,
+    resolve: Callable[[str], str] = str,
+) -> bytes:
     """POST once, over a new connection; ``connect_timeout_s`` applies to each address."""
-    until = time.monotonic() + timeout_s
     connect_timeout_s = min(connect_timeout_s, timeout_s)
     try:
         parts = urlsplit(endpoint)
@@ -96,7 +102,8 @@ def post_once(endpoint: str, body: bytes, *, connect_timeout_s: float, timeout_s
         raise FailedCallError("not a valid URL") from None
     if parts.scheme != "http" or not host:
         raise FailedCallError("not an http URL")
-    connection = http.client.HTTPConnection(host, port or 80, timeout=connect_timeout_s)
+    connection = http.client.HTTPConnection(resolve(host), port or 80, timeout=connect_timeout_s)
+    until = time.monotonic() + timeout_s
     late = f"no connection within {connect_timeout_s:g} s"
     try:
         connection.connect()
@@ -233,6 +240,7 @@ class OneZone:
     :param timeout_s: for a whole call, ``connect_timeout_s`` included.
     :param deadline_factor: multiplies all deadlines.
     :param post: an alternative transport, with its own deadlines.
+    :param resolve: returns the address to connect to for a host name.
     """
 
     def __init__(
@@ -244,6 +252,7 @@ class OneZone:
         connect_timeout_s: float = 2.0,
         deadline_factor: float = 1.0,
         post: Callable[[str, bytes], bytes] | None = None,
+        resolve: Callable[[str], str] = str,
     ) -> None:
         self._session = session
         self._zone_id = zone_id
@@ -252,6 +261,7 @@ class OneZone:
             post_once,
             connect_timeout_s=connect_timeout_s * deadline_factor,
             timeout_s=timeout_s * deadline_factor,
+            resolve=resolve,
         )
 
     def version(self, endpoint: str) -> str:

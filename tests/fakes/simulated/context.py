@@ -78,6 +78,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "take_inventory": lambda _hosts: Inventory((), {}),
+        "find_references": lambda _hosts: (),
         **ports,
     }
 

@@ -165,6 +165,7 @@ class FakeMachine:
     changes: tuple[ConfigChange, ...] = ()
     starts_with_vip: bool = False
     images: dict[str, str] = field(default_factory=dict)
+    bound_objects: tuple[str, ...] = ()
 
 
 def to_ship(
@@ -309,6 +310,7 @@ class FakeFrontEnds:
             disk_free_bytes=machine.disk_free_bytes,
             election_timeout_ms=machine.election_timeout_ms,
             local_datastores=bool(machine.images),
+            bound_objects=machine.bound_objects,
             ahead=_ahead(machine),
             parked_at=machine.parked_at,
             cluster=machine.cluster,

@@ -285,6 +285,11 @@ class FakeStandBy:
             machine = self._asked(old)
             machine.starts_with_vip = machine.holds_vip = True
 
+    def keep_hypervisor(self, old: SshTarget, objects: Sequence[str]) -> None:
+        with self._cluster.change(f"keep_hypervisor {old.name}", before_s=0.3):
+            machine = self._asked(old)
+            machine.bound_objects = tuple(sorted({*machine.bound_objects} - {*objects}))
+
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         with self._cluster.change(f"move_monitoring {old.name}", before_s=6.0):
             assert self._asked(old).holds_vip

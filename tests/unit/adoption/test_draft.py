@@ -6,6 +6,7 @@ from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
 import pytest
+from tests.cases import read_case
 
 from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
@@ -16,6 +17,7 @@ from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
+from onebaton.errors import ConfigError
 from onebaton.model import FrontEndFacts, Reference, Schema, Server, SshTarget, Zone
 
 CONF = """\
@@ -109,7 +111,7 @@ def found(directory: Path, *machines: str, servers: int = 3) -> ForeignZone:
         machines={f"one{i}": parse(text) for i, text in enumerate(texts)},
         unread={},
         host=SshTarget("one0", "10.0.0.11"),
-        facts=FACTS,
+        all_facts={"one0": FACTS},
         free=tuple(IPv4Address(f"10.0.0.{n}") for n in range(14, 40)),
         inventory=Inventory((), {}),
     )
@@ -192,7 +194,6 @@ def test_a_hook_of_their_own_is_named(tmp_path):
         (CONF.replace("localhost", "10.0.0.5"), {}, "the database on 10.0.0.5"),
         (CONF.partition("RAFT_")[0], {}, "a virtual IP"),
         (CONF.replace("10.1.0.100/24", "fd00::1/64"), {}, "the virtual IPv6 address of one0"),
-        (CONF, {"packages": "opennebula opennebula-node-kvm"}, "virtual machines on one0"),
     ],
 )
 def test_what_cannot_be_carried_over_is_reported(tmp_path, conf, changes, loss):
@@ -213,13 +214,14 @@ def test_a_front_end_without_raft_becomes_three_servers_with_a_new_virtual_ip(tm
     seen = found(tmp_path, printed('DB = [ BACKEND = "sqlite" ]'), servers=1)
     clients = Reference("clients on 10.0.0.77", "Point them at it.")
     solo = Solo(IPv4Address("10.0.0.11"), IPv4Interface("10.0.0.200/24"), False, (clients,))
-    seen = replace(seen, solo=solo, facts=replace(seen.facts, local_datastores=True))
+    facts = {"one0": replace(FACTS, local_datastores=True)}
+    seen = replace(seen, solo=solo, all_facts=facts, references=solo.references)
     draft = describe(seen, "podman", tmp_path)
     zone = written(tmp_path, draft)[1].zone
     assert (zone.size, zone.single_server, zone.vip.address) == (3, solo.address, solo.vip)
     assert {"zone.size", "zone.vip"} <= draft.remarks.keys()
     assert draft.losses == []
-    assert [clients.what in note for note in draft.notes] == [True, False]
+    assert [clients.what in note for note in draft.notes] == [False, True]
 
 
 def test_on_another_distribution_the_vendors_packages_for_debian_are_guessed(tmp_path):
@@ -287,3 +289,23 @@ def test_the_login_of_the_enterprise_repository_is_asked_for(tmp_path, source, c
     assert repository.url == f"https://{place}/Debian/12"
     assert repository.login.file.name == "repository_login"
     assert ["image.repository.login" in loss for loss in draft.losses] == [True]
+
+
+@pytest.mark.parametrize("platform", ["podman", "kvm"])
+def test_the_virtual_ip_may_be_the_first_address_of_the_subnet(tmp_path, platform):
+    given = dict(map(str.split, read_case("vip-first-of-subnet/addresses.txt").splitlines()))
+    conf = CONF.replace("ens18 10.1.0.100/24 ens18 10.0.0.100/24", f"ens18 {given['vip']}")
+    seen = found(tmp_path, printed(conf, gateway=given["gateway"]))
+    text, config = written(tmp_path, describe(seen, platform, tmp_path))
+    assert (config.zone.vips[0].cidr, str(config.network.gateway)) == (*given.values(),)
+    (tmp_path / "cluster.yaml").write_text(text.replace(given["gateway"], "10.0.0.14"))
+    with pytest.raises(ConfigError) as raised:
+        load(tmp_path / "cluster.yaml")
+    assert "10.0.0.14 is network.gateway" in " ".join(raised.value.details)
+
+
+def test_images_on_one_follower_are_reported(tmp_path):
+    local = replace(FACTS, local_datastores=True, local_directories=("/var/local/appliances",))
+    seen = replace(found(tmp_path), all_facts={"one0": FACTS, "one2": local})
+    (loss,) = describe(seen, "podman", tmp_path).losses
+    assert "one2: move /var/local/appliances" in loss

@@ -3,12 +3,17 @@
 from dataclasses import replace
 
 import pytest
+from tests.cases import read_case
 from tests.unit.adoption.test_draft import coded, found, printed, written
 
 from onebaton.adoption.draft import describe
+from onebaton.adoption.foreign import parse_sources
+from onebaton.adoption.image import Target, choose_source
 from onebaton.adoption.inventory import Inventory
 from onebaton.adoption.item import Item
 from onebaton.config.base import check_base
+from onebaton.config.load import load
+from onebaton.errors import ConfigError
 
 VENDOR = "https://downloads.opennebula.io/repo"
 MIRROR = "https://example.org/opennebula"
@@ -70,3 +75,40 @@ def test_packages_that_the_current_release_lacks_are_dropped(tmp_path):
         ("dropped", "package:opennebula-provision", ""),
         ("dropped", "package:opennebula-sunstone", ""),
     }
+
+
+@pytest.mark.parametrize("is_enabled", [False, True])
+def test_the_source_of_the_installed_release_is_chosen(is_enabled):
+    text = read_case("disabled-apt-source/opennebula.sources")
+    for paragraphs in (text, "\n\n".join(reversed(text.split("\n\n")))):
+        sources = [
+            *parse_sources(paragraphs.replace("Enabled: no", "") if is_enabled else paragraphs)
+        ]
+        assert len(sources) == 1 + is_enabled
+        assert "/6.10/" in choose_source(sources, "6.10.0").url
+
+
+@pytest.mark.parametrize(
+    ("url", "lacking", "expected"),
+    [
+        (f"{MIRROR}/6.10/Debian/12", "nothing", f"{MIRROR}/7.4/Debian/13"),
+        (f"{MIRROR}/6.10/Debian/12", "Debian/13", f"{MIRROR}/7.4/Debian/12"),
+        (f"{MIRROR}/6.10/Debian/12", MIRROR, f"{VENDOR}/7.4/Debian/13"),
+        (MIRROR, "nothing", MIRROR),
+    ],
+)
+def test_the_target_release_is_drafted_from_the_old_repository(tmp_path, url, lacking, expected):
+    names = " ".join(["opennebula", *read_case("sunstone-package-to-7/installed.txt").split()])
+    seen = found(tmp_path, machine("6.10.0", 12, url, packages=names))
+    target = Target("7.4.0", lambda repository, _version: lacking in repository.url)
+    image = written(tmp_path, describe(seen, "podman", tmp_path, target))[1].image
+    assert (image.version, image.repository.url) == ("7.4.0", expected)
+    assert image.packages == ("opennebula", "opennebula-fireedge", "opennebula-flow")
+
+
+def test_a_package_that_the_release_lacks_is_an_error_that_names_its_successor(tmp_path):
+    seen = found(tmp_path, printed(packages="opennebula opennebula-sunstone"))
+    written(tmp_path, describe(seen, "podman", tmp_path))
+    with pytest.raises(ConfigError) as raised:
+        load(tmp_path / "cluster.yaml", version="7.4.0")
+    assert "opennebula-fireedge replaces it" in " ".join(raised.value.details)

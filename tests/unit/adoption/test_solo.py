@@ -30,12 +30,8 @@ def test_a_full_subnet_is_refused():
 
 
 def test_references_that_the_cut_over_cannot_move_have_a_remedy():
-    values = {
-        "reference_monitoring": "auto",
-        "reference_onegate": "http://10.0.0.11:5030",
-        "reference_vms": " ".join(map(str, range(25))),
-        "reference_clients": "10.0.0.77",
-    }
+    clients = " ".join(f"10.0.0.{number}" for number in range(25))
+    values = {"reference_monitoring": "auto", "reference_clients": clients}
     found = list(read_references(values, "10.0.0.100"))
-    assert ["10.0.0.100" in reference.remedy for reference in found] == [False, False, True, True]
-    assert found[2].what.endswith("8, 9 and 15 more")
+    assert ["10.0.0.100" in reference.remedy for reference in found] == [False, True]
+    assert found[1].what.endswith("10.0.0.9 and 15 more")

@@ -278,7 +278,10 @@ CASES = {
     "VIP is the gateway": (
         "10.0.0.100/24",
         "10.0.0.1/24",
-        ["5: zone.vip.address: 10.0.0.1, the first of 10.0.0.0/24, is its gateway"],
+        [
+            "5: zone.vip.address: 10.0.0.1, the first of 10.0.0.0/24, is its gateway unless "
+            "network.gateway is set"
+        ],
     ),
     "VIP is a node's": (
         "10.0.0.100/24",

@@ -22,6 +22,9 @@ class Machines:
         self.provide("ssh", f"sed 's|{root}/old|{root}/new|g' | bash -euo pipefail")
         self.provide("rsync", f'echo "$@" >> {root}/copies')
         self.provide("hostname", "echo fe1")
+        self.provide("mariadb", "cat >/dev/null")
+        self.provide("ip", "true")
+        self.provide("findmnt", "echo ext4 / /")
 
     def provide(self, program, text):
         path = self.root / "bin" / program
@@ -37,6 +40,7 @@ class Machines:
             address="127.0.0.1",
             ssh_port=22,
             new="a1",
+            database="opennebula",
             is_shared=is_shared,
             is_last=is_last,
         )
@@ -78,7 +82,8 @@ def test_a_local_datastore_is_copied_to_the_same_path(machines):
     assert (source, target) == (f"{machines.source}/", f"oneadmin@127.0.0.1:{machines.source}/")
 
 
-def test_a_linked_datastore_is_not_copied(machines):
+def test_a_link_to_shared_storage_is_not_copied(machines):
+    machines.provide("findmnt", "echo nfs4 /mnt /")
     machines.source.rename(machines.root / "shared")
     machines.source.symlink_to(machines.root / "shared")
     done = machines.copy()

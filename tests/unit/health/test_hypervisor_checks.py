@@ -92,6 +92,19 @@ def test_packages(installed, target, verdict):
     assert verdicts(judge(PACKAGES, survey_of(kvm1=software(node=installed)), target)) == [verdict]
 
 
+def test_a_front_end_that_is_a_hypervisor_keeps_its_packages_for_a_rollback():
+    node = (("opennebula-node-kvm", "6.10.0"),)
+    hosts = {
+        "kvm1": replace(software(), packages=node),
+        "one": replace(software(), packages=(("opennebula", "6.10.0"), *node)),
+    }
+    rows = judge(PACKAGES, survey_of(**hosts))
+    assert {row.evidence: "finalize" in row.way_out for row in rows} == {
+        "on kvm1": False,
+        "on one": True,
+    }
+
+
 def test_the_package_follows_from_the_driver_and_a_removed_driver_has_none():
     installed = HostSoftware("debian", "12", "apt", (("opennebula-node-lxc", "7.4.0"),))
     for driver, expected in (("lxc", [OK]), ("qemu", [W]), ("lxd", [])):

@@ -12,6 +12,7 @@ from onebaton.node.configuration import (
     File,
     inherit,
     merge_lines,
+    move_services,
     pack_files,
     read_edited,
     unread,
@@ -176,3 +177,40 @@ def test_network_file_systems_are_carried_over():
         "/etc/fstab: nas:/one at /var/lib/one/datastores"
     ]
     assert edited.mounts == ("nas:/one /var/lib/one/datastores nfs defaults",)
+
+
+def test_the_time_zone_is_carried_over_unless_the_image_sets_one():
+    berlin = File(b"/usr/share/zoneinfo/Europe/Berlin", link=True)
+    edited = read_edited(pack_files({"digests": File(b""), "etc/localtime": berlin}))
+    found = inherit(edited, {})
+    assert [change.what for change in found.changes] == ["time zone Europe/Berlin"]
+    assert found.files["etc/localtime"].content == berlin.content
+    assert inherit(edited, {"etc/localtime": file("its own")}).files == {}
+
+
+def test_views_of_fireedge_follow_their_directory():
+    old, new = "etc/one/fireedge/sunstone", "etc/one/fireedge/sunstone/views"
+    edited = Edited(
+        {
+            f"{old}/support/vm-tab.yaml": file("own\n"),
+            f"{old}/sunstone-views.yaml": file("x\na\nb\n"),
+        },
+        {f"{old}/sunstone-views.yaml": file("a\nb\n")},
+        {f"{old}/sunstone-views.yaml": hashlib.sha256(b"a\nb\n").hexdigest()},
+    )
+    found = inherit(edited, {f"{new}/sunstone-views.yaml": file("a\nb\nc\n")})
+    assert {name: one.text for name, one in found.files.items()} == {
+        f"{new}/support/vm-tab.yaml": "own\n",
+        f"{new}/sunstone-views.yaml": "x\na\nb\nc\n",
+    }
+
+
+def test_services_move_from_every_own_address_to_the_virtual_ip():
+    gate, web = "etc/one/onegate-server.conf", "etc/one/fireedge-server.conf"
+    files = {
+        gate: file(":host: 172.16.100.1\n:one_xmlrpc: http://192.0.2.50:2633\n:other: 192.0.2.5\n"),
+        web: file("host: 192.0.2.5\none_xmlrpc: 'http://192.0.2.5:2633'\n"),
+    }
+    moved = move_services(files, ("192.0.2.5", "172.16.100.1"), "192.0.2.100")
+    assert moved[gate].text == files[gate].text.replace("172.16.100.1", "192.0.2.100")
+    assert moved[web].text == "host: 0.0.0.0\none_xmlrpc: 'http://192.0.2.100:2633'\n"

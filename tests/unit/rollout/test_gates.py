@@ -424,7 +424,7 @@ def test_images_on_the_disk_of_a_machine_that_would_be_destroyed():
     lab = zone(desired(3))
     with pytest.raises(RefusedError) as refusal:
         plan_roll(lab.desired, with_local_images(lab, "z-a2"))
-    assert refusal.value.details[0].startswith("z-a2 holds images on its own disk: files under")
+    assert refusal.value.details[0].startswith("z-a2 holds images on its own disk: files in")
 
 
 def test_images_on_a_machine_that_stays_are_no_reason():
