@@ -67,10 +67,10 @@ def say(text: object) -> None:
     sys.stdout.flush()
 
 
-def run_for_memory(administrator: Administrator, *words: str) -> float:
+def run_for_memory(administrator: Administrator, argv: list[str]) -> float:
     """Run a command to its end; returns the peak resident memory of its process in MB."""
-    say(f"onebaton {' '.join(words)}")
-    argv, peak_kib = administrator.estate.command(*words), 0
+    say(f"onebaton {argv[1]}")
+    peak_kib = 0
     with running(argv) as command:
 
         def has_ended() -> bool:
@@ -95,12 +95,12 @@ def cut_over(zone: Zone, administrator: Administrator, machines: int) -> Result:
     administrator.onebaton("bake")
     began = time.monotonic()
     peaks = [
-        run_for_memory(administrator, "rehearse"),
-        run_for_memory(administrator, "rollout", "--until", "provisioned"),
+        run_for_memory(administrator, estate.command("rehearse")),
+        run_for_memory(administrator, estate.command("rollout", "--until", "provisioned")),
     ]
     estate.own_address = ""  # the clients move
     with zone.under_writes("cut-over"):
-        peaks.append(run_for_memory(administrator, "rollout"))
+        peaks.append(run_for_memory(administrator, estate.command("rollout")))
     duration_s = time.monotonic() - began
     zone.require_writes(estate.addresses("a"))
     seen = zone.figures[-1]

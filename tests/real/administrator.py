@@ -40,25 +40,20 @@ class Administrator:
         """Run a command on the cluster, and require its exit status."""
         return self._run(self.estate.command(*words), status)
 
+    def adopt_command(self, *options: str) -> list[str]:
+        estate = self.estate
+        return [
+            *(str(Path(sys.executable).parent / "onebaton"), "adopt"),
+            *(estate.own_address or estate.vips[0], "--out", str(self.config), "--force"),
+            *("--password-file", str(estate.folder / "oneadmin_password")),
+            *("--ssh-key", str(estate.folder / "ssh_key")),
+            *options,
+        ]
+
     def adopt(self, *options: str) -> Outcome:
         """Write ``cluster.yaml`` with ``onebaton adopt``, then complete it."""
         estate = self.estate
-        outcome = self._run(
-            [
-                str(Path(sys.executable).parent / "onebaton"),
-                *(
-                    "adopt",
-                    estate.own_address or estate.vips[0],
-                    "--out",
-                    str(self.config),
-                    "--force",
-                ),
-                *("--password-file", str(estate.folder / "oneadmin_password")),
-                *("--ssh-key", str(estate.folder / "ssh_key")),
-                *options,
-            ],
-            status=0,
-        )
+        outcome = self._run(self.adopt_command(*options), status=0)
         password = estate.folder / "backup_password"
         password.touch(0o600)
         password.write_text(secrets.token_hex(16))

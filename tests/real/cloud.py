@@ -7,6 +7,7 @@ from xml.etree import ElementTree as ET
 from tests.e2e.running import wait_until
 from tests.real.estate import Estate
 from tests.real.packages import FIRST
+from tests.real.web import list_vms
 
 from onebaton.model import version_key
 
@@ -19,7 +20,10 @@ CPU = 0.1
 MEMORY = 32
 DISK = [ IMAGE = shared ]
 """
-IMAGE = "NAME = shared\nTYPE = DATABLOCK\nSIZE = 8\nFORMAT = qcow2"
+LOGOS = "/usr/lib/one/fireedge/dist/client/assets/images/logos"
+IMAGE = "TYPE = DATABLOCK\nSIZE = 8\nFORMAT = qcow2"
+LIST_A_DELETED_IMAGE = """UPDATE datastore_pool
+SET body = REPLACE(body, '<IMAGES></IMAGES>', '<IMAGES><ID>7777</ID></IMAGES>') WHERE oid = 2"""
 HOOK = "NAME=billing\nTYPE=state\nRESOURCE=VM\nON=RUNNING\nCOMMAND=billing.sh\nARGUMENTS=started"
 #: What answers at the virtual IP besides the API.
 PORTS = {"OneGate": 5030, "OneFlow": 2474, "the TLS proxy": 443}
@@ -31,27 +35,25 @@ TIMEOUT_S = 600.0
 
 
 class Cloud:
-    """Deploys virtual machines, and remembers which ones must be running."""
+    """Deploys virtual machines, and remembers which ones must be running.
 
-    def __init__(self, estate: Estate) -> None:
-        self._estate = estate
+    :param is_customised: the front-ends have what ``customise_front_end.sh`` adds.
+    """
+
+    def __init__(self, estate: Estate, *, is_customised: bool = True) -> None:
+        self._estate, self._is_customised = estate, is_customised
+        #: The id of the imported VM, which the migration to 7.0 ends.
+        self.imported: int | None = None
         self._template = -1
         #: Process id of QEMU by id of the virtual machine. A restart would change it.
         self._processes: dict[int, int] = {}
 
-    def set_up(self) -> None:
+    def set_up(self, name: str = "kvm1") -> None:
         """Register the hypervisor, by a name in /etc/hosts, a hook, an image and the template."""
-        host = self._call("one.host.allocate", "kvm1", "qemu", "qemu", -1)
-        self._call("one.hook.allocate", HOOK)
-        # The datastore may not be monitored yet. Before 6.10, the argument has the opposite sense.
-        skip_capacity_check = version_key(FIRST) >= version_key("6.10.0")
-        image = self._call("one.image.allocate", IMAGE, 1, skip_capacity_check)
-        wait_until(
-            "the image to be ready",
-            lambda: ET.fromstring(self._call("one.image.info", image)).findtext("STATE") == "1",
-            timeout_s=TIMEOUT_S,
-            interval_s=1,
-        )
+        host = self._call("one.host.allocate", name, "qemu", "qemu", -1)
+        if self._is_customised:
+            self._call("one.hook.allocate", HOOK)
+        self.create_image("shared")
         self._template = self._call("one.template.allocate", TEMPLATE)
 
         def is_monitored() -> bool:
@@ -61,6 +63,30 @@ class Cloud:
             return info.findtext("STATE") == MONITORED
 
         wait_until("monitoring of the hypervisor", is_monitored, timeout_s=TIMEOUT_S, interval_s=1)
+
+    def create_image(self, name: str) -> None:
+        # The datastore may not be monitored yet. Before 6.10, the argument has the opposite sense.
+        skip_capacity_check = version_key(FIRST) >= version_key("6.10.0")
+        image = self._call("one.image.allocate", f"NAME = {name}\n{IMAGE}", 1, skip_capacity_check)
+
+        def is_ready() -> bool:
+            info = ET.fromstring(self._call("one.image.info", image))
+            assert not info.findtext("TEMPLATE/ERROR"), info.findtext("TEMPLATE/ERROR")
+            return info.findtext("STATE") == "1"
+
+        wait_until("the image to be ready", is_ready, timeout_s=TIMEOUT_S, interval_s=1)
+
+    def age(self) -> None:
+        """Import a VM from the hypervisor, and let a datastore list an image that is gone."""
+        estate = self._estate
+        estate.run_script(estate.hypervisor, "start_wild_vm.sh")
+        uuid = estate.sh(estate.hypervisor, "virsh domuuid legacy").strip()
+        # As `onehost importvm` does, without its wait for the host's next report.
+        template = f'NAME = legacy\nCPU = 1\nMEMORY = 32\nHYPERVISOR = kvm\nDEPLOY_ID = "{uuid}"'
+        self.imported = self._call("one.vm.allocate", template, True)
+        self._call("one.vm.deploy", self.imported, 0, False, -1, "")
+        self._wait_for_state(self.imported, RUNNING)
+        self._call("one.system.sql", LIST_A_DELETED_IMAGE, False)
 
     def require_working(self) -> None:
         """Ask what a user of the cloud would ask. Leaves one more running VM."""
@@ -72,7 +98,8 @@ class Cloud:
 
         before = billed()
         self.deploy_vm()
-        wait_until("the operator's hook to work", lambda: billed() > before, timeout_s=TIMEOUT_S)
+        if self._is_customised:
+            wait_until("the operator's hook", lambda: billed() > before, timeout_s=TIMEOUT_S)
         vm = self.newest_vm
         self._call("one.vm.action", "undeploy-hard", vm)
         self._wait_for_state(vm, UNDEPLOYED)
@@ -82,9 +109,21 @@ class Cloud:
         assert host.findtext("STATE") == MONITORED, host.findtext("TEMPLATE/ERROR")
         self.require_vms_running()
         address = estate.own_address or estate.vips[0]
+        if estate.has_fireedge:
+            login = partial(list_vms, address, estate.session)
+            assert vm in wait_until("a login to FireEdge", login, timeout_s=TIMEOUT_S, interval_s=1)
+        if self._is_customised:
+            self._require_customised(address, leader)
+
+    def _require_customised(self, address: str, leader: str) -> None:
+        estate = self._estate
         for name, port in PORTS.items():
             wait_until(f"{name} to answer", partial(_answers, address, port), timeout_s=TIMEOUT_S)
         estate.sh(leader, "ls /etc/cron.d/one-purge /etc/ceph/ceph.conf /etc/ceph/*.keyring")
+        if estate.has_fireedge:
+            assert estate.sh(leader, "date -d 2027-01-15 +%Z").strip() == "CET"
+            views = "$(dirname $(find /etc/one/fireedge -name sunstone-views.yaml))"
+            estate.sh(leader, f"ls {views}/support/vm-tab.yaml {LOGOS}/own.png")
 
     def require_drivers(self, version: str) -> None:
         """The hypervisor has the drivers of this release, whatever the database says."""
@@ -127,6 +166,7 @@ class Cloud:
         assert self._read_processes() == self._processes
         pool = ET.fromstring(self._call("one.vmpool.info", -2, -1, -1, -1))
         states = {int(vm.findtext("ID")): _state_of(vm) for vm in pool.findall("VM")}
+        states.pop(self.imported, None)
         assert states == dict.fromkeys(self._processes, RUNNING)
 
     def _wait_for_state(self, vm: int, state: tuple[int, int]) -> None:

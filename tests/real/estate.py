@@ -25,6 +25,7 @@ class Estate(Lab):
     own_address = ""
     #: Writes a second, through the virtual IP and through the servers.
     write_rates_hz = (17.0, 3.0)
+    has_fireedge = True
 
     @property
     def vip(self) -> str:
@@ -105,10 +106,19 @@ class Estate(Lab):
             (directory / f"{self._container(address)}.log").write_text(logs)
 
 
+class OneMachineEstate(Estate):
+    """The first front-end is the hypervisor."""
+
+    @property
+    def hypervisor(self) -> str:
+        return self.addresses(HAND_BUILT)[0]
+
+
 class VmEstate(Estate):
     """onebaton's nodes are emulated virtual machines on the hypervisor."""
 
     write_rates_hz = (2.0, 0.5)
+    has_fireedge = False
 
     def _is_node(self, address: str) -> bool:
         return address in (*self.addresses("a"), *self.addresses("b"))

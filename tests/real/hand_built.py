@@ -9,12 +9,20 @@ from tests.e2e.running import wait_until
 from tests.kvm.hosts import SCRIPTS as KVM_SCRIPTS
 from tests.kvm.hosts import WITH_TAP_DEVICES, disable_hairpin
 from tests.real.estate import HAND_BUILT, MACHINES, Estate
-from tests.real.images import FRONT_END, HYPERVISOR, PODMAN, build_image, repository_mount
+from tests.real.images import (
+    FRONT_END,
+    HYPERVISOR,
+    ONE_MACHINE,
+    PODMAN,
+    build_image,
+    repository_mount,
+)
 from tests.real.packages import Packages
 
 DUMP = "/var/tmp/zone.sql"
 #: Where the front-ends have the shared storage.
 SHARED = "/mnt/shared"
+START_FIREEDGE = "systemctl enable --now --quiet opennebula-fireedge"
 
 
 def build_zone(estate: Estate, packages: Packages) -> None:
@@ -27,6 +35,7 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     for address in servers:
         estate.run_script(address, "configure_front_end.sh", VIP=estate.vips[0])
         estate.run_script(address, "customise_front_end.sh", VIP=estate.vips[0], SHARED=SHARED)
+        estate.run_script(address, "age_front_end.sh")
     estate.run_script(first, "set_password.sh", SESSION=estate.session)
     estate.run_script(first, "start_server.sh", SERVER_ID=-1)
     estate.run_script(
@@ -40,6 +49,7 @@ def build_zone(estate: Estate, packages: Packages) -> None:
         estate.run_script(address, "start_server.sh", SERVER_ID=server_id)
     for address in servers:
         estate.run_script(address, "unfence.sh")
+        estate.sh(address, START_FIREEDGE)
     wait_whole(estate, HAND_BUILT, timeout_s=300)
     # A server that led for a moment keeps the address until its hook has announced it for 10 s.
     wait_until(
@@ -56,13 +66,32 @@ def build_single(estate: Estate, packages: Packages, *options: str) -> None:
     estate.own_address = address = estate.addresses(HAND_BUILT)[0]
     estate.run_script(address, "make_certificate.sh")
     estate.run_script(address, "customise_front_end.sh", VIP=address, SHARED="")
+    if estate.has_fireedge:
+        estate.run_script(address, "age_front_end.sh")
+    else:
+        estate.sh(address, "dpkg --purge opennebula-fireedge nodejs")
+    _start_single(estate)
+    estate.sh(address, f"chown oneadmin: {SHARED}")
+    estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
+
+
+def build_like_minione(estate: Estate, packages: Packages) -> None:
+    """Start one machine that is both front-end and hypervisor."""
+    _start_machines(estate, packages, ("fe1",))
+    estate.own_address = estate.hypervisor
+    estate.run_script(estate.hypervisor, "configure_like_minione.sh")
+    _start_single(estate)
+
+
+def _start_single(estate: Estate) -> None:
+    address = estate.own_address
     estate.run_script(address, "set_password.sh", SESSION=estate.session)
     estate.run_script(address, "start_server.sh", SERVER_ID=-1)
     estate.run_script(address, "unfence.sh")
     estate.call(estate.vip, "one.zone.rename", 0, estate.name)
-    estate.sh(address, f"chown oneadmin: {SHARED}")
     estate.sh(address, "systemctl enable --now --quiet opennebula-flow opennebula-gate")
-    estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
+    if estate.has_fireedge:
+        estate.sh(address, START_FIREEDGE)
 
 
 def build_single_with_bridge(estate: Estate, packages: Packages) -> None:
@@ -85,7 +114,6 @@ def _start_machines(
     estate: Estate, packages: Packages, machines: Iterable[str], *options: str
 ) -> None:
     """``options`` are further arguments of ``podman run``."""
-    front_end, hypervisor = (build_image(role, packages) for role in (FRONT_END, HYPERVISOR))
     # With this name and label, onebaton puts its nodes into the same network.
     network = f"onebaton-{estate.name}"
     PODMAN.run(["network", "rm", network], timeout_s=30, check=False)
@@ -101,13 +129,16 @@ def _start_machines(
     shutil.rmtree(storage, ignore_errors=True)
     storage.mkdir()
     for machine, address in addresses.items():
+        role = FRONT_END
+        if address == estate.hypervisor:
+            role = HYPERVISOR if machine == "kvm1" else ONE_MACHINE
         shared = [] if address == estate.hypervisor else ["--volume", f"{storage}:{SHARED}"]
         PODMAN.run(
             [
                 *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),
                 *("--systemd=always", "--network", network, "--ip", address),
                 *("--cap-add", "NET_ADMIN,NET_RAW", *options, *shared, *repository_mount(packages)),
-                *(hypervisor if address == estate.hypervisor else front_end, "/sbin/init"),
+                *(build_image(role, packages), "/sbin/init"),
             ],
             timeout_s=120,
         )

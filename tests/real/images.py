@@ -45,6 +45,11 @@ HYPERVISOR = Role(
     ),
     (ROOT / "tests/kvm/scripts/configure_libvirt.sh", SCRIPTS / "configure_hypervisor.sh"),
 )
+ONE_MACHINE = Role(
+    "one-machine",
+    (*FRONT_END_PACKAGES, *HYPERVISOR.packages, "dnsmasq"),
+    (*FRONT_END.scripts, *HYPERVISOR.scripts),
+)
 
 
 def repository_mount(packages: Packages) -> list[str]:

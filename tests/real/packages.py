@@ -21,7 +21,7 @@ from onebaton.image.recipe import Package, read_index
 #: The zone is built with the first, rolled to the second if it exists, and cut over to the third.
 #: ``SINGLE_FROM`` names an older first release, for ``test_single.py`` alone.
 FIRST, PATCH, LATEST = os.environ.get("SINGLE_FROM", "6.10.0"), "6.10.5", "7.4.0"
-FRONT_END_PACKAGES = ("opennebula", "opennebula-flow", "opennebula-gate")
+FRONT_END_PACKAGES = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge")
 HYPERVISOR_PACKAGES = ("opennebula-common", "opennebula-rubygems")
 
 NEEDED = (

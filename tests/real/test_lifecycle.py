@@ -1,11 +1,15 @@
 """The life of one zone on real OpenNebula. Each test starts from the result of the previous one."""
 
+import json
+
 from tests.real.administrator import CHANGES, FAILED, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.images import PODMAN
 from tests.real.packages import FIRST, LATEST, Packages
 from tests.real.zone import Zone
 
+#: The migration to 7.0 ends the imported VM.
+ACCEPT = ("--accept-loss", "vm_import")
 #: Prints settings that the operator made, where 7.4 has them.
 SETTINGS = """cd /etc/one
 grep -hE '^ *(MAX_ACTIONS_PER_CLUSTER|MAC_PREFIX|CONNECTIONS|HOSTNAME) *=' oned.conf
@@ -20,6 +24,7 @@ def first_line_of_report(administrator: Administrator) -> str:
 
 
 def test_adopt(zone: Zone, administrator: Administrator):
+    zone.cloud.age()
     zone.cloud.require_working()
     with zone.under_writes("adoption"):
         adopted = administrator.adopt()
@@ -64,20 +69,30 @@ def test_rehearse(zone: Zone, administrator: Administrator, packages: Packages):
     administrator.choose_release(LATEST)
     administrator.onebaton("bake")
     with zone.under_writes("rehearsal"):
-        rehearsal = administrator.onebaton("rehearse")
-    assert "the held stand-by" in " ".join(rehearsal.out.split())
+        rehearsal = json.loads(administrator.onebaton("rehearse", "--json", *ACCEPT).out)
+    assert rehearsal["way"] == "stand-by", rehearsal["doubts"]
+    ended = {"table": "vm_pool", "id": zone.cloud.imported, "name": "legacy", "change": "ended"}
+    assert ended in rehearsal["removed"]
+    assert any("imported wild VMs" in line for line in rehearsal["warnings"])
+    assert any("Image 7777" in line for line in rehearsal["fsck_known"])
+    assert any("Host 0 RUNNING_VMS" in line for line in rehearsal["fsck_caused"])
+    assert not any("7777" in line for line in rehearsal["fsck_caused"])
     zone.verify("a", packages.roll_target, led_by=["a"])
 
 
 def test_cut_over(zone: Zone, administrator: Administrator):
     # The hypervisor keeps the packages of 6.10, on which the drivers of 7.4 do not run.
-    refusal = administrator.onebaton("rollout", status=REFUSED)
+    refusal = administrator.onebaton("rollout", *ACCEPT, status=REFUSED)
     assert "drivers:kvm1" in refusal.err
     administrator.sync_drivers(sync=False)
     with zone.under_writes(f"cut-over to {LATEST}"):
-        administrator.onebaton("rollout")
+        administrator.onebaton("rollout", *ACCEPT)
     assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("b", LATEST, led_by=["a", "b"])
+    # The rollout has repaired what the migration left, and only that.
+    found = administrator.onebaton("fsck", status=CHANGES).out
+    assert ("Image 7777" in found, "Host 0" in found) == (True, False)
+    assert "repaired: Image 7777" in administrator.onebaton("fsck", "--repair").out
     for address in zone.estate.addresses("b"):
         settings = "".join(zone.estate.sh(address, SETTINGS).replace('"', "").split())
         for made in (

@@ -1,0 +1,66 @@
+"""One machine as miniONE installs it, with a running VM, is upgraded without any preparation.
+
+Each test starts from the result of the previous one.
+"""
+
+from collections.abc import Iterator
+from xml.etree import ElementTree as ET
+
+import pytest
+from tests.real.administrator import Administrator
+from tests.real.cloud import Cloud
+from tests.real.conftest import FIGURES
+from tests.real.estate import HAND_BUILT, Estate, OneMachineEstate
+from tests.real.hand_built import build_like_minione
+from tests.real.lab import LOGS, built_estate
+from tests.real.packages import LATEST, Packages
+from tests.real.zone import Zone
+
+
+@pytest.fixture(scope="module")
+def estate(packages: Packages) -> Iterator[Estate]:
+    logs = LOGS / "test_minione"
+    with built_estate(build_like_minione, packages, logs, OneMachineEstate) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
+    cloud = Cloud(estate, is_customised=False)
+    for datastore in (0, 1):
+        shared = "SHARED = YES\nTM_MAD = qcow2\nDISK_TYPE = FILE"
+        estate.call(estate.vip, "one.datastore.update", datastore, shared, 1)
+    cloud.set_up("localhost")
+    cloud.deploy_vm()
+    return Zone(estate, cloud, pytestconfig.stash.setdefault(FIGURES, []))
+
+
+def test_adopt(zone: Zone, administrator: Administrator):
+    zone.cloud.require_working()
+    adopted = " ".join(administrator.adopt("--version", LATEST).out.split())
+    assert "not taken over" not in adopted
+    assert "is a hypervisor too, and stays one" in adopted
+    administrator.accept_proposals()
+    # The lab expects its nodes at fixed addresses.
+    with administrator.edit() as settings:
+        settings["zone"]["vip"]["address"] = f"{zone.estate.vips[0]}/24"
+    administrator.onebaton("bake")
+    administrator.onebaton("rehearse")
+    administrator.onebaton("doctor")
+
+
+def test_cut_over(zone: Zone, administrator: Administrator):
+    estate = zone.estate
+    administrator.onebaton("rollout", "--until", "provisioned")
+    estate.own_address = ""  # the clients move
+    with zone.under_writes(f"miniONE to {LATEST}"):
+        administrator.onebaton("rollout")
+    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    zone.last_on_old_schema = zone.leaderships[0]
+    host = ET.fromstring(estate.call(estate.vip, "one.host.info", 0, False))
+    assert host.findtext("NAME") == estate.hypervisor
+    zone.cloud.create_image("made-by-a-new-node")
+
+
+def test_roll_back(zone: Zone, administrator: Administrator):
+    zone.roll_back_to_single(administrator)
