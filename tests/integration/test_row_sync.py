@@ -167,7 +167,7 @@ def test_a_new_table_is_refused(pair: Pair):
 
 
 def test_rows_that_mariadb_takes_for_one_fail_the_last_round(sqlite: Pair):
-    sqlite.write("INSERT INTO user_pool (oid, name) VALUES (3, 'web ');")
+    sqlite.write("INSERT INTO user_pool (oid, name) VALUES (3, CAST('web' AS BLOB));")
     with pytest.raises(StepFailedError, match="user_pool"):
         sqlite.sync()
 
