@@ -14,7 +14,7 @@ from pathlib import Path
 import requests
 from tests.e2e.lab import ROOT
 
-from onebaton.config.schema import RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import OnebatonError
 from onebaton.image.recipe import Package, read_index
 

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.schema import ImageConfig, RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
+from onebaton.config.schema import ImageConfig
 from onebaton.errors import ConfigError
 from onebaton.image.recipe import (
     debian_packages,

@@ -19,7 +19,7 @@ from onebaton.config.distributions import (
     url_for,
 )
 from onebaton.config.packages import describe_removal, is_removed, with_successors
-from onebaton.config.schema import RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.image.recipe import read_index

@@ -18,12 +18,11 @@ from pydantic import AfterValidator, Field, ValidationInfo, field_validator, mod
 from onebaton.config.aws import AwsConfig, AwsSource
 from onebaton.config.distributions import (
     Distribution,
-    baseline,
     named_by_base,
-    named_by_repository,
 )
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.config.types import (
     Address,
     BucketPlace,
@@ -40,7 +39,6 @@ from onebaton.config.types import (
     Package,
     Port,
     Region,
-    RepositoryUrl,
     Seconds,
     SecretSource,
     Section,
@@ -130,38 +128,6 @@ class ZoneConfig(Section):
                 f"{value} servers survive no more failures than {value - 1}: a Raft zone needs "
                 "an odd number (1, 3, 5, 7 or 9)"
             )
-        return value
-
-
-#: How an OpenPGP public key begins: as text, or as the packet of a key (RFC 9580, 4.2).
-_PUBLIC_KEY = (b"-----BEGIN PGP PUBLIC KEY BLOCK-----", b"\x98", b"\x99", b"\x9a", b"\xc6")
-
-
-class RepositoryConfig(Section):
-    """Source of the OpenNebula packages."""
-
-    url: RepositoryUrl
-    """URL or local directory of a Debian package repository."""
-    suite: Text = "./"
-    """The suite, e.g. stable; ./ if the repository is flat."""
-    components: Many[str] = ()
-    """Components of the suite; none if the repository is flat."""
-    key: ExistingFile | None = None
-    """The repository's public key; required unless it is a local directory."""
-    login: SecretSource | None = None
-    """Source of USER:PASSWORD for the Enterprise repository. Used by the bake; not in the image."""
-
-    @property
-    def distribution(self) -> Distribution:
-        """The system that the packages are for; Debian 12 unless URL or suite name another."""
-        return named_by_repository(self.url, self.suite) or baseline()
-
-    @field_validator("key")
-    @classmethod
-    def _public_key(cls, value: Path | None, info: ValidationInfo) -> Path | None:
-        is_here = files_are_here(info)
-        if value and is_here and not value.read_bytes().lstrip().startswith(_PUBLIC_KEY):
-            raise ValueError(f"{value} is not an OpenPGP public key")
         return value
 
 

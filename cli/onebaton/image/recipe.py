@@ -20,7 +20,8 @@ from debian.deb822 import Packages
 from debian.debian_support import Version
 
 from onebaton.config.distributions import Distribution, baseline
-from onebaton.config.schema import ImageConfig, RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
+from onebaton.config.schema import ImageConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.model import Secret
 from onebaton.parallel import within

@@ -15,7 +15,8 @@ from onebaton.config.distributions import (
     named_by_base,
 )
 from onebaton.config.load import load
-from onebaton.config.schema import ClusterConfig, ImageConfig, RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
+from onebaton.config.schema import ClusterConfig, ImageConfig
 from onebaton.config.starter import Choices, render_config
 from onebaton.errors import ConfigError
 from onebaton.image.recipe import debian_packages, ingredients, script_order

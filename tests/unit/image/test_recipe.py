@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.config.schema import RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError
 from onebaton.image import recipe
 from onebaton.image.recipe import Recipe

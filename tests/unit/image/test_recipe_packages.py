@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.schema import RepositoryConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.image import recipe
 from onebaton.image.recipe import public_url, read_index, select
