@@ -1,0 +1,57 @@
+# shellcheck shell=bash
+# On a front-end: start the hypervisors' monitoring agents as oned starts them (docs/opennebula.md,
+# "A server without Raft").
+source read_conf.sh
+
+# attributes SECTION: print NAME<TAB>VALUE of each attribute of this section of monitord.conf.
+attributes() {
+  section /etc/one/monitord.conf "$1" | tr '\n' ' ' | sed 's/^[^[]*\[//; s/\].*//' | tr ',' '\n' |
+    sed -n -E 's/^ *(\w+) ?= ?"?([^"]*[^" ])?"? *$/\U\1\E\t\2/p' | awk 1
+}
+network() { attributes NETWORK | awk -F '\t' -v name="$1" '$1 == name { print $2 }'; }
+# setting NAME DEFAULT: a value of oned.conf.
+setting() {
+  local value
+  value=$(section /etc/one/oned.conf "$1" | sed -n -E '1 s/^[^=]*= ?"?([^"]*)"?$/\1/p')
+  echo "${value:-$2}"
+}
+element() { printf '<%s><![CDATA[%s]]></%s>' "$1" "$2" "$1"; }
+
+drivers=$(setting SCRIPTS_REMOTE_DIR /var/tmp/one)
+ssh_options=(-o BatchMode=yes -o ControlPath=none -o LogLevel=ERROR)
+# The drivers' own ssh agent may hold keys with a passphrase.
+ssh_agent=$(sed -n 's/^SSH_AUTH_SOCK=\([^;]*\).*/\1/p' /run/one/ssh-agent.env 2>/dev/null || true)
+
+# as_oneadmin SECONDS COMMAND...
+as_oneadmin() {
+  runuser -u oneadmin -- env -C / "SSH_AUTH_SOCK=$ssh_agent" timeout $(($1 * ${DEADLINE_FACTOR:-1})) "${@:2}"
+}
+
+# configure_agents ADDRESS: agents that are restarted afterwards report to this address.
+configure_agents() {
+  local key
+  key=$(network PUBKEY)
+  [ -z "$key" ] || key=$(< "$key")
+  agent_settings="<NETWORK>$(element MONITOR_ADDRESS "$1"; element PORT "$(network PORT)"
+    element PUBKEY "$key")</NETWORK><PROBES_PERIOD>$(attributes PROBES_PERIOD |
+    while IFS=$'\t' read -r name value; do element "$name" "$value"; done)</PROBES_PERIOD>$(
+    element DATASTORE_LOCATION "$(setting DATASTORE_LOCATION /var/lib/one//datastores)")"
+}
+
+# restart_agent SECONDS ID DRIVER HOST
+restart_agent() {
+  as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$4" \
+    "$(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")" \
+    <<< "<MONITOR_CONFIGURATION>$agent_settings<HOST_ID>$2</HOST_ID></MONITOR_CONFIGURATION>"
+}
+
+# for_each_host FUNCTION: call it with each input line's ID<TAB>DRIVER<TAB>HOST, 100 at a time.
+for_each_host() {
+  local id driver host started=0
+  while IFS=$'\t' read -r id driver host; do
+    [ -n "$host" ] || continue
+    "$1" "$id" "$driver" "$host" &
+    [ $((++started % 100)) != 0 ] || wait
+  done
+  wait
+}
