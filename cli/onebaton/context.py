@@ -46,6 +46,7 @@ from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, Settler
 if TYPE_CHECKING:
     from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
+    from onebaton.hypervisors.ports import HostMachines, HostPool
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
 #: a word to type instead of "y". Raises an error unless the answer is yes.
@@ -224,6 +225,29 @@ class Context(contextlib.ExitStack):
     @cached_property
     def hypervisors(self) -> Hypervisors:
         return SshHypervisors(self.ssh, self.config.database.name, self.config.zone.port)
+
+    @cached_property
+    def host_pool(self) -> "HostPool":
+        from onebaton.hypervisors.pool import OneHostPool
+
+        return OneHostPool(self.open_api(60.0), self.config.verification.timeout_s)
+
+    @cached_property
+    def host_machines(self) -> "HostMachines":
+        from onebaton.cloud import probe
+        from onebaton.hypervisors.machines import SshHostMachines
+
+        config = self.config
+        own = config.host_upgrade.ssh.model_dump(exclude_none=True)
+        ssh = Ssh(
+            config.ssh.model_copy(update=own),
+            known_hosts=config.local_directory / "known_hypervisors",
+            host_key=str,
+            deadline_factor=config.deadline_factor,
+            resolve=self.server_names.resolve,
+        )
+        at_leader = probe.Probe(self.ssh, config)
+        return SshHostMachines(at_leader, self.enter_context(ssh), self.read_secret)
 
     # Machines
 

@@ -45,6 +45,11 @@ class OnebatonError(Exception):
         self.details = tuple(details)
         self.resolution = resolution
 
+    @property
+    def summary(self) -> str:
+        """The message and its details on one line."""
+        return f"{self.message}: {'; '.join(self.details)}" if self.details else self.message
+
 
 class StepFailedError(OnebatonError):
     """A step could not be carried out or verified."""

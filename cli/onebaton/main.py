@@ -33,6 +33,7 @@ COMMANDS = {
     "abort": ("rollout", "abort an unfinished rollout, and return to the old generation"),
     "rollback": ("cutover", "roll back the last cut-over: the old generation serves again"),
     "finalize": ("cutover", "destroy the old generation after a cut-over: no rollback after that"),
+    "hypervisors": ("hypervisors", "show and upgrade the hypervisors' packages and drivers"),
     "backup": ("backups", "back up the zone: its database, secrets and changed configuration"),
     "restore": ("backups", "restore a lost zone from a backup, on new machines"),
     "drill": ("backups", "restore the newest backup into a clone, and compare it with the zone"),

@@ -35,6 +35,9 @@ SHARED_OPTIONS = {
     "drill": "break_lock",
     "finalize": "clone accept_loss break_lock yes json",
     "fsck": "clone break_lock",
+    "hypervisors plan": "version accept_loss json",
+    "hypervisors status": "version json",
+    "hypervisors upgrade": "version accept_loss plan break_lock yes json",
     "images add": "version break_lock",
     "images list": "clone json",
     "images promote": "break_lock",
@@ -105,3 +108,17 @@ class Options:
         """The options that select this zone; empty for the default one."""
         words = ["--config", str(self.config)] if self.config != DEFAULT_CONFIG else []
         return shlex.join(words if self.clone is None else [*words, "--clone", self.clone])
+
+
+@dataclass(frozen=True, slots=True)
+class HostRequest:
+    """The options of ``hypervisors upgrade``."""
+
+    hosts: tuple[str, ...] = ()
+    drain: bool = False
+    reboot: bool = False
+
+    @property
+    def words(self) -> str:
+        named = (f" --host {name}" for name in self.hosts)
+        return "".join((*named, " --drain" * self.drain, " --reboot" * self.reboot))

@@ -83,6 +83,7 @@ class ReportView:
     :param run: its id; if nothing was done, no report is stored.
     :param go_on: the command to run next; empty if there is none.
     :param samples: by time, one for each change.
+    :param alert: names the hypervisors that cannot run the zone's drivers; empty if all can.
     """
 
     title: str
@@ -97,6 +98,7 @@ class ReportView:
     go_on: str = ""
     samples: tuple[SampleRow, ...] = ()
     stages: tuple[StageRow, ...] = ()
+    alert: str = ""
 
 
 @dataclass(frozen=True, slots=True)

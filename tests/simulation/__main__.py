@@ -11,11 +11,12 @@ import sys
 import time
 import traceback
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from tests.fakes.simulated.tool import AtOnce
-from tests.simulation.playing import play
+from tests.simulation.playing import Outcome, play
+from tests.simulation.playing_hosts import EVERY, play_hosts
 from tests.simulation.schedules import drawn
 
 from onebaton import parallel
@@ -52,6 +53,11 @@ class Tally:
         self.fallen += other.fallen
 
 
+def play_seed(seed: int, *tell: Callable[[str], None]) -> list[Outcome]:
+    front_ends = play(drawn(seed), *tell)
+    return [front_ends] if seed % EVERY else [front_ends, play_hosts(seed, *tell)]
+
+
 def play_seeds(seeds: Iterable[int]) -> Tally:
     """Play some schedules, one after the other."""
     parallel.ThreadPoolExecutor = AtOnce
@@ -59,13 +65,14 @@ def play_seeds(seeds: Iterable[int]) -> Tally:
     for seed in seeds:
         tally.played += 1
         try:
-            outcome = play(drawn(seed))
+            outcomes = play_seed(seed)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told with its seed
             tally.failed.append((seed, f"{type(error).__name__}: {error}"))
         else:
-            tally.ends[outcome.end] += 1
-            tally.refusals += outcome.refusals
-            tally.fallen += outcome.fallen
+            for outcome in outcomes:
+                tally.ends[outcome.end] += 1
+                tally.refusals += outcome.refusals
+                tally.fallen += outcome.fallen
     return tally
 
 
@@ -73,11 +80,11 @@ def one(seed: int) -> int:
     parallel.ThreadPoolExecutor = AtOnce
     print(drawn(seed))
     try:
-        outcome = play(drawn(seed), print)
+        outcomes = play_seed(seed, print)
     except Exception:  # noqa: BLE001 - told as it is
         traceback.print_exc()
         return 1
-    print(outcome)
+    print(*outcomes, sep="\n")
     return 0
 
 

@@ -165,7 +165,7 @@ def answering(monkeypatch, answers: str) -> None:
     """A person is at the terminal, and types this."""
     monkeypatch.setattr("sys.stdin", Terminal(answers))
     monkeypatch.setattr(
-        "onebaton.commands.rollout.is_live", lambda _environ, *streams: sys.stdin in streams
+        "onebaton.commands.framework.is_live", lambda _environ, *streams: sys.stdin in streams
     )
 
 

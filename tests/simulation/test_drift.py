@@ -3,6 +3,7 @@
 import pytest
 from tests.fakes.configurations import VIP, FakeConfigurations, as_written
 from tests.fakes.desired import desired
+from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
@@ -110,3 +111,22 @@ def test_a_half_done_rollout_is_expected_and_ends_without(at: int) -> None:
     cluster.clock.sleep(5.0)
     view = look(cluster, GOAL, is_rolling=True)
     assert (view.rows, view.notes) == ((), ())
+
+
+def test_hypervisors_with_too_old_packages_or_out_of_service() -> None:
+    world = Tool(running_zone(REST), REST).observe()
+    survey = survey_of(kvm1=software(node="6.8.0"), kvm2=software(node="7.4.0"))
+    seen = DriftInputs(
+        REST,
+        world,
+        VIP,
+        VIP.address,
+        "",
+        None,
+        {},
+        survey=survey,
+        in_maintenance={"kvm3": "apt failed"},
+    )
+    rows = drift_view(seen, 0.0, PendingChanges(None)).rows
+    found = [row.found for row in rows if row.area == "hypervisors"]
+    assert found == ["the node packages are too old on kvm1", "apt failed"]

@@ -22,6 +22,7 @@ from onebaton.config.packages import is_removed
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import (
     GENERATIONS,
+    HYPERVISORS,
     PLATFORMS,
     interface_of,
 )
@@ -68,6 +69,7 @@ def describe(found: ForeignZone, platform: str, base: Path, target: Target | Non
     broadcast_ms = draft.settings["oned"].get("broadcast_timeout_ms", 0)
     if isinstance(broadcast_ms, int) and broadcast_ms > 500:
         draft.settings["rollout"] = {"steered_election_timeout_ms": 2 * broadcast_ms}
+    draft.settings["hypervisors"], draft.remarks["hypervisors"] = {"upgrade": True}, HYPERVISORS
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += _losses(found)
     draft.notes += _notes(found)

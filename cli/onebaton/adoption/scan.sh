@@ -57,7 +57,7 @@ else
 fi
 
 # Files. Only the links directly in the directory of the datastores are read.
-prune=(-false)
+prune=(-lname '/var/lib/onebaton-held/*')  # of hypervisors/hold_drivers.sh
 while IFS= read -r pattern; do prune+=(-o -path "$pattern"); done <<< "$pruned"
 while IFS= read -r place; do
   [[ " ${roots[*]} " == *" $place "* ]] || prune+=(-o -path "$place")

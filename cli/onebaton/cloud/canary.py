@@ -1,6 +1,10 @@
 """The canary: one small VM that is deployed, undeployed, resumed and terminated."""
 
+import contextlib
+import re
+from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import ClassVar
 from xml.etree import ElementTree
 
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
@@ -8,7 +12,6 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
-NAME = "onebaton-canary"
 #: STATE and LCM_STATE of a VM.
 RUNNING, UNDEPLOYED, DONE = (3, 3), (9, 0), (6, 0)
 #: Each action, and the state that it leads to. A canary's guest may not know how to shut down.
@@ -21,22 +24,31 @@ _ALL, _OWN = (-2, -1, -1), (-3, -1, -1)
 
 @dataclass(frozen=True, slots=True)
 class Canary:
-    """Runs through the virtual IP, like a cloud user; ``timeout_s`` applies to each state."""
+    """Acts like a cloud user; ``timeout_s`` applies to each state."""
 
+    name: ClassVar[str] = "onebaton-canary"
     ctx: StepContext
     api: OneZone
+    endpoint: str
     template: str
     timeout_s: float
 
     def run(self) -> None:
         """Raise an OnebatonError if a step fails. The VM is removed in any case."""
-        self._remove_leftovers()
-        vm = int(self._call("template.instantiate", self._find_template(), NAME, False, "", False))
-        try:
+        # A younger one may be another run's.
+        self.remove_older(self.ctx.clock.now() - (1 + len(_LIFE)) * self.timeout_s)
+        with self._create(is_held=False) as vm:
             self._wait(vm, "deploy", RUNNING)
             for action, state in _LIFE:
                 self._call("vm.action", action, vm)
                 self._wait(vm, action, state)
+
+    @contextlib.contextmanager
+    def _create(self, *, is_held: bool) -> Iterator[int]:
+        template = self._find_template()
+        vm = int(self._call("template.instantiate", template, self.name, is_held, "", False))
+        try:
+            yield vm
         except BaseException:
             self._remove(vm)
             raise
@@ -45,14 +57,13 @@ class Canary:
         pool = self._read("templatepool.info", *_ALL)
         found = [item.findtext("ID", "") for item in pool if item.findtext("NAME") == self.template]
         if len(found) != 1:
-            raise StepFailedError(f"verify.template: {len(found)} VM templates have this name")
+            raise StepFailedError(f"{len(found)} VM templates have the name {self.template}")
         return int(found[0])
 
-    def _remove_leftovers(self) -> None:
-        """Remove the canary of a killed run. A younger one may be another run's."""
-        oldest = self.ctx.clock.now() - (1 + len(_LIFE)) * self.timeout_s
+    def remove_older(self, oldest: float) -> None:
+        """Remove the canaries of killed runs that were created before this time."""
         for vm in self._read("vmpool.info", *_OWN, -1):
-            if vm.findtext("NAME") == NAME and int(vm.findtext("STIME", "0")) < oldest:
+            if vm.findtext("NAME") == self.name and int(vm.findtext("STIME", "0")) < oldest:
                 self._remove(int(vm.findtext("ID", "")))
 
     def _remove(self, vm: int) -> None:
@@ -86,4 +97,22 @@ class Canary:
         return ElementTree.fromstring(str(self._call(method, *parameters)))  # noqa: S314 - of our own oned
 
     def _call(self, method: str, *parameters: object) -> str | int:
-        return self.api.request(self.ctx.vip_endpoint, method, *parameters)
+        return self.api.request(self.endpoint, method, *parameters)
+
+
+class HostCanary(Canary):
+    """Bypasses the scheduler, so it can run on a host that is still disabled."""
+
+    name = "onebaton-host-canary"
+
+    def run_on(self, host: int, cluster: int) -> bool:
+        """Returns ``False`` if the template's images or networks are not in that cluster."""
+        with self._create(is_held=True) as vm:
+            needs = self._read("vm.info", vm).findtext("TEMPLATE/AUTOMATIC_REQUIREMENTS", "")
+            clusters = re.findall(r"CLUSTER_ID = (\d+)", needs)
+            if fits := not clusters or str(cluster) in clusters:
+                self._call("vm.deploy", vm, host, False, -1, "")
+                self._wait(vm, "deploy", RUNNING)
+            self._call("vm.action", "terminate-hard", vm)
+            self._wait(vm, "terminate-hard", DONE)
+        return fits

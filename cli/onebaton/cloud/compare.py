@@ -15,7 +15,7 @@ from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import VerifyConfig, is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.model import Member, SshTarget, World
-from onebaton.model.survey import CloudSurvey
+from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.node.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural
@@ -68,6 +68,8 @@ class SshCloud(Cloud):
             ]
 
         seen, failures = self._check_twice(ctx, world, leader, nodes, evaluate)
+        if self.probe.config.upgrades_hosts:  # their packages come before the leader changes
+            failures = [failure for failure in failures if not failure.item.startswith("drivers:")]
         baseline = self._record(seen, leader, seen.services[nodes[0]])
         # An old server may have Sunstone instead, so only a login that fails there is excused.
         if self._log_in_to_web(ctx, leader).status != "fail":
@@ -122,7 +124,7 @@ class SshCloud(Cloud):
         findings = self._classify(failures, checked=checked)
         return findings if findings.failures else self._run_canary(ctx, leader, findings)
 
-    def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
+    def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         return survey_cloud(self.probe, self.api, leader, log_in=log_in)
 
     def _check_twice(
@@ -204,7 +206,7 @@ class SshCloud(Cloud):
 
     def _classify(self, failures: Sequence[Failure], *, checked: Sequence[str]) -> Findings:
         """Hypervisors keep their old drivers, which work, unless the rollout updates them."""
-        syncs = self.probe.config.rollout.hypervisors.sync
+        syncs = self.probe.config.syncs_drivers
         later = [
             failure for failure in failures if failure.item.startswith("drivers:") and not syncs
         ]
@@ -214,7 +216,7 @@ class SshCloud(Cloud):
             warnings.append(
                 f"upgrade OpenNebula's node packages on {', '.join(names[:5])}{more} now: the new "
                 "drivers cannot run there, and OpenNebula installs them on a host that was silent "
-                "for 3 minutes"
+                "for 3 minutes (`onebaton hypervisors upgrade`)"
             )
             if (old := self.probe.config.zone.solo_address) in names:
                 warnings[-1] += (
@@ -227,8 +229,7 @@ class SshCloud(Cloud):
 
     @property
     def _settings(self) -> VerifyConfig:
-        config = self.probe.config
-        return config.scale_timeouts(config.verify or VerifyConfig(), "timeout_s")
+        return self.probe.config.verification
 
     def _wait(
         self, ctx: StepContext, what: str, find: Callable[[], list[Failure]]
@@ -314,7 +315,7 @@ class SshCloud(Cloud):
         if template is None or not self._is_required(f"canary:{template}"):
             return findings
         try:
-            Canary(ctx, self.api, template, self._settings.timeout_s).run()
+            Canary(ctx, self.api, ctx.vip_endpoint, template, self._settings.timeout_s).run()
         except (StepFailedError, RefusedError) as error:
             failure = Failure(f"canary:{template}", leader.name, error.message)
             return replace(findings, failures=(failure,))

@@ -14,7 +14,7 @@ from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remed
 from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model import Member, PremigrationStage, SshTarget, World
-from onebaton.model.survey import CloudSurvey
+from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.rollout.runner import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary
@@ -53,7 +53,7 @@ class Cloud(Protocol):
         :param strict: everything has to work; otherwise only what the baseline has.
         """
 
-    def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
+    def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         """List the drivers in use; with ``log_in``, also the software of the hypervisors."""
 
 

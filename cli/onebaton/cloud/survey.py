@@ -2,29 +2,38 @@
 
 import re
 from collections.abc import Iterator
-from dataclasses import replace
 from xml.etree import ElementTree
 
 from onebaton import shell
 from onebaton.cloud.probe import AT_ONCE, NO_ANSWER, Probe
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model import Member, Unknown
-from onebaton.model.survey import CloudSurvey, DriverKind, DriverUser, HostMemory, HostSoftware
+from onebaton.model.survey import (
+    CloudSurvey,
+    DriverKind,
+    DriverUser,
+    HostMemory,
+    HostSoftware,
+    Logins,
+    is_older_series,
+)
 from onebaton.zone.api import OneZone
 
 #: STATE of a host.
-_OFFLINE = "8"
+_MONITORED, _OFFLINE = "2", "8"
 #: Drivers of hosts that are not machines to log in to.
 _NO_MACHINE = frozenset({"dummy", "vcenter"})
 #: Objects of all users, and the whole range of ids.
 _ALL = (-2, -1, -1)
 _SOFTWARE = re.compile(r"software\|([\w.-]*)\|([\w.-]*)\|(apt|dnf|zypper)\|(.*)")
 #: Omits a package version's epoch and revision.
-_PACKAGE = re.compile(r"(opennebula-node-(?:kvm|lxc))=(?:\d+:)?(\d+(?:\.\d+)*)")
+_PACKAGE = re.compile(
+    r"(opennebula(?:-node-kvm|-node-lxc|-common|-rubygems)?)=(?:\d+:)?(\d+(?:\.\d+)*)"
+)
 
 
-def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: bool) -> CloudSurvey:
-    """List the users of drivers; with ``log_in``, also ask each hypervisor that is not offline."""
+def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) -> CloudSurvey:
+    """List the users of drivers, and ask the hypervisors that ``log_in`` selects."""
 
     def read(method: str, *parameters: int) -> ElementTree.Element:
         answer = api.request(leader.server.endpoint, method, *parameters)
@@ -35,14 +44,24 @@ def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: bool) ->
 
     hosts = read("hostpool.info")
     users = (*_list_users(hosts, read("datastorepool.info"), read("vnpool.info", *_ALL)),)
-    names = [host.findtext("NAME", "") for host in hosts if log_in and _is_machine(host)]
+    machines = {host.findtext("NAME", ""): host for host in filter(is_machine, hosts)}
+    states = {name: host.findtext("STATE") for name, host in machines.items()}
+    behind = frozenset(
+        name
+        for name, host in machines.items()
+        if is_older_series(host.findtext("TEMPLATE/VERSION", ""), leader.version or "")
+    )
+    spared = (_OFFLINE, _MONITORED) if log_in == "doubtful" else (_OFFLINE,)
+    names = [name for name in machines if log_in and (name in behind or states[name] not in spared)]
     script = shell.script("cloud/host_software.sh")
-    survey = CloudSurvey(users, memory=tuple(map(_read_memory, hosts)))
     try:
         answers = probe.log_in(leader.host, names, script, at_once=AT_ONCE)
     except OnebatonError as error:
-        return replace(survey, software=tuple((name, Unknown(error.message)) for name in names))
-    return replace(survey, software=tuple((name, _parse(*answers[name])) for name in names))
+        answers = dict.fromkeys(names, (1, error.message))
+    # An offline host need not answer.
+    answered = (name for name in names if states[name] != _OFFLINE or answers[name][0] == 0)
+    software = tuple((name, parse_software(*answers[name])) for name in answered)
+    return CloudSurvey(users, software, tuple(map(_read_memory, hosts)), behind)
 
 
 def _read_memory(host: ElementTree.Element) -> HostMemory:
@@ -75,15 +94,14 @@ def _drivers(element: ElementTree.Element, *attributes: str) -> frozenset[str]:
     return frozenset(element.findtext(attribute, "").lower() for attribute in attributes)
 
 
-def _is_machine(host: ElementTree.Element) -> bool:
+def is_machine(host: ElementTree.Element) -> bool:
     return (
-        host.findtext("STATE") != _OFFLINE
-        and _NO_MACHINE.isdisjoint(_drivers(host, "IM_MAD", "VM_MAD"))
+        _NO_MACHINE.isdisjoint(_drivers(host, "IM_MAD", "VM_MAD"))
         and host.findtext("TEMPLATE/PUBLIC_CLOUD", "").upper() != "YES"
     )
 
 
-def _parse(status: int, last_line: str) -> HostSoftware | Unknown:
+def parse_software(status: int, last_line: str) -> HostSoftware | Unknown:
     found = _SOFTWARE.fullmatch(last_line)
     if status or found is None:
         return Unknown(last_line or NO_ANSWER)

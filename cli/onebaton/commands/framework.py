@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from typer.core import TyperCommand, TyperGroup
 from onebaton.errors import InterruptedRunError, OnebatonError, Status, UsageError
 from onebaton.options import DEFAULT_CONFIG, SHARED_OPTIONS, Options
 from onebaton.report import console
+from onebaton.report.console import is_live
 
 if TYPE_CHECKING:
     from onebaton.report.tables import Shown
@@ -35,6 +37,12 @@ State = Annotated[
 Version = Annotated[
     str | None,
     typer.Option(envvar="ONEBATON_VERSION", help="OpenNebula version; overrides `image.version`."),
+]
+SignKey = Annotated[
+    str | None,
+    typer.Option(
+        metavar="SOURCE", help="Sign the plan with this Ed25519 key (PEM): a file, or env:NAME."
+    ),
 ]
 
 
@@ -60,7 +68,7 @@ def _shared(
     ] = None,
     plan: Annotated[
         Path | None,
-        typer.Option(help="Carry out exactly this plan, which `onebaton plan --out` wrote."),
+        typer.Option(help="Carry out exactly this plan, which `plan --out` wrote."),
     ] = None,
     until: Annotated[
         Literal["provisioned", "prepared", "held", "cut", "joined", "handed-over", "retired"]
@@ -197,6 +205,19 @@ def _show(answer: Answer, given: _Invocation) -> None:
 def print_lines(lines: Iterable[str]) -> None:
     for line in lines:
         console.show_line(line)
+
+
+def plan_viewer(call: Call) -> "Callable[[Shown], None] | None":
+    """Shows a plan before its prompt; ``None`` if there is nobody to ask."""
+    is_asked = not call.meta["yes"] and is_live(os.environ, sys.stdin, sys.stderr)
+    return _show_plan if is_asked else None
+
+
+def _show_plan(view: "Shown") -> None:
+    """On standard error, like the prompt: standard output is for the result alone."""
+    with contextlib.redirect_stdout(sys.stderr):
+        console.show(view)
+        sys.stdout.write("\n")
 
 
 def pending_if(condition: object) -> Status:

@@ -1,21 +1,22 @@
 """``plan``, ``rollout``, ``continue`` and ``abort``."""
 
-import contextlib
-import os
-import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 from typer import Option
 
 from onebaton import usecases
-from onebaton.commands.framework import Answer, Call, command, new_app, pending_if
+from onebaton.commands.framework import (
+    Answer,
+    Call,
+    SignKey,
+    command,
+    new_app,
+    pending_if,
+    plan_viewer,
+)
 from onebaton.errors import InterruptedRunError
-from onebaton.report.console import is_live, show
 from onebaton.views import ReportView
-
-if TYPE_CHECKING:
-    from onebaton.report.tables import Shown
 
 app = new_app()
 
@@ -29,12 +30,7 @@ def plan(
     markdown: Annotated[
         str | None, Option(metavar="FILE", help="Write it as a comment for reviewers; - prints it.")
     ] = None,
-    sign_key: Annotated[
-        str | None,
-        Option(
-            metavar="SOURCE", help="Sign the plan with this Ed25519 key (PEM): a file, or env:NAME."
-        ),
-    ] = None,
+    sign_key: SignKey = None,
     sign: Annotated[
         Path | None, Option(metavar="FILE", help="Only sign this existing plan.")
     ] = None,
@@ -58,15 +54,7 @@ def rollout(call: Call) -> Answer:
     cut-over: it must have been rehearsed, and the old generation is kept until `onebaton finalize`.
     After ^C or a kill, run it again to resume. The status is 3 if it waits for `onebaton continue`.
     """
-    is_interactive = not call.meta["yes"] and is_live(os.environ, sys.stdin, sys.stderr)
-    return _answer(usecases.rollout.roll_out(call.obj, _show_plan if is_interactive else None))
-
-
-def _show_plan(view: "Shown") -> None:
-    """On standard error, like the prompt: standard output is for the result alone."""
-    with contextlib.redirect_stdout(sys.stderr):
-        show(view)
-        sys.stdout.write("\n")
+    return _answer(usecases.rollout.roll_out(call.obj, plan_viewer(call)))
 
 
 @command(app, "continue")

@@ -244,6 +244,15 @@ def _clones_fit(config: ClusterConfig) -> Iterator[Conflict]:
             yield key, f"{subnet} is too small for two generations of {size} nodes and a VIP"
 
 
+def _host_failures(config: ClusterConfig) -> Iterator[Conflict]:
+    hosts = config.hypervisors
+    if hosts is not None and hosts.max_failures >= (limit := hosts.limit(is_draining=hosts.drain)):
+        yield (
+            "hypervisors.max_failures",
+            f"must be below max_unavailable ({limit}): a failed host stays unavailable",
+        )
+
+
 RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _sizes,
     _duplicate_addresses,
@@ -260,6 +269,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _packages_of_release,
     _base_of_repository,
     _one_fate,
+    _host_failures,
     _encryption,
     _signatures,
     _seeds,

@@ -20,6 +20,7 @@ from onebaton.config.distributions import (
     Distribution,
     named_by_base,
 )
+from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.repository import RepositoryConfig
@@ -310,7 +311,7 @@ class ProbeConfig(Section):
 
 
 class HypervisorsConfig(Section):
-    """OpenNebula's drivers on the hypervisors, which belong to its release."""
+    """OpenNebula's drivers on the hypervisors, unless hypervisors.upgrade is set."""
 
     sync: bool = False
     """Run `onehost sync` after a rollout. A failure is reported, but does not fail the rollout."""
@@ -637,6 +638,8 @@ class ClusterConfig(Section):
     verify: VerifyConfig | None = None
     """Cloud checks after a rollout or a restore, and in `onebaton verify`."""
     rollout: RolloutConfig = RolloutConfig()
+    hypervisors: HostUpgradeConfig | None = None
+    """The upgrade of the hypervisors' packages and drivers, in place."""
     timeout_factor: float | None = Field(default=None, ge=1, le=100)
     """Multiplies the timeouts for machines and servers, for a slow site. Those that this file
     changes from their defaults stay as written. Default: 1; at least 5 with platform.emulated."""
@@ -709,6 +712,26 @@ class ClusterConfig(Section):
     def timeouts(self) -> Timeouts:
         """The effective ``rollout.timeouts``."""
         return self.scale_timeouts(self.rollout.timeouts, *Timeouts.model_fields)
+
+    @property
+    def verification(self) -> VerifyConfig:
+        """The effective section ``verify``."""
+        return self.scale_timeouts(self.verify or VerifyConfig(), "timeout_s")
+
+    @property
+    def host_upgrade(self) -> HostUpgradeConfig:
+        """The effective section ``hypervisors``."""
+        return self.scale_timeouts(self.hypervisors or HostUpgradeConfig(), "timeout_s")
+
+    @property
+    def upgrades_hosts(self) -> bool:
+        """The hosts in a clone's database are those of the zone that it copies."""
+        return self.hypervisors is not None and self.hypervisors.upgrade and self.clone is None
+
+    @property
+    def syncs_drivers(self) -> bool:
+        """Whether a rollout ends with ``onehost sync``, and does nothing else to the hosts."""
+        return self.rollout.hypervisors.sync and not self.upgrades_hosts and self.clone is None
 
     @property
     def base_setting(self) -> tuple[str, str]:

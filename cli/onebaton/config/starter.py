@@ -64,6 +64,7 @@ PLATFORMS: Mapping[str, Mapping[str, object]] = {
     "module": {"module": "module"},
 }
 GENERATIONS = "One generation serves; the addresses of the other stay free for its replacement."
+HYPERVISORS = "Each rollout upgrades the hypervisors in place. That needs root on them, by ssh."
 #: Commands that create the files that a new ``cluster.yaml`` names.
 PASSWORD_LINES = ("mkdir -m 700 secrets", "(umask 077; openssl rand -hex 16 > secrets/oneadmin)")
 SSH_LINE = 'ssh-keygen -q -t ed25519 -N "" -f secrets/id_ed25519'
@@ -178,11 +179,13 @@ def _render_first(choices: Choices) -> str:
             },
         },
         "ssh": {"key": "secrets/id_ed25519"},
+        "hypervisors": {"upgrade": True},
     }
     remarks = {
         "zone.vip": "The leader's address, and the interface of the nodes that carries it.",
         "network": "These addresses are examples: replace them.",
         "network.generations": GENERATIONS,
+        "hypervisors": HYPERVISORS,
     }
     if system is not (named_by_repository(str(repository["url"])) or baseline()):
         key = name_base(settings, system)

@@ -327,3 +327,7 @@ def secrets_in(section: Section, prefix: str = "") -> Iterator[tuple[str, Secret
             yield f"{prefix}{name}", value
         elif isinstance(value, Section):
             yield from secrets_in(value, f"{prefix}{name}.")
+        elif isinstance(value, dict):
+            for key, entry in value.items():
+                if isinstance(entry, Section):
+                    yield from secrets_in(entry, f"{prefix}{name}.{key}.")

@@ -62,6 +62,7 @@ class DoctorInputs:
     :param baked: the wanted image exists; if not, its schema in ``situation`` is unknown.
     :param dropped: the entries of ``inventory.dropped``.
     :param placement: of the existing and the desired nodes.
+    :param host_findings: of the hypervisors' pre-flight; ``None`` if it did not run.
     """
 
     situation: Situation
@@ -72,6 +73,7 @@ class DoctorInputs:
     under_way: PendingChanges = AT_REST
     dropped: tuple[str, ...] = ()
     placement: Placement = field(default_factory=Placement)
+    host_findings: tuple[Finding, ...] | None = None
 
     @property
     def members(self) -> tuple[Member, ...]:

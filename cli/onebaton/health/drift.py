@@ -9,6 +9,7 @@ from functools import cached_property
 
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.evidence import ENABLE_UNIT, against, bake_remedy, differing, stays_down
+from onebaton.health.hypervisor_checks import find_incompatible
 from onebaton.model import (
     UNKNOWN_SCHEMA,
     Health,
@@ -24,6 +25,7 @@ from onebaton.model import (
     short_name,
     version_key,
 )
+from onebaton.model.survey import CloudSurvey
 from onebaton.node.facts import Configurations, NodeConfiguration
 from onebaton.parallel import on_each
 from onebaton.plural import plural
@@ -70,6 +72,7 @@ class DriftInputs:
     :param strangers: what answers at unused node addresses.
     :param undecided: additions that are not in the inventory.
     :param has_inventory: the configuration has that section; without it, these are only warnings.
+    :param in_maintenance: the error of each hypervisor that an upgrade has left out of service.
     """
 
     desired: DesiredState
@@ -85,6 +88,8 @@ class DriftInputs:
     strangers: Mapping[str, str] = field(default_factory=dict)
     undecided: tuple[Undecided, ...] = ()
     has_inventory: bool = False
+    survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
+    in_maintenance: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def situation(self) -> Situation:
@@ -392,6 +397,14 @@ def inventory(inputs: DriftInputs) -> Iterator[Deviation]:
 
 
 #: All comparisons in display order, by the names that ``--json`` prints.
+def hypervisors(inputs: DriftInputs) -> Iterator[Deviation]:
+    if found := find_incompatible(inputs.survey, inputs.world):
+        yield found.what, "node packages of the zone's series", found.evidence, found.way_out
+    for name, error in inputs.in_maintenance.items():
+        remedy = "`onebaton hypervisors upgrade` resumes its upgrade."
+        yield name, "in service", error or "its upgrade is unfinished", remedy
+
+
 AREAS = {
     "members": members,
     "nodes": nodes,
@@ -401,6 +414,7 @@ AREAS = {
     "inventory": inventory,
     "versions": versions,
     "vip": vip,
+    "hypervisors": hypervisors,
 }
 
 

@@ -13,14 +13,17 @@ from onebaton.health.check import (
     Verdict,
     blocker,
     check,
+    from_gate,
     seen,
     unknown,
     warning,
 )
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
-from onebaton.model import Unknown
-from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
+from onebaton.model import Unknown, World
+from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware, is_older_series
+from onebaton.plural import plural
+from onebaton.rollout.gates import Finding
 
 K = TypeVar("K")
 #: By package manager: the directory of its repositories, and its commands to upgrade and install.
@@ -75,8 +78,69 @@ def hypervisor_systems(case: DoctorInputs) -> Iterator[Result]:
 def node_packages(case: DoctorInputs) -> Iterator[Result]:
     """The hypervisors have the node package of the target release."""
     if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
-        yield from _judge_packages(survey, case.situation.desired.image.version)
+        if case.host_findings is not None:
+            yield seen("the rollout upgrades them")
+        else:
+            yield from _judge_packages(survey, case.situation.desired.image.version)
         yield from _not_reached(survey)
+
+
+@check("hypervisor-upgrade", because="a rollout is refused before it changes any host")
+def hypervisor_upgrade(case: DoctorInputs) -> Iterator[Result]:
+    """The hypervisors pass the pre-flight of their upgrade."""
+    if case.host_findings is not None:
+        yield from from_gate(case.host_findings)
+        yield seen("root access, repository, disk space and package manager")
+
+
+@check(
+    "hypervisor-drivers",
+    because="OpenNebula installs its drivers on a host that was offline or silent for 3 minutes",
+    blocks=False,
+)
+def hypervisor_drivers(case: DoctorInputs) -> Iterator[Result]:
+    """The drivers of the running release work with the hypervisors' packages."""
+    survey, world = case.checkup.survey, case.situation.world
+    if isinstance(survey, CloudSurvey) and survey.software:
+        if found := find_incompatible(survey, world):
+            yield warning(found.what, found.evidence, found.way_out)
+        yield seen("no host has packages of an older series")
+
+
+def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | None:
+    """The hosts that would fail if the leader installed its drivers on them."""
+    release = world.leader.version if world.leader is not None else None
+    if isinstance(survey, Unknown) or release is None:
+        return None
+    asked = dict(survey.software)
+    read = {name: found for name, found in asked.items() if isinstance(found, HostSoftware)}
+    old = {name: found for name, found in read.items() if is_older_series(found.release, release)}
+    silent = (asked.keys() - read.keys()) & survey.behind
+    if not old and not silent:
+        return None
+    places = [f"on {abridge(old)}"] * bool(old)
+    places += [f"probably on {abridge(silent)} (unreachable)"] * bool(silent)
+    waiting = [name for name, found in old.items() if found.is_front_end and world.kept_servers]
+    first = f"{abridge(waiting)} must wait for `onebaton finalize`. " * bool(waiting)
+    return Finding(
+        f"{plural(len(old) + len(silent), 'hypervisor')} cannot run the drivers of {release}",
+        f"the node packages are too old {' and '.join(places)}",
+        f"{first}`onebaton hypervisors upgrade` upgrades the packages.",
+    )
+
+
+def describe_incompatible(survey: CloudSurvey | Unknown, world: World) -> str:
+    """:func:`find_incompatible` on one line; empty if there is no such host."""
+    found = find_incompatible(survey, world)
+    return f"{found.what}: {found.evidence}. {found.way_out}" if found else ""
+
+
+def find_removed_drivers(
+    survey: CloudSurvey, target: str, *, running: str, accepted: Collection[str]
+) -> Iterator[Finding]:
+    for found in _judge_drivers(survey, target, running=running, accepted=accepted):
+        if found.verdict is Verdict.BLOCKER:
+            yield Finding(found.what, found.evidence, found.remedy)
 
 
 def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
@@ -162,8 +226,7 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
         if any(("host", driver) in removed for driver in drivers[name]):
             return None
         package = "opennebula-node-lxc" if "lxc" in drivers[name] else "opennebula-node-kvm"
-        installed = dict(found.packages)
-        return found.manager, package, installed.get(package, ""), "opennebula" in installed
+        return found.manager, package, dict(found.packages).get(package, ""), found.is_front_end
 
     current = []
     for (manager, package, version, is_front_end), names in _group(survey, describe).items():
@@ -177,7 +240,8 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
         yield warning(
             f"{package} {problem}",
             f"on {abridge(names)}",
-            f"As root on each, before `onehost sync`: point OpenNebula's repository in {directory} "
+            f"{'Run `onebaton hypervisors upgrade`. Or as' if version else 'As'} root on each, "
+            f"before `onehost sync`: point OpenNebula's repository in {directory} "
             f"at {target}, then run `{upgrade if version else install} {package}`{restart}."
             + caution
             * is_front_end,

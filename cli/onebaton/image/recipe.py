@@ -11,7 +11,7 @@ import lzma
 import platform
 import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
@@ -85,6 +85,8 @@ class Package:
     version: str
     filename: str
     sha256: str
+    #: Its entry in the repository's index.
+    stanza: str = field(default="", compare=False, repr=False)
 
     @property
     def upstream_version(self) -> str:
@@ -240,6 +242,7 @@ def _parse(repository: RepositoryConfig, name: str, content: bytes) -> list[Pack
                 version=str(Version(stanza["Version"])),
                 filename=stanza["Filename"],
                 sha256=stanza["SHA256"],
+                stanza=str(stanza),
             )
             for stanza in stanzas
         ]
@@ -427,7 +430,7 @@ def _apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:
         lines.append(f"Components: {' '.join(repository.components)}")
     files = {}
     if repository.key is not None:
-        name, content = _key(repository.key)
+        name, content = read_key(repository.key)
         files[f"apt/{name}"] = content
         lines.append(f"Signed-By: {_KEYS_INSIDE}/{name}")
     elif local:
@@ -444,7 +447,7 @@ def _apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:
     return files
 
 
-def _key(path: Path) -> tuple[str, bytes]:
+def read_key(path: Path) -> tuple[str, bytes]:
     """Read a public key, and name it as apt expects: ``.asc`` for text, ``.gpg`` for binary."""
     try:
         content = path.expanduser().read_bytes()

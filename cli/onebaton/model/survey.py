@@ -4,8 +4,12 @@ from dataclasses import dataclass
 from typing import Literal
 
 from onebaton.model.facts import Unknown
+from onebaton.model.zone import version_key
 
 DriverKind = Literal["host", "datastore", "network"]
+#: The hypervisors that a survey logs in to: all, none, or those that are not monitored by drivers
+#: of the zone's series.
+Logins = bool | Literal["doubtful"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,13 +31,29 @@ class HostSoftware:
 
     :param distribution: ``ID`` of ``os-release``; ``version`` is its ``VERSION_ID``.
     :param manager: ``apt``, ``dnf`` or ``zypper``.
-    :param packages: the name and the OpenNebula release of each node package, and the front-end's.
+    :param packages: the name and the OpenNebula release of each node package, of those that they
+        need, and of the front-end's. A package that is half installed has the release 0.
     """
 
     distribution: str
     version: str
     manager: str
     packages: tuple[tuple[str, str], ...]
+
+    @property
+    def system(self) -> str:
+        """What packages are built for: ``debian-12``, ``ubuntu-24.04``, ``almalinux-9``."""
+        version = self.version if self.distribution == "ubuntu" else self.version.partition(".")[0]
+        return f"{self.distribution}-{version}"
+
+    @property
+    def release(self) -> str:
+        """That of its oldest package; empty without any."""
+        return min((release for _, release in self.packages), key=version_key, default="")
+
+    @property
+    def is_front_end(self) -> bool:
+        return any(name == "opennebula" for name, _ in self.packages)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +70,17 @@ class HostMemory:
 
 @dataclass(frozen=True, slots=True)
 class CloudSurvey:
-    """All users of drivers, and the software of each hypervisor that was asked, by its name."""
+    """All users of drivers, and the software of each hypervisor that was asked, by its name.
+
+    :param behind: the hosts whose last report came from drivers of an older series than the zone's.
+    """
 
     users: tuple[DriverUser, ...] = ()
     software: tuple[tuple[str, HostSoftware | Unknown], ...] = ()
     memory: tuple[HostMemory, ...] = ()
+    behind: frozenset[str] = frozenset()
+
+
+def is_older_series(release: str, other: str) -> bool:
+    """Drivers need node packages of their own series or a later one. Empty means unknown."""
+    return bool(release and other) and version_key(release)[:2] < version_key(other)[:2]

@@ -149,13 +149,13 @@ class Ssh:
             pipe.locate = partial(shell.locate_failure, script)
             yield pipe
 
+    def disconnect(self, host: SshTarget) -> None:
+        """End the connection to one host; no other thread may be using it."""
+        _end_master(self._socket(host))
+
     def close(self) -> None:
         for socket in self._sockets.glob("*"):
-            if socket.is_socket():
-                # ssh requires a host name here, and ignores it.
-                argv = ["ssh", "-S", str(socket), "-O", "exit", "master"]
-                with contextlib.suppress(OnebatonError):
-                    process.run(argv, timeout_s=5, check=False)
+            _end_master(socket)
         shutil.rmtree(self._sockets, ignore_errors=True)
 
     def _connect(self, host: SshTarget) -> None:
@@ -309,6 +309,14 @@ def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError
                 "again: it starts the server again.",
             )
     return ProgramError(done, what=f"{what} on {host.name}")
+
+
+def _end_master(socket: Path) -> None:
+    if socket.is_socket():
+        # ssh requires a host name here, and ignores it.
+        argv = ["ssh", "-S", str(socket), "-O", "exit", "master"]
+        with contextlib.suppress(OnebatonError):
+            process.run(argv, timeout_s=5, check=False)
 
 
 def _sweep(directory: Path) -> None:

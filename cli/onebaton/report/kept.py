@@ -48,7 +48,7 @@ def render(view: ReportView, form: str) -> str:
         return json.dumps(asdict(view), indent=2)
     variables = {
         "view": view,
-        "headline": headline(view),
+        "headline": f"Warning: {view.alert} " * bool(view.alert) + headline(view),
         "picture": draw(view),
         "is_restart": is_restart,
     }

@@ -18,6 +18,7 @@ from onebaton.health.check import Diagnosis, Verdict
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
 from onebaton.health.evidence import amount
+from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
 from onebaton.planner import PlanRow, PlanView
@@ -29,6 +30,7 @@ from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView
 
 Shown = (
     StatusView
+    | HostsView
     | PlanView
     | ReportView
     | DoctorView
@@ -69,6 +71,9 @@ _STYLES = {
     "left alone": "dim",
     "expired": "yellow",
     "revoked": "red",
+    "outdated": "yellow",
+    "incompatible": "red",
+    "unreachable": "red",
 }
 
 
@@ -158,6 +163,8 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911 - one a vie
     match what:
         case StatusView():
             return _status(what)
+        case HostsView():
+            return _hosts(what)
         case PlanView():
             return _plan(what, verbose=verbose)
         case ReportView():
@@ -277,6 +284,25 @@ def _report(view: ReportView, *, verbose: bool) -> Parts:
         yield Line(headline(view), "bold green" if view.ending == "finished" else "bold")
     if view.go_on:
         yield Line(f"to resume: {view.go_on}", "bold")
+    if view.alert:
+        yield Line(f"warning: {view.alert}", "bold red")
+
+
+def _hosts(view: HostsView) -> Parts:
+    current = sum(row.status == "current" for row in view.hosts)
+    yield Line(
+        f"zone {view.zone_name}: {current} of {plural(len(view.hosts), 'hypervisor')} up to date "
+        f"(packages {view.to_version}, drivers {view.drivers or 'of the leader'})",
+        "bold green" if current == len(view.hosts) else "bold",
+    )
+    heads = ("id", "host", "cluster", "state", "VMs", "system", "packages", "drivers", "status")
+    rows = [
+        (r.id, r.name, r.cluster, r.state, r.vms, r.system, r.packages, r.drivers, r.status)
+        for r in view.hosts
+    ]
+    if rows:
+        yield Columns(heads, rows, right=("id", "VMs"), less=("id", "cluster", "system"))
+    yield from _lines((f"{row.name}: {row.detail}" for row in view.hosts if row.detail), "yellow")
 
 
 def _gaps(gaps: Sequence[GapRow]) -> Columns:

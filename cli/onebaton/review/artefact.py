@@ -7,13 +7,15 @@ the epoch, in UTC.
 
 import json
 from dataclasses import asdict, dataclass
-from typing import Literal
+from typing import Literal, TypeVar
 
 from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
 from onebaton.health.check import Verdict
 from onebaton.model import RecordedChange, StateIdentity
+from onebaton.options import HostRequest
+from onebaton.planner import PlanRow
 from onebaton.rollout.situation import CutWay
 from onebaton.state.store import digest_of
 
@@ -174,6 +176,25 @@ class Artefact:
         return (self.start, *(step.zone for step in self.steps))
 
 
+@strict_dataclass(frozen=True, slots=True, config=_STRICT)
+class HostsArtefact:
+    """A plan of ``hypervisors upgrade``; the fields are as in :class:`Artefact`."""
+
+    zone: str
+    onebaton: str
+    created_at: float
+    expires_at: float
+    asked: PlanOptions
+    request: HostRequest
+    to_version: str
+    settings: dict[str, str]
+    steps: tuple[PlanRow, ...]
+    warnings: tuple[str, ...]
+
+
+AnyArtefact = TypeVar("AnyArtefact", bound=Artefact | HostsArtefact)
+
+
 @dataclass(frozen=True, slots=True)
 class Signature:
     """An Ed25519 signature (RFC 8032) in base64, and the fingerprint of its key."""
@@ -195,7 +216,7 @@ class Envelope:
     signatures: tuple[Signature, ...]
 
 
-def plain(artefact: Artefact) -> dict[str, object]:
+def plain(artefact: Artefact | HostsArtefact) -> dict[str, object]:
     data: dict[str, object] = json.loads(json.dumps(asdict(artefact)))
     return data
 

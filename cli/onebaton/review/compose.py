@@ -48,6 +48,7 @@ def compose(
     preview: Preview,  # of first_nodes
     findings: Sequence[Diagnosis],
     carried: tuple[str, ...] = (),
+    warnings: tuple[str, ...] = (),
     created_at: float,
     expires_at: float,
 ) -> Artefact:
@@ -105,7 +106,7 @@ def compose(
             for row in findings
             if row.verdict is not Verdict.OK
         ),
-        warnings=view.warnings,
+        warnings=(*view.warnings, *warnings),
         carried=carried,
     )
 

@@ -6,29 +6,20 @@ must not be left without a leader because a file was edited.
 
 Changes made by the plan itself are expected. So the zone is compared with its expected state before
 and after each step, and the remaining steps with the end of the plan.
-
-A plan is used by one rollout only. That is recorded with the state, under the plan's digest.
 """
 
-import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass, replace
-from typing import Literal
+from dataclasses import dataclass, replace
 
-from pydantic import ConfigDict
-from pydantic.dataclasses import dataclass as strict_dataclass
-
-from onebaton.errors import RefusedError
+from onebaton.hypervisors.step import hosts_in, is_wave
 from onebaton.model import CutoverPhase, StateIdentity, World, short_name
 from onebaton.ports import Clock, Store
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.plan_file import PlanFile
-from onebaton.review.settings import changed_settings
+from onebaton.review.use import Deviation, SingleUse, changed_setup
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.step import Step
-from onebaton.state.store import read_json
-from onebaton.templates import moment
 
 #: Steps that only start machines of the plan, and may be repeated: a new server joins once more if
 #: its restart was interrupted, for instance.
@@ -39,16 +30,6 @@ BRINGING_UP = frozenset(
 OFF_PLATFORM = frozenset(
     {"seed", "join", "restart", "retire", "hand-over", "restore", "prepare", "hold", "cut-over"}
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Deviation:
-    what: str
-    planned: str
-    now: str
-
-    def __str__(self) -> str:
-        return f"{self.what}: planned {self.planned}; now {self.now}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,10 +92,7 @@ def changed_inputs(
     :param state: expected of Terraform: as the plan was made on it, or as its last step left it.
     """
     image, rehearsal = artefact.image, artefact.rehearsal
-    if now.onebaton != artefact.onebaton:
-        yield Deviation("onebaton", artefact.onebaton, now.onebaton)
-    if changed := changed_settings(artefact.settings, now.settings):
-        yield Deviation("configuration", "as it was", f"other values of {', '.join(changed)}")
+    yield from changed_setup(artefact, now.onebaton, now.settings)
     if not now.known:
         yield Deviation("image", short_name(image.name), "not in the catalogue any more")
     if now.revoked:
@@ -134,7 +112,7 @@ def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviat
 
     :param fresh: nothing was applied yet, so they must be the whole plan.
     """
-    planned = [step.id for step in artefact.steps]
+    planned = [step.id for step in artefact.steps if not is_wave(step.id)]
     needed = [step.id for step in plan.steps]
     if fresh:
         is_planned = needed == planned
@@ -171,47 +149,27 @@ def _parts(step: str) -> tuple[str, set[str]]:
     return kind, set(names.split(","))
 
 
-@strict_dataclass(frozen=True, slots=True, config=ConfigDict(strict=True, extra="forbid"))
-class Use:
-    """The rollout that uses a plan, as it is stored.
-
-    :param run: id of its first run.
-    :param ended_at: while it is ``None``, the same plan may resume.
-    :param state: lineage and serial of Terraform's state as the rollout left it, to spot changes.
-    :param changing: a step that changes Terraform's state was under way.
-    """
-
-    format: Literal[1]
-    digest: str
-    run: str
-    began_at: float
-    ended_at: float | None
-    state: tuple[str, int] | None
-    changing: bool
-
-
 def _pair(state: StateIdentity | None) -> tuple[str, int] | None:
     return (state.lineage, state.serial) if state is not None else None
 
 
-def _to_json(use: Use) -> bytes:
-    return json.dumps(asdict(use), indent=1).encode() + b"\n"
+class PlanGuard(SingleUse[Artefact]):
+    """Guards one run of a rollout."""
 
-
-class PlanGuard:
-    """Guards one run; ``again`` is the command that creates a new plan, for messages."""
+    alternative = ", or roll back (`onebaton abort`)"
 
     def __init__(
-        self, file: PlanFile, store: Store, read: Callable[[], PlanInputs], clock: Clock, again: str
+        self,
+        file: PlanFile[Artefact],
+        store: Store,
+        read: Callable[[], PlanInputs],
+        clock: Clock,
+        again: str,
     ) -> None:
-        self._artefact = file.artefact
-        self._digest = file.digest
-        self._store = store
-        self._key = f"plans/{file.digest.removeprefix('sha256:')}.json"
+        super().__init__(file, store, clock, again)
+        #: The hypervisors that may change.
+        self.hosts = hosts_in(step.id for step in file.artefact.steps)
         self._read_inputs = read
-        self._clock = clock
-        self._again = again
-        self._use: Use | None = None
         self._inputs: PlanInputs | None = None
         self._stage = ""
         self._just_compared = False
@@ -222,24 +180,7 @@ class PlanGuard:
         :raises RefusedError: if it was already applied, has expired, or is stale.
         :raises UnreadableError: if the record of its use cannot be read.
         """
-        content, use = self._store.read(self._key), None
-        if content is not None:
-            use = self._use = read_json(
-                content,
-                Use,
-                what=f"the record of a plan's use ({self._key} under `state`)",
-                resolution="Restore it from a copy, or create a new plan.",
-            )
-        if use is not None and use.ended_at is not None:
-            raise RefusedError(
-                "the plan was already applied",
-                details=[f"by the run {use.run}, which ended at {moment(use.ended_at)} UTC"],
-                resolution=f"Create a new plan: {self._again}",
-            )
-        expired = []
-        if use is None and self._clock.now() >= self._artefact.expires_at:
-            until = f"to begin before {moment(self._artefact.expires_at)} UTC"
-            expired.append(Deviation("time", until, "the plan is expired"))
+        expired = self._load_use()
         self._compare(world, expired, everything=not _busy(world))
         self._just_compared = True
 
@@ -252,18 +193,8 @@ class PlanGuard:
         self._refuse(changed_steps(self._artefact, plan, fresh=self._use is None))
         return plan
 
-    def take(self, run: str) -> None:
-        """Record that this rollout uses the plan, unless it resumes; refuse if another does."""
-        if self._use is not None:
-            return
-        now, state = self._clock.now(), (self._inputs or self._read_inputs()).state
-        use = Use(1, self._digest, run, now, None, _pair(state), changing=False)
-        if not self._store.create(self._key, _to_json(use)):
-            raise RefusedError(
-                "another run has just begun to apply this plan",
-                resolution="Wait until it ends; `onebaton status` shows the zone.",
-            )
-        self._use = use
+    def _read_state(self) -> tuple[str, int] | None:
+        return _pair((self._inputs or self._read_inputs()).state)
 
     def seen(self, world: World) -> None:
         """Compare a new observation with the plan, before the next step is chosen."""
@@ -276,14 +207,6 @@ class PlanGuard:
         self._stage = _kind(step)
         if self._use is not None and self._stage not in OFF_PLATFORM:
             self._save(replace(self._use, changing=True))
-
-    def finished(self) -> None:
-        if self._use is not None:
-            self._save(replace(self._use, changing=False, ended_at=self._clock.now()))
-
-    def _save(self, use: Use) -> None:
-        self._use = use
-        self._store.write(self._key, _to_json(use))
 
     def _compare(self, world: World, found: Iterable[Deviation] = (), *, everything: bool) -> None:
         if _cutting(world):
@@ -302,23 +225,6 @@ class PlanGuard:
         if self._use.changing:
             return now.state
         return StateIdentity(*self._use.state) if self._use.state is not None else None
-
-    def _refuse(self, found: Sequence[Deviation]) -> None:
-        if not found:
-            return
-        inputs = "one input" if len(found) == 1 else f"{len(found)} inputs"
-        resolution = f"Nothing was changed. Create a new plan and have it reviewed: {self._again}"
-        if self._use is not None:
-            resolution = (
-                "Every step before this one is complete, and nothing more was done. Check the "
-                "zone (`onebaton status`); then plan the rest again and have that reviewed "
-                f"({self._again}), or roll back (`onebaton abort`)."
-            )
-        raise RefusedError(
-            f"the plan is stale: {inputs} changed",
-            details=[str(deviation) for deviation in found],
-            resolution=resolution,
-        )
 
 
 def _kind(step: Step) -> str:

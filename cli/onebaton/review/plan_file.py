@@ -12,6 +12,7 @@ import os
 import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import Generic
 
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
@@ -24,7 +25,14 @@ from cryptography.hazmat.primitives.serialization import (
 
 from onebaton.errors import ConfigError, RefusedError, UnreadableError, writing
 from onebaton.model import Secret
-from onebaton.review.artefact import Artefact, Envelope, Signature, plain
+from onebaton.review.artefact import (
+    AnyArtefact,
+    Artefact,
+    Envelope,
+    HostsArtefact,
+    Signature,
+    plain,
+)
 from onebaton.state.store import canonical, digest_of, read_json
 
 #: Larger files are not read: a plan of nine servers takes about 40 kB.
@@ -33,7 +41,7 @@ LARGEST_BYTES = 16 * 1024 * 1024
 CONTEXT = b"onebaton plan 1\n"
 
 
-def write(path: Path, artefact: Artefact, key: Secret | None) -> str:
+def write(path: Path, artefact: Artefact | HostsArtefact, key: Secret | None) -> str:
     """Write the file atomically, signed if there is a key; return its digest."""
     plan = plain(artefact)
     signatures = (sign(canonical(plan), key),) if key is not None else ()
@@ -58,14 +66,19 @@ def write_text(path: Path, text: str) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def read(path: Path) -> "PlanFile":
+def read(path: Path) -> "PlanFile[Artefact]":
+    return read_as(path, Artefact)
+
+
+def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
     """Read a file, and check its digest.
 
     :raises UnreadableError: if it is no plan, or one of another format.
     :raises RefusedError: if the digest is not that of the plan.
     """
     what = f"the plan {path}"
-    resolution = "Name a file that `onebaton plan --out` wrote, with this version of onebaton."
+    writer = "plan" if kind is Artefact else "hypervisors plan"
+    resolution = f"Name a file that `onebaton {writer} --out` wrote, with this version of onebaton."
     try:
         with path.open("rb") as opened:
             content = opened.read(LARGEST_BYTES + 1)
@@ -86,7 +99,9 @@ def read(path: Path) -> "PlanFile":
             resolution="Use the file as `onebaton plan` wrote it, or create a new plan.",
         )
     body = canonical(file.plan)
-    artefact = read_json(body, Artefact, what=what, resolution=resolution)
+    if isinstance(file.plan, dict) and ("request" in file.plan) != (kind is HostsArtefact):
+        raise UnreadableError(f"{what} is for another command", resolution=resolution)
+    artefact = read_json(body, kind, what=what, resolution=resolution)
     return PlanFile(artefact, digest, body, file.signatures)
 
 
@@ -98,7 +113,7 @@ def _refuse_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
 
 
 @dataclass(frozen=True, slots=True)
-class PlanFile:
+class PlanFile(Generic[AnyArtefact]):
     """A plan with a valid digest and unchecked signatures.
 
     :param body: the plan as it is in the file, for checking signatures. Serialising ``artefact``
@@ -106,7 +121,7 @@ class PlanFile:
         applied again with the same signature.
     """
 
-    artefact: Artefact
+    artefact: AnyArtefact
     digest: str
     body: bytes
     signatures: tuple[Signature, ...]

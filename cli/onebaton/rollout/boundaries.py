@@ -89,6 +89,7 @@ class StageBoundaries:
     """Runs the hooks, soaks, approvals, window checks and notices between stages.
 
     :param check_cloud: runs the cloud checks that are due; returns whether there were any.
+    :param prepare_hosts: runs once the leader may change; returns whether time has passed.
     """
 
     run: Run
@@ -103,6 +104,7 @@ class StageBoundaries:
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
     notify: Notify
     check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
+    prepare_hosts: Callable[[], bool] = lambda: False
     _quiet_until: float | None = None
 
     def reached(self, world: World, plan: Plan) -> Clearance:
@@ -217,6 +219,8 @@ class StageBoundaries:
             if stage in self.settings.hooks.before:
                 # The world may have changed while the hook ran.
                 return Clearance.OBSERVE_AGAIN
+        if changes_leader and self.prepare_hosts():
+            return Clearance.OBSERVE_AGAIN
         return self._wait_for_operations(stage, route) if changes_leader else Clearance.GO
 
     def _begin(self, stage: Stage, route: Itinerary) -> None:

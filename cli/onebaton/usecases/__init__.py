@@ -20,6 +20,7 @@ if TYPE_CHECKING:
         drift,
         drill,
         fsck,
+        hypervisors,
         images,
         logs,
         park,

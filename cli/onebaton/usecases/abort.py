@@ -5,6 +5,7 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.errors import RefusedError
+from onebaton.hypervisors.record import Records
 from onebaton.model import World
 from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
@@ -30,6 +31,7 @@ def abort_rollout(context: Context) -> ReportView:
         context.notes.forget_rollout()
         title = f"zone {zone}: the rollout to {begun.image.version} is aborted"
         notes = change.introduce_nodes() if begun.strategy == "swap" else ()
+        notes += Records(context.store).describe()
         return change.report(title, notes=notes, nothing=("no node of it is left",))
 
 

@@ -14,7 +14,7 @@ from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.health.hypervisor_checks import list_remaining_work
+from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.model import World
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
@@ -26,7 +26,7 @@ from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.step import Step, StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
-from onebaton.usecases.observation import observe
+from onebaton.usecases.observation import observe, read_alert
 from onebaton.usecases.target import Target
 from onebaton.views import GapRow, ReportView
 
@@ -48,10 +48,12 @@ class Change:
     """
 
     def __init__(self, context: Context, lock: Lock, command: str) -> None:
-        self.context, self.lock, self._command = context, lock, command
+        self.context, self.lock, self.command = context, lock, command
         self.target = Target(context)
         self.run = name_run(context, command.split(maxsplit=1)[0])
-        self._probe: ServerProbe | None = None
+        self._journal = Journal(context.store, context.clock, self.run)
+        self._probes: list[ServerProbe] = []
+        self._is_reporting = False
 
     @cached_property
     def recorder(self) -> RunRecorder:
@@ -59,7 +61,7 @@ class Change:
 
     @cached_property
     def cloud(self) -> CloudGuard | None:
-        return guard_cloud(self.context, self._command)
+        return guard_cloud(self.context, self.command)
 
     def carry_out(self, world: World, decide: Callable[[World], Plan]) -> bool:
         """Take the steps while the servers are probed; returns whether there were any.
@@ -90,7 +92,7 @@ class Change:
         """
         context, recorder, times = self.context, self.recorder, {}
         ctx = ctx or make_step_context(context)
-        resume = context.options.command_line(self._command)
+        resume = context.options.command_line(self.command)
         with contextlib.suppress(OnebatonError):
             times = kept.step_times(context.store)
 
@@ -117,17 +119,18 @@ class Change:
             return world
 
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
-        with probing as self._probe:
-            if self._probe is not None and probed == "servers":
-                listeners = (self._probe, *listeners)
-            with self._reporting_failure(resume), stop_on_signals(context.reporter) as stop:
+        with probing as probe:
+            if probe is not None:
+                self._probes.append(probe)
+                listeners = (probe, *listeners) if probed == "servers" else listeners
+            with self.reporting_failure(resume), stop_on_signals(context.reporter) as stop:
                 reached = staged(stop).reached if staged else lambda _world, _plan: Clearance.GO
                 Runner(
                     ctx=replace(ctx, observe=observe_in_step, require_lock=self.lock.require),
                     reporter=context.reporter,
                     observe=partial(observer, context),
                     decide=decide_and_estimate,
-                    journal=Journal(context.store, context.clock, self.run),
+                    journal=self._journal,
                     stop=stop,
                     resume_command=resume,
                     recorder=recorder,
@@ -161,10 +164,17 @@ class Change:
         context = self.context
         context.reporter.progress("examining the hypervisors")
         try:
-            survey = context.cloud.survey(leader_of(observe(context)), log_in=True)
+            world = observe(context)
+            survey = context.cloud.survey(leader_of(world), log_in=True)
         except OnebatonError as error:
             return (f"the hypervisors were not examined ({error.message}): run `onebaton doctor`",)
+        self.recorder.alert = describe_incompatible(survey, world)
         return list_remaining_work(survey, self.target.desired.image.version)
+
+    def alert_to_hypervisors(self, world: World | None = None) -> None:
+        """Let the report begin, and the run end, with the hosts that cannot run the drivers."""
+        with contextlib.suppress(OnebatonError):
+            self.recorder.alert = read_alert(self.context, world or observe(self.context))
 
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()
@@ -179,9 +189,9 @@ class Change:
             return ()
         world = observe(self.context)
         self.cloud.warnings += update_prometheus(self.context, world)
-        self.cloud.again = self.context.options.command_line(retry or self._command)
+        self.cloud.again = self.context.options.command_line(retry or self.command)
         if strict or self.cloud.is_due(world):
-            with self._reporting_failure(self.cloud.again, notes):
+            with self.reporting_failure(self.cloud.again, notes):
                 self.cloud.verify(world, self.recorder, strict=strict)
         return tuple(self.cloud.warnings)
 
@@ -208,17 +218,26 @@ class Change:
         :param nothing: the notes of a run that had nothing to do.
         """
         if not self.recorder.is_worth_keeping:
-            return ReportView(title, (), self._gaps(), ("nothing to do", *nothing), self.run)
+            notes, alert = ("nothing to do", *nothing), self.recorder.alert
+            return ReportView(title, (), self._gaps(), notes, self.run, alert=alert)
         return self._keep(self.recorder.view(title, self._gaps(), notes))
 
     @contextlib.contextmanager
-    def _reporting_failure(self, resume: str, notes: Sequence[str] = ()) -> Iterator[None]:
+    def reporting_failure(self, resume: str = "", notes: Sequence[str] = ()) -> Iterator[None]:
+        """Keep a report if the block fails. Of nested blocks, the outermost does that."""
         reporter, recorder = self.context.reporter, self.recorder
+        is_nested, self._is_reporting = self._is_reporting, True
         try:
             yield
         except (OnebatonError, KeyboardInterrupt) as error:
-            recorder.record_failure(error, resume)
-            ended = f"{self._command.split(maxsplit=1)[0]} {recorder.ending}"
+            if is_nested:
+                raise
+            recorder.record_failure(
+                error, resume or self.context.options.command_line(self.command)
+            )
+            if recorder.alert and isinstance(error, OnebatonError):
+                error.resolution = f"{error.resolution or ''}\nwarning: {recorder.alert}".lstrip()
+            ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"
             what = error.message if isinstance(error, CloudError) else ended
             view = recorder.view(
                 f"zone {self.context.config.zone.name}: {what}", self._gaps(), notes
@@ -230,9 +249,16 @@ class Change:
                 # Only a warning: the error that ended the run must reach the operator.
                 reporter.warn(f"no report was kept: {problem.message}")
             raise
+        finally:
+            self._is_reporting = is_nested
 
     def _gaps(self) -> tuple[GapRow, ...]:
-        return tuple(self._probe.gaps()) if self._probe is not None else ()
+        """The longest of each kind, if several parts of the run were probed."""
+        longest: dict[tuple[str, str], GapRow] = {}
+        for gap in (gap for probe in self._probes for gap in probe.gaps()):
+            if gap.longest_s > longest.setdefault((gap.target, gap.kind), gap).longest_s:
+                longest[gap.target, gap.kind] = gap
+        return tuple(longest.values())
 
     def _keep(self, view: ReportView) -> ReportView:
         """Save the report in all formats, with its location as the last note."""

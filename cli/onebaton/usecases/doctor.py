@@ -9,14 +9,15 @@ from onebaton.errors import OnebatonError
 from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
+from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.model import ConfigChange, Reference, Undecided, Unknown, World
 from onebaton.model.hosts import Placement
-from onebaton.model.survey import CloudSurvey
 from onebaton.node.configuration import unread
 from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes
-from onebaton.usecases.observation import observe
+from onebaton.usecases.host_run import observe_hosts
+from onebaton.usecases.observation import observe, survey_cloud
 from onebaton.usecases.target import Target
 
 
@@ -26,6 +27,9 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
     context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")
     inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
     checkup = replace(inputs.checkup, references=_find_references(context, world))
+    if context.config.upgrades_hosts and can_reach_hosts(world):
+        upgrade = observe_hosts(context, world, "doctor", desired.image.version)
+        inputs = replace(inputs, host_findings=tuple(upgrade.run_preflight(world)))
     rows = diagnose(replace(inputs, checkup=checkup, under_way=context.notes.read_pending()))
     is_blocked = any(row.blocks for row in rows)
     return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)
@@ -60,16 +64,6 @@ def collect_inputs(
 def place_targets(context: Context, situation: Situation) -> Placement:
     """The hosts of the desired nodes, and of those that exist beside them."""
     return context.platform.place(desired_nodes(situation.world.nodes, made=situation.targets))
-
-
-def survey_cloud(context: Context, world: World, *, log_in: bool) -> CloudSurvey | Unknown:
-    """Empty without a leader, and for a clone: its hosts are those of the zone that it copies."""
-    if context.config.clone is not None or world.leader is None:
-        return CloudSurvey()
-    try:
-        return context.cloud.survey(world.leader, log_in=log_in)
-    except OnebatonError as error:
-        return Unknown(error.message)
 
 
 def find_undecided(context: Context, desired: DesiredState, world: World) -> tuple[Undecided, ...]:

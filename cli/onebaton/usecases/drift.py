@@ -5,9 +5,10 @@ from dataclasses import replace
 from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.health import drift
+from onebaton.hypervisors.record import Records
 from onebaton.node.facts import Configurations
 from onebaton.usecases.doctor import find_undecided
-from onebaton.usecases.observation import observe
+from onebaton.usecases.observation import observe, survey_cloud
 from onebaton.usecases.target import Target
 
 #: Deadline of a call to an address where no server should answer, in seconds.
@@ -32,5 +33,11 @@ def find_drift(context: Context) -> drift.DriftView:
         context.open_api(STRANGER_S, connect_timeout_s=STRANGER_S / 2),
     )
     undecided = find_undecided(context, desired, world)
-    inputs = replace(inputs, undecided=undecided, has_inventory=config.inventory is not None)
+    inputs = replace(
+        inputs,
+        undecided=undecided,
+        has_inventory=config.inventory is not None,
+        survey=survey_cloud(context, world, log_in=True),
+        in_maintenance={r.name: r.error for r in Records(context.store).hosts.values()},
+    )
     return drift.drift_view(inputs, context.clock.now(), context.notes.read_pending())

@@ -6,7 +6,9 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.model import SOLO_ID, NodeState, Server, SshTarget, World, machine_of
+from onebaton.health.hypervisor_checks import describe_incompatible
+from onebaton.model import SOLO_ID, NodeState, Server, SshTarget, Unknown, World, machine_of
+from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.rollout.situation import is_stopped_and_masked, parked
 from onebaton.zone.observe import CATCH_UP_S, ROUND_S, Observer, observe_nodes
 
@@ -58,6 +60,23 @@ def _is_urgent(world: World) -> bool:
     )
     is_stalled = len(world.members) == 2 and world.stalled_leader is not None
     return world.cutting or is_handing_over or is_stalled
+
+
+def survey_cloud(context: Context, world: World, *, log_in: Logins) -> CloudSurvey | Unknown:
+    """Empty without a leader, and for a clone: its hosts are those of the zone that it copies."""
+    if context.config.clone is not None or world.leader is None:
+        return CloudSurvey()
+    try:
+        return context.cloud.survey(world.leader, log_in=log_in)
+    except OnebatonError as error:
+        return Unknown(error.message)
+
+
+def read_alert(context: Context, world: World) -> str:
+    """Describe the hypervisors that cannot run the zone's drivers, if there are any."""
+    if not world.quorum.holds:  # the leader's API may hang
+        return ""
+    return describe_incompatible(survey_cloud(context, world, log_in="doubtful"), world)
 
 
 def find_machines(context: Context) -> tuple[SshTarget, ...]:

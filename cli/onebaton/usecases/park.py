@@ -8,7 +8,7 @@ from onebaton.model import World
 from onebaton.rollout.repair import find_member, plan_park, plan_unpark
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.switchover import Switchover
-from onebaton.usecases.change import begin_change, warn_of_operations
+from onebaton.usecases.change import Change, begin_change, warn_of_operations
 from onebaton.usecases.observation import observe
 from onebaton.usecases.switchover import carry_out_switchover, choose_switchover, make_planner
 from onebaton.usecases.target import Target
@@ -19,15 +19,20 @@ def park(context: Context, node: str) -> ReportView:
     command = f"park {node}"
     is_agreed = _offer_switchover(context, node, command)
     with begin_change(context, command) as change:
-        desired, world = change.target.desired_or_unbaked, observe(context)
-        switchover = _find_switchover(context, desired, world, node)
-        if switchover is not None and (is_agreed or not switchover.old_leads):
-            carry_out_switchover(change, switchover, command)
-            context.notes.switchover.forget()
-        else:
-            change.carry_out(world, lambda now: plan_park(desired, now, node))
+        park_server(change, node, may_switch_over=is_agreed)
         state = "is parked" if change.recorder.steps else "is parked already"
-        return change.report(f"zone {desired.zone}: {node} {state}")
+        return change.report(f"zone {context.config.zone.name}: {node} {state}")
+
+
+def park_server(change: Change, node: str, *, may_switch_over: bool) -> None:
+    context = change.context
+    desired, world = change.target.desired_or_unbaked, observe(context)
+    switchover = _find_switchover(context, desired, world, node)
+    if switchover is not None and (may_switch_over or not switchover.old_leads):
+        carry_out_switchover(change, switchover, change.command)
+        context.notes.switchover.forget()
+    else:
+        change.carry_out(world, lambda now: plan_park(desired, now, node))
 
 
 def _offer_switchover(context: Context, node: str, command: str) -> bool:
@@ -61,8 +66,14 @@ def _find_switchover(
 
 def unpark(context: Context, node: str) -> ReportView:
     with begin_change(context, f"unpark {node}") as change:
-        desired = change.target.desired_or_unbaked
-        if not change.carry_out(observe(context), lambda world: plan_unpark(desired, world, node)):
-            return change.report(f"zone {desired.zone}: {node} is not parked, and answers")
+        zone = context.config.zone.name
+        if not unpark_server(change, node):
+            return change.report(f"zone {zone}: {node} is not parked, and answers")
         notes = change.introduce_nodes()
-        return change.report(f"zone {desired.zone}: {node} is back in service", notes=notes)
+        return change.report(f"zone {zone}: {node} is back in service", notes=notes)
+
+
+def unpark_server(change: Change, node: str) -> bool:
+    """Returns whether it was parked."""
+    desired, world = change.target.desired_or_unbaked, observe(change.context)
+    return change.carry_out(world, lambda now: plan_unpark(desired, now, node))

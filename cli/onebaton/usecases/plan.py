@@ -1,5 +1,6 @@
 """``plan``: decides what is left of a rollout, shows it, and writes it down for review."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -11,6 +12,9 @@ from onebaton.errors import RefusedError, UsageError
 from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
 from onebaton.health.host_checks import list_warnings
+from onebaton.hypervisors.step import as_transitions
+from onebaton.hypervisors.upgrade import can_reach_hosts
+from onebaton.hypervisors.waves import Wave, plan_after
 from onebaton.model import Preview, Secret, StateIdentity, World
 from onebaton.options import Options
 from onebaton.parallel import meanwhile
@@ -23,8 +27,11 @@ from onebaton.review.settings import settings_of
 from onebaton.rollout.gates import refuse_if_any
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.stages import WINDOW_STAGES
+from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
+from onebaton.usecases.host_run import list_host_warnings, observe_hosts
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target
 
@@ -35,15 +42,35 @@ HOUR_S = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """A plan, and what it was decided on; ``examined`` is ``None`` if the doctor was not needed."""
+    """A plan, and what it was decided on; ``examined`` is ``None`` if the doctor was not needed.
+
+    :param plan: for the front-ends.
+    :param waves: of the hypervisors: before the leader changes, and after the last step.
+    """
 
     desired: DesiredState
     world: World
     plan: Plan
     examined: DoctorInputs | None
+    waves: tuple[Sequence[Wave], Sequence[Wave]] = ((), ())
+    host_warnings: tuple[str, ...] = ()
+
+    @property
+    def leader_change(self) -> int | None:
+        """The position of the step that changes the leader."""
+        return next((n for n, s in enumerate(self.plan.steps) if s.stage in WINDOW_STAGES), None)
+
+    @property
+    def whole_plan(self) -> Plan:
+        """With the waves in their places, to be shown."""
+        steps, at = self.plan.transitions, self.leader_change or 0
+        early = as_transitions(self.waves[0], steps[at].before if steps else self.world.quorum)
+        late = as_transitions(self.waves[1], steps[-1].after if steps else self.world.quorum)
+        return Plan((*steps[:at], *early, *steps[at:], *late))
 
     def describe(self) -> PlanView:
-        view = describe_roll(self.desired, self.world, self.plan)
+        view = describe_roll(self.desired, self.world, self.whole_plan)
+        view = replace(view, warnings=(*view.warnings, *self.host_warnings))
         if self.examined is None:
             return view
         checkup, placement = self.examined.checkup, self.examined.placement
@@ -69,10 +96,28 @@ def decide(context: Context, desired: DesiredState, world: World) -> Decision:
     return Decision(desired, world, plan, _ask_doctor(context, desired, world, plan))
 
 
+def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None = None) -> Decision:
+    """Run the hypervisors' pre-flight, and plan their waves, if the rollout includes them."""
+    world, release = decision.world, decision.desired.image.version
+    if not (context.config.upgrades_hosts and can_reach_hosts(world)):
+        return decision
+    upgrade = observe_hosts(context, world, "plan", release, only=only)
+    upgrade.check(world)
+    early, late = list[Wave](), upgrade.plan(world)
+    if decision.leader_change is not None:
+        is_cut = any(step.restarts_zone for step in decision.plan.steps)
+        # A roll keeps no old front-end.
+        upgrade.goal = upgrade.goal if is_cut else replace(upgrade.goal, defers_front_ends=False)
+        drivers = upgrade.fleet.drivers if leader_of(world).version == release else release
+        early, late = late, plan_after(upgrade.goal, upgrade.fleet, late, drivers)
+    warnings = list_host_warnings(upgrade, [*early, *late])
+    return replace(decision, waves=(early, late), host_warnings=warnings)
+
+
 def show_plan(context: Context) -> PlanView:
     context.platform.check()
     world = observe(context, with_rate=True)
-    return decide(context, Target(context).desired, world).describe()
+    return add_hosts(context, decide(context, Target(context).desired, world)).describe()
 
 
 def make_plan(
@@ -85,7 +130,7 @@ def make_plan(
             resolution="Name a file to write (--out FILE), or an existing one (--sign FILE).",
         )
     if sign is not None:
-        private_key = _read_key(context, key)
+        private_key = read_key(context, key)
         digest = plan_file.write(sign, plan_file.read(sign).artefact, private_key)
         context.reporter.note(f"signed the plan {sign}, {digest}")
         return None, ""
@@ -130,7 +175,7 @@ def _write_plan(
             # An older comment would be mistaken for this plan's.
             plan_file.write_text(comment_file, refusal_comment(context.config.zone.name, error))
         raise
-    private_key = _read_key(context, key)
+    private_key = read_key(context, key)
     comment = _comment(replace(context.options, plan=out), artefact)
     if out is not None:
         digest = plan_file.write(out, artefact, private_key)
@@ -154,10 +199,12 @@ def _compose(context: Context, world: World) -> tuple[Decision, Artefact]:
         examined = _ask_doctor(context, desired, world, plan)
         state, preview = asking.result()
     situation, now = Situation(desired, world), context.clock.now()
-    return Decision(desired, world, plan, examined), compose(
+    decision = add_hosts(context, Decision(desired, world, plan, examined))
+    return decision, compose(
         desired,
         world,
-        plan,
+        decision.whole_plan,
+        warnings=decision.host_warnings,
         onebaton=onebaton.__version__,
         asked=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
         settings=read_settings(options),
@@ -184,7 +231,7 @@ def _comment(options: Options, artefact: Artefact) -> str:
     return plan_comment(artefact, command=options.command_line("rollout"), ways_back=ways_back)
 
 
-def _read_key(context: Context, text: str | None) -> Secret | None:
+def read_key(context: Context, text: str | None) -> Secret | None:
     """The key to sign a plan with, from ``env:NAME``, ``file:PATH`` or a path."""
     if text is None:
         return None

@@ -11,7 +11,7 @@ from onebaton.errors import RefusedError, UsageError
 from onebaton.model import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.review import plan_file
-from onebaton.review.artefact import Artefact, essence
+from onebaton.review.artefact import AnyArtefact, Artefact, essence
 from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.plan import Plan
@@ -25,6 +25,8 @@ from onebaton.usecases.plan import Decision, read_settings
 class NoGuard:
     """In place of a :class:`PlanGuard`, if there is no reviewed plan to keep to."""
 
+    hosts = None
+
     def decided(self, _world: World, plan: Plan) -> Plan:
         return plan
 
@@ -35,13 +37,15 @@ class NoGuard:
 
 
 @contextlib.contextmanager
-def open_plan_file(context: Context) -> Iterator[tuple[Context, PlanFile | None]]:
+def open_plan_file(
+    context: Context, kind: type[AnyArtefact]
+) -> Iterator[tuple[Context, PlanFile[AnyArtefact] | None]]:
     """Read the file of ``--plan``; the context has the options that the plan was made with."""
     options = context.options
     if options.plan is None:
         yield context, None
         return
-    file = plan_file.read(options.plan)
+    file = plan_file.read_as(options.plan, kind)
     asked = file.artefact.asked
     differs = {
         "--version": options.version not in (None, asked.version),
@@ -53,21 +57,24 @@ def open_plan_file(context: Context) -> Iterator[tuple[Context, PlanFile | None]
             f"the plan {options.plan} contradicts {flags}",
             resolution="Leave the option out, or make another plan.",
         )
-    with context.derive(**asdict(asked), image_digest=file.artefact.image.digest) as planned:
+    digest = file.artefact.image.digest if isinstance(file.artefact, Artefact) else None
+    with context.derive(**asdict(asked), image_digest=digest) as planned:
         yield planned, file
 
 
-def guard_plan(context: Context, file: PlanFile | None, world: World) -> PlanGuard | NoGuard:
-    """Ensure that exactly the file's plan is carried out; RefusedError if it must not be."""
-    options, plans, zone = context.options, context.config.plans, context.config.zone.name
+def require_trusted(
+    context: Context, file: PlanFile[AnyArtefact] | None, planning: str, applying: str
+) -> None:
+    """Check the plan's signature and zone; the two commands are for messages."""
+    plans, zone = context.config.plans, context.config.zone.name
     if file is None:
         if plans.require_signature:
             raise RefusedError(
                 "only signed plans are carried out: plans.require_signature is set",
-                resolution="Make a plan (`onebaton plan --out FILE --sign-key KEY`), then: "
-                "onebaton rollout --plan FILE",
+                resolution=f"Make a plan (`onebaton {planning} --out FILE --sign-key KEY`), then: "
+                f"onebaton {applying} --plan FILE",
             )
-        return NoGuard()
+        return
     artefact = file.artefact
     signer = file.require_trusted(plans.public_keys, required=plans.require_signature)
     if signer is not None:
@@ -79,6 +86,16 @@ def guard_plan(context: Context, file: PlanFile | None, world: World) -> PlanGua
             f"the plan is of the zone {artefact.zone}, and the configuration of {zone}",
             resolution="Use the configuration that the plan was made with.",
         )
+
+
+def guard_plan(
+    context: Context, file: PlanFile[Artefact] | None, world: World
+) -> PlanGuard | NoGuard:
+    """Ensure that exactly the file's plan is carried out; RefusedError if it must not be."""
+    require_trusted(context, file, "plan", "rollout")
+    if file is None:
+        return NoGuard()
+    options, artefact = context.options, file.artefact
     replan = f"{options.command_line('plan')} --out {options.plan}"
     guard = PlanGuard(
         file, context.store, lambda: _read_inputs(context, artefact), context.clock, replan
@@ -94,7 +111,7 @@ def confirm_plan(
 ) -> Decision:
     """Show the plan and ask, unless its next step must not wait; ask again if it has changed."""
     desired = decision.desired
-    while decision.plan.steps:
+    while decision.whole_plan.steps:
         if itinerary(decision.world, decision.plan, desired.image.digest).must_continue:
             break
         context.reporter.progress("")

@@ -1,14 +1,20 @@
 """``rollback`` and ``finalize``: what becomes of the old generation after a cut-over."""
 
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover import rollback
 from onebaton.errors import RefusedError
+from onebaton.hypervisors.model import Machine
+from onebaton.hypervisors.record import Records
 from onebaton.model import World
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
-from onebaton.usecases.change import begin_change
+from onebaton.rollout.steps.step import leader_of
+from onebaton.usecases.change import Change, begin_change
+from onebaton.usecases.host_run import HostRun, observe_hosts, require_window
 from onebaton.usecases.observation import observe
 from onebaton.views import ReportView
 
@@ -23,6 +29,11 @@ def roll_back(context: Context) -> ReportView:
         return rollback.plan_rollback(world, lost_in_the_end.append)
 
     context.platform.check()
+    if Records(context.store).is_rolling_back and context.notes.cutover.load() is None:
+        with begin_change(context, "rollback") as change:
+            notes = _restore_drivers(change, ())
+            title = f"zone {context.config.zone.name} is back on its old servers"
+            return change.report(title, notes=notes, nothing=notes)
     step, lost = _assess(context)
     for line in lost:
         context.reporter.note(line)
@@ -31,13 +42,29 @@ def roll_back(context: Context) -> ReportView:
     with begin_change(context, "rollback") as change:
         _assess(context)
         record = context.notes.cutover.load()
+        if context.config.upgrades_hosts:
+            # The last step forgets the cut-over, and the drivers come after it.
+            hosts = Records(context.store)
+            hosts.is_rolling_back = True
+            hosts.save()
         # Every server of both generations stops or starts: only the virtual IP is probed.
         change.take_steps(decide, observer=partial(observe, for_rollback=True), probed="vip")
         context.notes.forget_changes()
-        _, drivers = change.follow_up_drivers(every=True)
+        if context.config.upgrades_hosts:
+            drivers = _restore_drivers(change, lost_in_the_end)
+        else:
+            _, drivers = change.follow_up_drivers(every=True)
         version = (record and record.version) or "its old servers"
         title = f"zone {context.config.zone.name} is back on {version}"
         return change.report(title, notes=(*lost_in_the_end, *drivers))
+
+
+def _restore_drivers(change: Change, lost: Sequence[str]) -> Sequence[str]:
+    """The hosts keep their new packages, with which the old drivers run. Returns notes."""
+    run = HostRun(change)
+    run.upgrade(None, notes=lost)
+    run.require_no_failure((*lost, *run.notes))
+    return run.notes
 
 
 def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
@@ -62,14 +89,16 @@ def finalize(context: Context) -> ReportView:
 
     context.platform.check()
     world, zone = observe(context), context.config.zone.name
-    if steps := decide(world).steps:
+    steps, hosts = decide(world).steps, _check_old_front_ends(context, world)
+    if steps:
         for line in rollback.describe_foreign_machines(world):
             context.reporter.note(line)
         nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
         context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
     with begin_change(context, "finalize") as change:
         world = observe(context)
-        if not decide(world).steps:
+        change.alert_to_hypervisors(world)
+        if not decide(world).steps and not hosts:
             why = (
                 "the last cut-over is final already"
                 if world.last_cutover
@@ -79,4 +108,25 @@ def finalize(context: Context) -> ReportView:
         change.verify_cloud()
         change.take_steps(decide)
         notes = rollback.describe_foreign_machines(world)
+        if hosts:
+            run = HostRun(change)
+            run.upgrade(leader_of(world).version, hosts, notes=notes)
+            notes += tuple(run.notes)
+            run.require_no_failure(notes)
         return change.report(f"zone {zone}: the last cut-over is final", notes=notes)
+
+
+def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
+    """Run the pre-flight of the hypervisors that have waited for this; returns their ids."""
+    if not context.config.upgrades_hosts or world.last_cutover is None:
+        return frozenset()
+    upgrade = observe_hosts(context, world, "finalize", leader_of(world).version)
+    machines = upgrade.fleet.machines.items()
+    old = frozenset(n for n, m in machines if isinstance(m, Machine) and m.software.is_front_end)
+    upgrade.goal = replace(upgrade.goal, only=old, defers_front_ends=False)
+    upgrade.check(world)
+    waves = upgrade.plan(world)
+    for wave in waves:
+        require_window(context, wave, upgrade.again)
+        context.reporter.note(f"afterwards: {wave}")
+    return old if waves else frozenset()

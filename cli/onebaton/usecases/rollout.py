@@ -12,6 +12,7 @@ from onebaton.context import Context
 from onebaton.cutover.cut import CutReport
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll
+from onebaton.review.artefact import Artefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import Run, StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
@@ -20,8 +21,9 @@ from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import itinerary
 from onebaton.usecases.change import Change, begin_change, make_step_context
 from onebaton.usecases.fsck import repair_after_migration
+from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import Decision, decide
+from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
 from onebaton.views import ReportView
 
@@ -31,12 +33,17 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
 
     :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
-    with open_plan_file(given) as (context, file), begin_change(context, "rollout") as change:
+    with (
+        open_plan_file(given, Artefact) as (context, file),
+        begin_change(context, "rollout") as change,
+    ):
         world = observe(context, with_rate=True)
         guard = guard_plan(context, file, world)
         decision = decide(context, change.target.desired, world)
         decision = replace(decision, plan=guard.decided(world, decision.plan))
         _require_stage(context, decision)
+        if _may_wait(decision):
+            decision = add_hosts(context, decision, guard.hosts)
         if show_plan is not None and file is None:
             decision = confirm_plan(context, decision, show_plan)
         rollout = Rollout(change, decision, guard)
@@ -74,6 +81,12 @@ def approve_and_resume(context: Context, approver: str | None) -> ReportView:
     return roll_out(context)
 
 
+def _may_wait(decision: Decision) -> bool:
+    """Once the leader is changing, the zone is completed before any hypervisor is examined."""
+    route = itinerary(decision.world, decision.plan, decision.desired.image.digest)
+    return not route.must_continue and (decision.leader_change is not None or not route.ahead)
+
+
 def _require_stage(context: Context, decision: Decision) -> None:
     until = context.options.until
     stages = itinerary(decision.world, decision.plan, decision.desired.image.digest).stages
@@ -101,6 +114,7 @@ class Rollout:
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._notes: list[str] = []
         self._driver_notes: tuple[str, ...] = ()
+        self._hosts, self._are_hosts_due = HostRun(change), context.config.upgrades_hosts
         self._webhook: Notify = lambda _notice: None
 
     def has_work(self) -> bool:
@@ -112,7 +126,8 @@ class Rollout:
             progress = None
             context.notes.stages.forget()
         return (
-            bool(decision.plan.steps)
+            bool(decision.whole_plan.steps)
+            or (is_resumed and context.config.upgrades_hosts)
             or (is_resumed and decision.desired.syncs_hypervisors)
             or (cloud is not None and cloud.is_due(decision.world))
             or is_unfinished(progress, self._image.digest, context.config.stages)
@@ -143,6 +158,13 @@ class Rollout:
         )
         return self._change.recorder.ending == "finished"
 
+    def _prepare_hosts(self) -> bool:
+        """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
+        was_due, self._are_hosts_due = self._are_hosts_due, False
+        if was_due:
+            self._hosts.prepare(self._image.version, self._guard.hosts)
+        return was_due
+
     def repair_database(self) -> None:
         """Repair what the migration of a cut-over has left for ``onedb fsck``."""
         rehearsal = self._decision.desired.cut.rehearsal
@@ -151,13 +173,19 @@ class Rollout:
 
     def update_hypervisors(self) -> bool:
         """Returns ``False`` if that was interrupted."""
-        outcome, self._driver_notes = self._change.follow_up_drivers()
+        if self._context.config.upgrades_hosts:
+            self._hosts.upgrade(self._image.version, self._guard.hosts)
+            outcome, self._driver_notes = "done", tuple(self._hosts.notes)
+        else:
+            outcome, self._driver_notes = self._change.follow_up_drivers()
         self._notes += (*self._cut.notes(self._change.recorder.steps), *self._driver_notes)
         return outcome != "interrupted"
 
     def verify_cloud(self) -> None:
         self._notes += self._change.verify_cloud()
-        self._notify("finished", self._title, *self._driver_notes)
+        self._hosts.require_no_failure(self._notes)
+        alerts = filter(None, [self._change.recorder.alert])
+        self._notify("finished", self._title, *alerts, *self._driver_notes)
 
     def finish(self) -> ReportView:
         self._forget()
@@ -171,12 +199,15 @@ class Rollout:
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
-        return self._change.report(self._title, nothing=self._cut.notes())
+        self._change.alert_to_hypervisors(self._decision.world)
+        notes = (*self._cut.notes(), *self._decision.host_warnings)
+        return self._change.report(self._title, nothing=notes)
 
     def report_pause(self) -> ReportView:
         recorder, zone = self._change.recorder, self._context.config.zone.name
         title = f"zone {zone} on its way to {self._image.version}: {recorder.ending}"
-        return self._change.report(title, notes=recorder.said)
+        self._change.alert_to_hypervisors()
+        return self._change.report(title, notes=(*recorder.said, *self._hosts.notes))
 
     def report_interruption(self) -> ReportView:
         recorder = self._change.recorder
@@ -214,6 +245,7 @@ class Rollout:
             stop=stop,
             run_program=context.run_hook,
             notify=self._webhook,
+            prepare_hosts=self._prepare_hosts,
         )
         if change.cloud is not None:
             desired = self._decision.desired

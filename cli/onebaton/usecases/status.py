@@ -1,17 +1,20 @@
 """``status``: the zone, its servers and their nodes."""
 
+from dataclasses import replace
+
 from onebaton.backup.backup import latest
 from onebaton.clone.clone import find_clones, noted
 from onebaton.context import Context
+from onebaton.hypervisors.record import Records
 from onebaton.report.status import StatusView, status_view
-from onebaton.usecases.observation import observe_once
+from onebaton.usecases.observation import observe_once, read_alert
 from onebaton.usecases.target import read_revoked
 
 
 def read_status(context: Context) -> StatusView:
     world, pending = observe_once(context), context.notes.read_pending()
     progress = context.notes.stages.load() if pending.goal is not None else None
-    return status_view(
+    view = status_view(
         world,
         context.config.zone.vip.to_model(),
         context.clock.now(),
@@ -22,3 +25,5 @@ def read_status(context: Context) -> StatusView:
         itself=noted(context.store).load() if context.config.clone is not None else None,
         backup=latest(context.store).load(),
     )
+    hosts = filter(None, (read_alert(context, world), *Records(context.store).describe()))
+    return replace(view, problems=(*view.problems, *hosts))

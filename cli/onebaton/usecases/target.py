@@ -83,8 +83,7 @@ class Target:
                 accepted=frozenset(context.options.accepted),
             ),
             revoked=self.revoked.get(image.digest, ""),
-            # The hosts in a clone's database are those of the zone that it copies.
-            syncs_hypervisors=config.rollout.hypervisors.sync and config.clone is None,
+            syncs_hypervisors=config.syncs_drivers,
             has_web_interface=not WEB_PACKAGES.isdisjoint(config.image.packages),
         )
 

@@ -5,7 +5,7 @@ from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.rollout.runner import RunRecorder
 from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
-from onebaton.usecases.observation import observe
+from onebaton.usecases.observation import observe, read_alert
 from onebaton.views import ReportView
 
 
@@ -18,6 +18,7 @@ def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
         )
     recorder = RunRecorder(name_run(context, "verify"), context.clock)
     world = observe(context)
+    recorder.alert = read_alert(context, world)
     guard.warnings += update_prometheus(context, world)
     try:
         guard.verify(world, recorder, strict=True)

@@ -47,7 +47,7 @@ class Commands:
     def run(self, *words: str) -> int:
         """One command; its status, with what it said in ``out`` and ``err``."""
         command, *rest = words
-        status = main.main([command, "--config", str(self.config), *rest])
+        status = main.main([*command.split(), "--config", str(self.config), *rest])
         self.out, self.err = self.capture.readouterr()
         return status
 

@@ -17,10 +17,13 @@ from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import NORMAL_MS, PASSWORD, SOLO, TRAFFIC, SimulatedCluster
 from tests.fakes.simulated.context import context_class, make_folder
+from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.stages import Staging
 from tests.fakes.store import MemoryStore
 
 from onebaton import usecases
+from onebaton.config.hypervisors import HostUpgradeConfig
+from onebaton.config.inventory import VerifyConfig
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.context import Context
@@ -28,7 +31,7 @@ from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.errors import OnebatonError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import Image, Secret, World
-from onebaton.options import Options
+from onebaton.options import HostRequest, Options
 from onebaton.report import kept
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Step, StepContext
@@ -76,6 +79,7 @@ class Tool:
     :ivar before: is called before each step that is probed.
     :ivar report: of its last run.
     :ivar require_lock: raises an error if another run took its lock.
+    :ivar hosts: with them, the configuration has the section ``hypervisors`` of ``host_settings``.
     """
 
     cluster: SimulatedCluster
@@ -86,6 +90,8 @@ class Tool:
     reporter: ListReporter = field(default_factory=ListReporter)
     stop: threading.Event = field(default_factory=threading.Event)
     require_lock: Callable[[], None] = lambda: None
+    hosts: SimulatedHosts | None = None
+    host_settings: dict[str, object] = field(default_factory=dict)
 
     def bootstrap(self) -> list[str]:
         return self._run(usecases.bootstrap.bootstrap)
@@ -114,6 +120,9 @@ class Tool:
     def replace(self, node: str) -> list[str]:
         return self._run(usecases.replace.replace_node, node)
 
+    def upgrade_hosts(self, request: HostRequest | None = None) -> list[str]:
+        return self._run(usecases.hypervisors.upgrade_hosts, request or HostRequest())
+
     def observe(self) -> World:
         return observation.observe_once(self._context())
 
@@ -124,7 +133,7 @@ class Tool:
     def ctx(self) -> StepContext:
         return change.make_step_context(self._context())
 
-    def _run(self, use_case: Callable[..., ReportView], *arguments: str) -> list[str]:
+    def _run(self, use_case: Callable[..., ReportView], *arguments: object) -> list[str]:
         with (
             mock.patch.object(
                 change, "stop_on_signals", return_value=contextlib.nullcontext(self.stop)
@@ -151,6 +160,7 @@ class Tool:
             open_probe=self._open_probe,
             open_webhook=lambda: contextlib.nullcontext(staging.notices.append),
             run_hook=staging.hooks.run,
+            **(self.hosts.ports if self.hosts else {}),
         )
         options = Options(accepted=tuple(cut.accepted), until=staging.until)
         return simulated_context(options, self.reporter, lambda _question, _word: None)
@@ -165,6 +175,10 @@ class Tool:
             "max_outage_s": desired.cut.max_outage_s,
         }
         solo = IPv4Address(SOLO) if SOLO in self.cluster.machines else None
+        if self.hosts is not None:
+            hosts = HostUpgradeConfig(**{"upgrade": True, "timeout_s": 20.0, **self.host_settings})
+            verify = VerifyConfig(template="tiny", timeout_s=10.0)
+            base = base.model_copy(update={"hypervisors": hosts, "verify": verify})
         return base.model_copy(
             update={
                 "zone": base.zone.model_copy(update={"size": desired.size, "single_server": solo}),

@@ -163,3 +163,25 @@ def test_a_malformed_pool_is_an_error(lab):
     lab.pools["host"] = "<HOST>"
     with pytest.raises(StepFailedError):
         lab.survey()
+
+
+def test_a_front_end_and_a_half_installed_package_are_recognised(lab):
+    listed = "installed opennebula=7.4.0-1\nhalf-configured opennebula-common=7.4.0-1\n"
+    lab.host("both", {"os-release": DEBIAN, "dpkg": listed})
+    ((_, found),) = lab.survey().software
+    assert (found.is_front_end, found.release) == (True, "0")
+
+
+def test_only_hosts_that_the_zone_s_drivers_do_not_monitor_are_doubtful(lab):
+    hosts = {
+        "fine": (2, "6.10.0"),
+        "error": (3, "6.10.0"),
+        "old": (2, "6.8.0"),
+        "off": (8, "6.8.0"),
+    }
+    for name, (state, drivers) in hosts.items():
+        lab.host(
+            name, {"os-release": DEBIAN}, STATE=state, TEMPLATE=f"<VERSION>{drivers}</VERSION>"
+        )
+    lab.host("scrapped", STATE=8, TEMPLATE="<VERSION>6.8.0</VERSION>")
+    assert [*dict(lab.survey(log_in="doubtful").software)] == ["error", "old", "off"]

@@ -11,6 +11,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.config.inventory import DeclaredConfig
 from onebaton.config.load import load, schema
 from onebaton.config.schema import PodmanConfig
+from onebaton.config.types import secrets_in
 from onebaton.errors import ConfigError, Status
 
 GOOD = """\
@@ -960,3 +961,28 @@ def test_an_error_in_a_rule_is_not_suppressed(directory, monkeypatch):
     monkeypatch.setattr(module, "RULES", (lambda config: iter(config.zone.vip.adress),))
     with pytest.raises(AttributeError, match="adress"):
         load(write(directory, GOOD.replace("size: 3", "size: 4")), environ={})
+
+
+@pytest.mark.parametrize(
+    ("settings", "error"),
+    [
+        ("max_unavailable: 0", "max_unavailable: must be 1 or more"),
+        ("max_unavailable: 2, max_failures: 2", "max_failures: must be below"),
+        ("repositories: {AlmaLinux/9: {url: x}}", "repositories: AlmaLinux/9 must name a system"),
+        (
+            "repositories: {rocky-9: {url: 'https://a.example'}}",
+            "repositories: rocky-9 needs `key`",
+        ),
+        ("repositories: {rocky-9: {url: x, kye: y}}", "repositories.rocky-9.kye: unknown key; did"),
+    ],
+)
+def test_errors_in_the_hypervisors_settings(directory, settings, error):
+    (found,) = errors(directory, f"{GOOD}hypervisors: {{{settings}}}\n")
+    assert f"hypervisors.{error}" in found
+
+
+def test_the_login_of_a_hypervisors_repository_is_a_secret(directory):
+    entry = "{url: 'https://a.example/$basearch', key: key.asc, login: {env: TOKEN}}"
+    text = f"{GOOD}hypervisors: {{repositories: {{rocky-9: {entry}}}}}\n"
+    secrets = dict(secrets_in(load(write(directory, text), environ={})))
+    assert secrets["hypervisors.repositories.rocky-9.login"].env == "TOKEN"

@@ -200,7 +200,7 @@ def test_it_holds_every_option_with_a_comment(platform):
                 assert name not in values
                 continue
             assert name in values, key
-            if values[name] == []:
+            if values[name] in ([], {}):
                 continue
             kinds = (field.annotation, *get_args(field.annotation))
             inner = next((k for k in kinds if isinstance(k, type) and issubclass(k, Section)), None)

@@ -31,7 +31,7 @@ from onebaton.model import (
 )
 from onebaton.model.survey import CloudSurvey, DriverUser
 from onebaton.planner import plan_roll
-from onebaton.rollout.gates import GATES, same_schema
+from onebaton.rollout.gates import GATES, Finding, same_schema
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import CutoverOptions, Replacement, Situation
 from onebaton.rollout.steps.join import Join
@@ -54,6 +54,7 @@ class Patient(SeenZone):
     changes: tuple[ConfigChange, ...] | Unknown = ()
     undecided: tuple[Undecided, ...] = ()
     survey: CloudSurvey | Unknown = ONE_HOST
+    host_findings: tuple[Finding, ...] | None = ()
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -76,7 +77,15 @@ class Patient(SeenZone):
         checkup = replace(checkup, survey=self.survey)
         situation = Situation(self.lab.desired, self.world)
         return diagnose(
-            DoctorInputs(situation, checkup, VIP.address, HOOK, self.baked, self.under_way)
+            DoctorInputs(
+                situation,
+                checkup,
+                VIP.address,
+                HOOK,
+                self.baked,
+                self.under_way,
+                host_findings=self.host_findings,
+            )
         )
 
 
@@ -324,8 +333,13 @@ def fast_writes(p: Patient) -> None:
     p.lab.records_per_second = 5000.0
 
 
+def full_hypervisor(p: Patient) -> None:
+    p.host_findings = (Finding("kvm1 has no space", "/usr is full", "Free some."),)
+
+
 def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[[Patient], None]:
     def change(p: Patient) -> None:
+        p.host_findings = None
         p.survey, p.lab.desired = survey, replace(p.lab.desired, image=image(target))
 
     return change
@@ -447,6 +461,8 @@ CASES = [
     ("hypervisor-systems", surveyed(survey_of(kvm1=software("rocky 9.4"))), U, "kvm1"),
     ("node-packages", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "6.8.0"),
     ("node-packages", surveyed(survey_of(kvm1=Unknown("refused"))), U, "refused"),
+    ("hypervisor-drivers", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "kvm1"),
+    ("hypervisor-upgrade", full_hypervisor, B, "/usr"),
 ]  # fmt: skip
 
 

@@ -1,0 +1,33 @@
+# shellcheck shell=bash
+# On an old front-end that is a hypervisor too: keep its drivers, which run with its packages.
+#
+# oned copies its drivers with rsync before it starts an agent, and the host fails if that copy does.
+# So a wrapper lets the copy succeed in another directory. It does so only while oned is masked here
+# and still has this release: after a rollback or an upgrade, it passes everything on.
+: "${drivers:?}"
+held=/var/lib/onebaton-held link=/usr/local/bin/rsync
+
+if [ -e $link ] && [ "$(readlink $link)" != $held/rsync ]; then
+  echo "$link exists: move it away until \`onebaton finalize\`" >&2
+  exit 1
+fi
+install -d -m 0755 $held
+install -d -o oneadmin $held/drivers
+{
+  echo '#!/bin/bash'
+  printf 'drivers=%q held=%q release=%q\n' "${drivers%/}" $held "$(< /var/lib/one/remotes/VERSION)"
+  cat <<'WRAPPER'
+shopt -s extglob
+target=${!#}
+if [[ $1 == --server && $2 != --sender && ${target%%+(/)} == "$drivers" &&
+  /etc/systemd/system/opennebula.service -ef /dev/null &&
+  $(< /var/lib/one/remotes/VERSION) == "$release" ]]; then
+  [ -e "$drivers/VERSION" ] || /usr/bin/rsync -aL /var/lib/one/remotes/ "$drivers/" </dev/null >&2
+  set -- "${@:1:$#-1}" "$held/drivers/"
+fi
+exec /usr/bin/rsync "$@"
+WRAPPER
+} > $held/rsync.new
+chmod 0755 $held/rsync.new
+mv $held/rsync.new $held/rsync
+ln -sfn $held/rsync $link

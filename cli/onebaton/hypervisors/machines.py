@@ -1,0 +1,196 @@
+"""The port ``HostMachines``, over ssh."""
+
+import re
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import ceil
+from typing import get_args
+
+from onebaton import shell
+from onebaton.cloud.probe import AT_ONCE, Probe
+from onebaton.cloud.survey import parse_software
+from onebaton.config.types import SecretSource
+from onebaton.errors import ConfigError, OnebatonError, StepFailedError
+from onebaton.hypervisors.model import Cause, Host, Inspection, Machine
+from onebaton.hypervisors.ports import HostMachines
+from onebaton.hypervisors.repository import choose_repository, pack_repository
+from onebaton.image.recipe import with_login
+from onebaton.model import Member, Secret, SshTarget, Unknown
+from onebaton.model.survey import HostSoftware
+from onebaton.node.ssh import Ssh
+from onebaton.process import Completed
+
+QUERY_S = 180.0
+#: For the copy of the drivers to one host, and again for the restart of its agent.
+DRIVERS_S = 120
+#: In /usr and in /var/tmp.
+FREE_MIB = 1024
+#: How many lines of a package manager's output are shown.
+SHOWN_LINES = 12
+_MACHINE = re.compile(r"machine\|([\w.:%-]+)\|([^|]*)\|([\w.-]*)\|(yes|no)\|(.*)")
+_LOOPBACK = re.compile(r"127\..*|::1")
+#: What apt prints while all goes well, and about the consequences of an error.
+_ROUTINE = re.compile(
+    r"(Get|Hit|Ign):|\(?Reading |Building |Fetched |Preparing |Unpacking |Selecting |Setting up "
+    r"|Processing triggers|debconf: |Inst |Conf |onebaton\t|.*not configured yet|.*; however:$"
+    r"|(dpkg: )?dependency problems|Errors were encountered|opennebula[\w-]*$"
+    r"|Installing new version"
+)
+
+
+@dataclass(slots=True)
+class SshHostMachines(HostMachines):
+    """``probe`` reaches the leader, and ``ssh`` the hosts."""
+
+    probe: Probe
+    ssh: Ssh
+    read_secret: Callable[[SecretSource, str], Secret]
+    _archives: dict[object, bytes] = field(default_factory=dict, repr=False)
+    _packing: threading.Lock = field(default_factory=threading.Lock)
+
+    def read_drivers(self, leader: Member) -> str:
+        return self._locate_drivers(leader)[0]
+
+    def examine(self, leader: Member, hosts: Sequence[Host]) -> Mapping[int, Machine | Unknown]:
+        if not hosts:
+            return {}
+        script = shell.script("hypervisors/examine.sh", drivers=self._locate_drivers(leader)[1])
+        answers = self.probe.log_in(leader.host, [h.name for h in hosts], script, at_once=AT_ONCE)
+        return {h.id: parse_machine(h, leader.host.address, *answers[h.name]) for h in hosts}
+
+    def update_drivers(self, leader: Member, hosts: Sequence[Host]) -> Mapping[int, int | str]:
+        # A single front-end has no virtual IP before its first rollout.
+        has_vip = leader.facts is not None and leader.facts.holds_vip
+        script = shell.script(
+            "hypervisors/update_drivers.sh",
+            monitored_at=self.probe.config.zone.monitored_at if has_vip else "",
+            timeout_s=DRIVERS_S,
+        )
+        done = self.probe.ssh.run(
+            leader.host,
+            script,
+            stdin="".join(f"{host.id}\t{host.monitor}\t{host.name}\n" for host in hosts),
+            timeout_s=QUERY_S + 2 * DRIVERS_S * ceil(len(hosts) / AT_ONCE),
+            what="updating the drivers of hypervisors",
+        )
+        results: dict[int, int | str] = {host.id: "its drivers were not copied" for host in hosts}
+        for line in done.stdout.splitlines():
+            match line.split("\t", 2):
+                case ["restarted", host, moment]:
+                    results[int(host)] = int(moment)
+                case ["failed", host, reason]:
+                    results[int(host)] = reason
+        return results
+
+    def inspect(self, machine: Machine, release: str | None) -> Inspection:
+        try:
+            domains = tuple(self.list_processes(machine))
+            done = self._run_packages(machine, "simulate" if release else "check", release or "")
+        except OnebatonError as error:
+            is_unset = isinstance(error, ConfigError)
+            return Inspection("repository" if is_unset else "access", error.summary)
+        if done.status == 0:
+            return Inspection(packages=tuple(_marked(done, "package")), domains=domains)
+        causes: list[Cause] = [c for c in _marked(done, "checking") if c in get_args(Cause)]  # type: ignore[misc] # checked here
+        return Inspection(causes[-1] if causes else "disk", "; ".join(_list_errors(done)))
+
+    def install(self, machine: Machine, release: str, packages: Sequence[str]) -> Sequence[str]:
+        done = self._run_packages(machine, "install", release, packages)
+        if done.status != 0:
+            message = f"{machine.software.manager} exited with status {done.status}"
+            raise StepFailedError(message, details=_list_errors(done))
+        return _marked(done, "warning")
+
+    def restart_libvirt(self, machine: Machine) -> None:
+        self._run(machine, shell.script("hypervisors/restart_libvirt.sh"), "restarting libvirt")
+
+    def list_processes(self, machine: Machine) -> dict[str, str]:
+        done = self._run(machine, shell.script("hypervisors/processes.sh"), "listing domains")
+        rows = (line.split("\t") for line in done.stdout.splitlines())
+        return {row[0]: row[1] for row in rows if len(row) == 2}
+
+    def reboot(self, machine: Machine) -> None:
+        self._run(machine, shell.script("hypervisors/reboot.sh"), "beginning the reboot")
+
+    def start_domains(self, machine: Machine, names: Sequence[str]) -> None:
+        script = shell.script("hypervisors/start_domains.sh", names="\n".join(names))
+        self._run(machine, script, "starting the front-ends")
+
+    def hold_drivers(self, leader: Member, machine: Machine) -> None:
+        directory = self._locate_drivers(leader)[1]
+        script = shell.script("hypervisors/hold_drivers.sh", drivers=directory)
+        self._run(machine, script, "protecting the drivers")
+
+    def _locate_drivers(self, leader: Member) -> tuple[str, str]:
+        """Their release, and their directory on the hosts."""
+        script, what = shell.script("hypervisors/locate_drivers.sh"), "reading the drivers' release"
+        done = self.probe.ssh.run(leader.host, script, timeout_s=QUERY_S, what=what)
+        release, _, directory = done.stdout.rstrip("\n").rpartition("\n")[2].partition("\t")
+        return release, directory
+
+    def _run_packages(
+        self, machine: Machine, mode: str, release: str, packages: Sequence[str] = ()
+    ) -> Completed:
+        script = shell.script(
+            "hypervisors/packages.sh",
+            mode=mode,
+            manager=machine.software.manager,
+            release=release,
+            free_mib=FREE_MIB,
+        )
+        archive = self._pack(machine.software, release, packages) if release else b""
+        return self._run(machine, script, "the package manager", archive=archive)
+
+    def _pack(self, software: HostSoftware, release: str, packages: Sequence[str]) -> bytes:
+        """Hosts of one system share an archive."""
+        own = sorted(name for name in packages if name.startswith("opennebula"))
+        key = (software.system, release, *own)
+        with self._packing:
+            if key not in self._archives:
+                repository = choose_repository(self.probe.config, software)
+                if repository.login is not None:
+                    login = self.read_secret(repository.login, "the repository's login")
+                    repository = with_login(repository, login)
+                self._archives[key] = pack_repository(repository, software.manager, release, own)
+            return self._archives[key]
+
+    def _run(
+        self, machine: Machine, script: str, what: str, *, archive: bytes | None = None
+    ) -> Completed:
+        """With an archive it is the package manager's script, whose caller judges the status."""
+        is_query = archive is None
+        try:
+            return self.ssh.run(
+                machine.ssh,
+                shell.script("hypervisors/require_host.sh", expected=machine.hostname) + script,
+                stdin=archive,
+                timeout_s=QUERY_S if is_query else self.probe.config.host_upgrade.timeout_s,
+                what=what,
+                check=is_query,
+                scale=is_query,
+            )
+        finally:
+            # Each open connection is a process here, and there may be thousands of hosts.
+            self.ssh.disconnect(machine.ssh)
+
+
+def parse_machine(host: Host, leader: str, status: int, line: str) -> Machine | Unknown:
+    """Read the answer of ``examine.sh``; ``leader`` is the address of the machine that asked."""
+    found = _MACHINE.fullmatch(line)
+    software = parse_software(status, found[5] if found else line)
+    if found is None or isinstance(software, Unknown):
+        return software if isinstance(software, Unknown) else Unknown(line)
+    address = leader if _LOOPBACK.fullmatch(found[1]) else found[1]
+    return Machine(SshTarget(host.name, address), software, found[3], found[2], found[4] == "yes")
+
+
+def _marked(done: Completed, kind: str) -> list[str]:
+    return re.findall(rf"^onebaton\t{kind}\t(.*)$", done.stdout, re.MULTILINE)
+
+
+def _list_errors(done: Completed) -> list[str]:
+    output = done.stdout.rpartition("onebaton\tchecking\t")[2].partition("\n")[2] + done.stderr
+    # apt names the host's own sources, which may have a login in their address.
+    lines = map(str.strip, re.sub(r"(?<=://)[^/@\s]*@", "", output).splitlines())
+    return [line for line in lines if line and not _ROUTINE.match(line)][-SHOWN_LINES:]

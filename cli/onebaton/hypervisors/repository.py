@@ -1,0 +1,104 @@
+"""Finds a host's package repository, and packs what its package manager needs to use it."""
+
+import io
+import tarfile
+from collections.abc import Iterator, Mapping, Sequence
+from urllib.parse import unquote, urlsplit
+
+from onebaton.config.distributions import replace_system
+from onebaton.config.repository import RepositoryConfig
+from onebaton.config.schema import ClusterConfig
+from onebaton.errors import ConfigError
+from onebaton.image.recipe import (
+    is_local,
+    local_directory,
+    public_url,
+    read_index,
+    read_key,
+    render_auth_conf,
+)
+from onebaton.model.survey import HostSoftware
+
+#: The directories of the vendor's repositories, by ID of os-release.
+_DIRECTORIES = {"debian": "Debian", "ubuntu": "Ubuntu", "almalinux": "AlmaLinux", "rhel": "RedHat"}
+#: ``packages.sh`` replaces this by the directory into which it has unpacked the archive.
+HERE = "@WORK@"
+
+
+def choose_repository(config: ClusterConfig, software: HostSoftware) -> RepositoryConfig:
+    """The configured one for this system, or else ``image.repository`` at that system's address."""
+    if software.manager not in ("apt", "dnf"):
+        raise ConfigError(f"{software.manager} is supported only through hypervisors.command")
+    found = config.host_upgrade.repositories.get(software.system) or _derive(config, software)
+    if found is None:
+        raise ConfigError(f"image.repository has no known address for {software.system}")
+    if software.manager == "dnf" and is_local(found):
+        raise ConfigError(f"the repository for {software.system} must be on a web server")
+    return found
+
+
+def _derive(config: ClusterConfig, software: HostSoftware) -> RepositoryConfig | None:
+    repository = config.image.repository
+    if software.distribution not in _DIRECTORIES:
+        return None
+    directory = f"{_DIRECTORIES[software.distribution]}/{software.system.rpartition('-')[2]}"
+    ending = "/$basearch" if software.manager == "dnf" else ""
+    if url := replace_system(repository.url, directory + ending):
+        return repository.model_copy(update={"url": url})
+    return repository if config.distribution.repository == directory else None
+
+
+def pack_repository(
+    repository: RepositoryConfig, manager: str, release: str, packages: Sequence[str]
+) -> bytes:
+    """An archive for ``packages.sh``. It holds the login, if the URL has one.
+
+    :param packages: of a local directory, the archive has the index and the files of these.
+    """
+    files = dict([read_key(repository.key)]) if repository.key is not None else {}
+    key = f"{HERE}/{''.join(files)}"
+    if manager == "dnf":
+        return _pack({**files, "source": _render_repo(repository, key).encode()})
+    if is_local(repository):
+        source = f"deb [trusted=yes] copy:{HERE}/local ./"
+        files |= _read_directory(repository, release, packages)
+    else:
+        components = () if repository.suite.endswith("/") else repository.components
+        words = (public_url(repository), repository.suite, *components)
+        source = f"deb [signed-by={key}] {' '.join(words)}"
+    login = render_auth_conf(repository) or ""
+    return _pack({**files, "source": f"{source}\n".encode(), "login": login.encode()})
+
+
+def _render_repo(repository: RepositoryConfig, key: str) -> str:
+    parts = urlsplit(repository.url)
+    lines = ["[onebaton]", "name=OpenNebula", f"baseurl={public_url(repository)}"]
+    lines += ["gpgcheck=1", f"gpgkey=file://{key}", "skip_if_unavailable=0"]
+    if parts.username is not None:
+        lines += [f"username={unquote(parts.username)}"]
+        lines += [f"password={unquote(parts.password or '')}"]
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _read_directory(
+    repository: RepositoryConfig, release: str, names: Sequence[str]
+) -> Iterator[tuple[str, bytes]]:
+    packages = [one for one in read_index(repository) if one.upstream_version == release]
+    yield "local/Packages", "\n".join(package.stanza for package in packages).encode()
+    for package in packages:
+        if package.name in names:
+            path = local_directory(repository) / package.filename
+            try:
+                yield f"local/{package.filename}", path.read_bytes()
+            except OSError as error:
+                raise ConfigError(f"{path} cannot be read: {error.strerror}") from None
+
+
+def _pack(files: Mapping[str, bytes]) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        for name, content in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size, entry.mode = len(content), 0o600 if name in ("source", "login") else 0o644
+            archive.addfile(entry, io.BytesIO(content))
+    return buffer.getvalue()

@@ -1,0 +1,28 @@
+# shellcheck shell=bash
+# On the leader: copy its drivers to hosts, and restart their agents, which keep running the old code
+# otherwise. Reads what `for_each_host` reads. Prints "restarted", the id and the time, or "failed",
+# the id and the reason.
+#
+# The copy is that of `onehost sync`, which hides rsync's errors and restarts no agent.
+: "${monitored_at?}" "${timeout_s:?}"
+source ../node/agents.sh
+
+# update ID DRIVER HOST
+update() {
+  local output since place=$3
+  [[ $3 != *:* ]] || place="[$3]"
+  # Files of two releases may have the same size and time, so their contents are compared.
+  if ! output=$(as_oneadmin "$timeout_s" rsync --archive --copy-links --checksum --delete --compress \
+    --rsh "ssh ${ssh_options[*]}" -- /var/lib/one/remotes/ "$place:$drivers/" 2>&1 </dev/null); then
+    output="its drivers were not copied: ${output:-rsync timed out}"
+  elif since=$(date +%s) && output=$(restart_agent "$timeout_s" "$@" 2>&1); then
+    printf 'restarted\t%s\t%s\n' "$1" "$since"
+    return
+  else
+    output="its monitoring agent does not start: ${output:-it timed out}"
+  fi
+  output=${output//[$'\t\r\n']/ }
+  printf 'failed\t%s\t%s\n' "$1" "${output:0:500}"
+}
+configure_agents "${monitored_at:-$(network MONITOR_ADDRESS)}"
+for_each_host update

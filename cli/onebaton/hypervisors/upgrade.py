@@ -1,0 +1,216 @@
+"""One run over the hosts: observes them, plans the waves, and enforces the limit of failures."""
+
+import contextlib
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from onebaton.config.inventory import VerifyConfig
+from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
+from onebaton.health.evidence import abridge
+from onebaton.hypervisors import preflight
+from onebaton.hypervisors.drain import Capacity, check_drains
+from onebaton.hypervisors.maintenance import POLL_S, Maintenance, Operator
+from onebaton.hypervisors.model import Fleet, Host, Inspection, Machine
+from onebaton.hypervisors.ports import HostMachines, HostPool
+from onebaton.hypervisors.record import HostRecord, Records
+from onebaton.hypervisors.waves import DEFERRED, Goal, Progress, Wave, Work, list_work, plan_waves
+from onebaton.model import Member, Unknown, World
+from onebaton.parallel import map_limited
+from onebaton.plural import plural
+from onebaton.ports import Reporter
+from onebaton.rollout.gates import Finding, refuse_if_any
+from onebaton.rollout.steps.step import StepContext, leader_of
+from onebaton.waiting import Pending
+
+#: Hosts that the pre-flight logs in to at a time.
+INSPECTED_AT_ONCE = 25
+
+
+@dataclass(slots=True)
+class FleetUpgrade:
+    """``again`` is the command that resumes the run.
+
+    Each observation lists all hosts. A machine is examined once, and again in its wave.
+    """
+
+    pool: HostPool
+    machines: HostMachines
+    records: Records
+    goal: Goal
+    verify: VerifyConfig
+    reporter: Reporter
+    again: str
+    fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
+    _progress: Progress = field(default_factory=Progress)
+    _inspections: dict[int, Inspection] = field(default_factory=dict)
+
+    def observe(self, world: World) -> None:
+        leader, named = _require_serving(world), self.goal.request.hosts
+        hosts = {host.id: host for host in self.pool.list_hosts(leader)}
+        if missing := {*named} - {host.name for host in hosts.values()}:
+            raise UsageError(
+                f"--host: the zone has no hypervisor {abridge(missing)}",
+                resolution="List them: onebaton hypervisors status",
+            )
+        if self.fleet.hosts:
+            # A host that was added since has had no pre-flight.
+            known = {number: host for number, host in hosts.items() if number in self.fleet.hosts}
+            self.fleet = replace(self.fleet, hosts=known)
+        elif hosts:
+            self.reporter.progress(f"examining {plural(len(named or hosts), 'hypervisor')}")
+            self.fleet = Fleet(hosts, {}, self.machines.read_drivers(leader))
+            self._examine(leader, filter(self.goal.includes, hosts.values()))
+        self.records.hosts = {n: r for n, r in self.records.hosts.items() if n in hosts}
+
+    def _examine(self, leader: Member, hosts: Iterable[Host]) -> None:
+        found = self.machines.examine(leader, [*hosts])
+        self.fleet = replace(self.fleet, machines={**self.fleet.machines, **found})
+
+    def wait_for_interrupted(self, ctx: StepContext, world: World) -> None:
+        """A killed run may have left a host in the middle of its reboot."""
+
+        def poll() -> bool | Pending:
+            self._examine(leader_of(world), hosts)
+            machines = ((host.name, self.fleet.machines[host.id]) for host in hosts)
+            down = [name for name, m in machines if isinstance(m, Unknown)]
+            return Pending(abridge(down)) if down else True
+
+        hosts = [self.fleet.hosts[record.id] for record in self._unfinished() if not record.error]
+        if hosts:
+            what, timeout_s = "the hosts of the interrupted run", self.goal.settings.timeout_s
+            with contextlib.suppress(DeadlineError):
+                ctx.wait_for(what, poll, timeout_s=timeout_s, interval_s=POLL_S)
+
+    def plan(self, world: World) -> list[Wave]:
+        inspected = self._inspections.items() if self.goal.request.reboot else ()
+        alone = {n for n, found in inspected if preflight.members_among(world, found.domains)}
+        return plan_waves(self.goal, self.fleet, self.records.hosts, self._progress, alone=alone)
+
+    def check(self, world: World, others: Iterable[Finding] = ()) -> None:
+        """Raise RefusedError for these findings, or else for those of the pre-flight."""
+        refuse_if_any(world.zone.name, [*others] or self.run_preflight(world), again=self.again)
+
+    def run_preflight(self, world: World) -> list[Finding]:
+        """Check all hosts, also those that have to wait for ``finalize``."""
+        goal = replace(self.goal, defers_front_ends=False)
+        found = (work for _, work in list_work(goal, self.fleet, self.records.hosts))
+        works = [w for w in found if isinstance(w, Work) and (w.packages or w.reboot)]
+        outdated = [work for work in works if work.packages]
+        findings = [*preflight.check_skipped(goal.settings.skip, self.fleet)]
+        findings += preflight.check_systems(outdated, goal.release or "")
+        if findings:
+            return findings
+        if works:
+            self.reporter.progress(f"checking {plural(len(works), 'hypervisor')} as root")
+            inspections = map_limited(self._inspect, works, at_once=INSPECTED_AT_ONCE)
+            self._inspections = dict(zip((w.host.id for w in works), inspections, strict=True))
+        named = {work.host.name: self._inspections[work.host.id] for work in works}
+        findings += preflight.check_inspections(named)
+        parked = [name for record in self._unfinished() for name in record.front_ends]
+        for work in works:
+            if work.reboot:
+                domains = named[work.host.name].domains
+                findings += preflight.check_reboot(world, work, domains, returning=parked)
+        return [*findings, *self._check_drains(world, self.plan(world))]
+
+    def _inspect(self, work: Work) -> Inspection:
+        is_simulated = work.packages and not self.goal.settings.command
+        return self.machines.inspect(work.machine, self.goal.release if is_simulated else None)
+
+    def _check_drains(self, world: World, waves: Sequence[Wave]) -> Iterator[Finding]:
+        if any(work.drain for wave in waves for work in wave.works):
+            hosts = (self._as_restored(host) for host in self.fleet.hosts.values())
+            vms = self.pool.list_vms(leader_of(world), in_full=True)
+            yield from check_drains(Capacity(hosts, vms), waves)
+
+    def _as_restored(self, host: Host) -> Host:
+        """A host of an earlier run is in the first wave, and takes VMs after it."""
+        record = self.records.hosts.get(host.id)
+        is_back = record is not None and record.was_enabled and host.id not in self._progress.taken
+        return replace(host, state="on") if is_back else host
+
+    def execute(self, operator: Operator, ctx: StepContext, world: World, wave: Wave) -> None:
+        """Take one wave, without the hosts that have stopped answering since the plan."""
+        leader, progress = leader_of(world), self._progress
+        self._examine(leader, (work.host for work in wave.works))
+        works = tuple(w for w in wave.works if isinstance(self.fleet.machines[w.host.id], Machine))
+        wave = replace(wave, works=works)
+        refuse_if_any(world.zone.name, [*self._check_drains(world, [wave])], again=self.again)
+        Maintenance(
+            ctx=ctx,
+            pool=self.pool,
+            machines=self.machines,
+            operator=operator,
+            records=self.records,
+            goal=self.goal,
+            leader=leader,
+            wave=wave,
+            inspections=self._inspections,
+            verify=self.verify,
+        ).run()
+        progress.taken |= {*wave.ids}
+        progress.failed |= {*wave.ids} & self.records.hosts.keys()
+        progress.proven |= {work.group for work in works if work.host.id not in progress.failed}
+        failed = [self.records.hosts[number] for number in sorted(progress.failed)]
+        is_grave = any(record.is_canary or record.front_ends for record in failed)
+        tolerated = min(self.goal.settings.max_failures, self.goal.max_unavailable - 1)
+        if is_grave or len(failed) > tolerated:
+            raise self._explain(failed, "; the run has stopped")
+
+    def protect_deferred(self, world: World) -> None:
+        for host, work in list_work(self.goal, self.fleet, self.records.hosts):
+            if work == DEFERRED and isinstance(machine := self.fleet.machines[host.id], Machine):
+                self.machines.hold_drivers(leader_of(world), machine)
+
+    def list_left(self) -> tuple[str, ...]:
+        """The hosts that stay as they are, with the reasons."""
+        names, details = defaultdict[str, list[str]](list), dict[str, str]()
+        for host, work in list_work(self.goal, self.fleet, self.records.hosts):
+            if isinstance(work, str):
+                names[work].append(host.name)
+                if isinstance(machine := self.fleet.machines[host.id], Unknown):
+                    details.setdefault(work, f" ({machine.reason})")
+        return tuple(
+            f"not upgraded: {abridge(hosts)}: {why}{details.get(why, '')}"
+            for why, hosts in names.items()
+        )
+
+    def count_done(self) -> int:
+        return len(self._progress.taken - self._progress.failed)
+
+    def find_failure(self) -> StepFailedError | None:
+        """After the last wave: the error for the hosts that are still out of service."""
+        unfinished = self._unfinished()
+        return self._explain(unfinished) if unfinished else None
+
+    def _unfinished(self) -> list[HostRecord]:
+        hosts = filter(self.goal.includes, (self.fleet.hosts[n] for n in self.records.hosts))
+        return [self.records.hosts[h.id] for h in hosts if h.name not in self.goal.settings.skip]
+
+    def _explain(self, failed: Sequence[HostRecord], ending: str = "") -> StepFailedError:
+        parked = [name for record in failed for name in record.front_ends]
+        return StepFailedError(
+            f"the upgrade has failed on {abridge(record.name for record in failed)}{ending}",
+            details=[
+                *(f"{record.name}: {record.error or 'it was interrupted'}" for record in failed),
+                *(f"the front-end {name} may still be parked" for name in parked),
+            ],
+            resolution="A failed host stays disabled. Repair it, then resume, which enables it "
+            f"again: {self.again}. {preflight.SKIP}",
+        )
+
+
+def can_reach_hosts(world: World) -> bool:
+    leader = world.leader
+    return bool(leader and leader.facts) and world.quorum.holds and not world.cutting
+
+
+def _require_serving(world: World) -> Member:
+    if not can_reach_hosts(world):
+        raise RefusedError(
+            "the hypervisors are reached through the leader, and none serves and answers over ssh",
+            details=[str(world.quorum), *(f"{name}: {why}" for name, why in world.unseen.items())],
+            resolution="Check `onebaton status`.",
+        )
+    return leader_of(world)

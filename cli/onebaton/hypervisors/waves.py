@@ -1,0 +1,193 @@
+"""Plans the upgrade: what each host needs, and in which wave. Talks to no machine.
+
+Hosts of an earlier run come first. Then comes one canary for each cluster and operating system,
+one at a time, and then the other hosts.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from onebaton.config.hypervisors import HostUpgradeConfig
+from onebaton.health.compatibility import numbers_of
+from onebaton.health.evidence import abridge
+from onebaton.hypervisors.model import Fleet, Host, Machine
+from onebaton.hypervisors.record import HostRecord
+from onebaton.model import Unknown
+from onebaton.model.survey import is_older_series
+from onebaton.options import HostRequest
+
+#: The kinds of steps: with packages, a drain or a reboot; and with the drivers alone.
+KINDS = ("hypervisors", "drivers")
+DEFERRED = "it is a front-end too, and is upgraded once no rollback needs it (`onebaton finalize`)"
+NO_PACKAGES = "it has no packages of OpenNebula"
+UNREACHABLE = "it is unreachable, and a later run catches up"
+SKIPPED = "it is in hypervisors.skip"
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """What the hosts are to have, besides the leader's drivers.
+
+    :param release: of the packages; ``None`` leaves them as they are.
+    :param only: the ids of the hosts that may change; ``None`` for all.
+    :param defers_front_ends: a machine with a front-end's packages may serve, or serve again.
+    """
+
+    settings: HostUpgradeConfig
+    release: str | None
+    request: HostRequest = field(default_factory=HostRequest)
+    only: frozenset[int] | None = None
+    defers_front_ends: bool = True
+
+    @property
+    def drains(self) -> bool:
+        return self.settings.drain or self.request.drain or self.request.reboot
+
+    @property
+    def max_unavailable(self) -> int:
+        return self.settings.limit(is_draining=self.drains)
+
+    def includes(self, host: Host) -> bool:
+        return not self.request.hosts or host.name in self.request.hosts
+
+    def is_outdated(self, machine: Machine) -> bool:
+        installed = machine.software.release
+        return self.release is not None and numbers_of(installed) < numbers_of(self.release)
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What one host needs. Unless it is offline, it gets the leader's drivers in any case."""
+
+    host: Host
+    machine: Machine
+    packages: bool = False
+    drain: bool = False
+    reboot: bool = False
+
+    @property
+    def group(self) -> tuple[str, str]:
+        return self.host.cluster, self.machine.software.system
+
+
+@dataclass(frozen=True, slots=True)
+class Wave:
+    """Hosts that are out of service together. ``is_resumed``: they have been since a kill."""
+
+    works: tuple[Work, ...]
+    why: str
+    is_canary: bool = False
+    is_resumed: bool = False
+
+    @property
+    def ids(self) -> tuple[int, ...]:
+        return tuple(work.host.id for work in self.works)
+
+    @property
+    def is_drivers_only(self) -> bool:
+        return not any(work.packages or work.drain for work in self.works)
+
+    def __str__(self) -> str:
+        verbs = {"drain": "drain", "packages": "upgrade", "reboot": "reboot"}
+        done = [verb for name, verb in verbs.items() if any(getattr(w, name) for w in self.works)]
+        what = " and ".join(filter(None, (", ".join(done[:-1]), *done[-1:])))
+        names = abridge(work.host.name for work in self.works)
+        noun = "hypervisor" + "s" * (len(self.works) > 1)
+        return f"{what or 'update the drivers of'} the {noun} {names}"
+
+
+@dataclass(slots=True)
+class Progress:
+    """What one run has seen.
+
+    :ivar taken: the hosts that were in a wave, whatever became of them.
+    :ivar proven: the groups in which a host has passed.
+    """
+
+    taken: set[int] = field(default_factory=set)
+    failed: set[int] = field(default_factory=set)
+    proven: set[tuple[str, str]] = field(default_factory=set)
+
+
+def find_work(goal: Goal, fleet: Fleet, host: Host, record: HostRecord | None) -> Work | str | None:  # noqa: PLR0911 - one for each reason
+    """The host's work, or why it is left as it is; ``None`` if it is up to date."""
+    machine = fleet.machines[host.id]
+    if host.name in goal.settings.skip:
+        return SKIPPED
+    if isinstance(machine, Unknown):
+        return UNREACHABLE
+    installed, request = machine.software.release, goal.request
+    packages = goal.is_outdated(machine) or (record is not None and record.needs_packages)
+    if not installed:
+        return NO_PACKAGES
+    if packages and goal.defers_front_ends and machine.software.is_front_end:
+        return DEFERRED
+    if goal.release is None and (packages or is_older_series(installed, fleet.drivers)):
+        return "its packages have to be upgraded first"
+    is_due = packages or bool(request.hosts) or record is not None
+    reboot = request.reboot and (is_due or machine.needs_reboot)
+    drain = reboot or (goal.drains and packages) or (request.drain and is_due)
+    drivers = machine.drivers != fleet.drivers and host.state != "offline"
+    if not (packages or drain or drivers or record is not None):
+        return None
+    is_planned = goal.only is None or host.id in goal.only
+    return Work(host, machine, packages, drain, reboot) if is_planned else "it is not in the plan"
+
+
+def list_work(
+    goal: Goal, fleet: Fleet, records: Mapping[int, HostRecord]
+) -> Iterator[tuple[Host, Work | str | None]]:
+    for host in filter(goal.includes, fleet.hosts.values()):
+        yield host, find_work(goal, fleet, host, records.get(host.id))
+
+
+def plan_waves(
+    goal: Goal,
+    fleet: Fleet,
+    records: Mapping[int, HostRecord],
+    progress: Progress,
+    *,
+    alone: Collection[int] = (),
+) -> list[Wave]:
+    """The remaining waves. The hosts in ``alone`` run front-ends, and share no wave."""
+    found = (work for _, work in list_work(goal, fleet, records) if isinstance(work, Work))
+    works = [work for work in found if work.host.id not in progress.taken]
+    waves, proven = [], {*progress.proven}
+    if begun := tuple(work for work in works if work.host.id in records):
+        is_resumed = not all(records[work.host.id].error for work in begun)
+        waves.append(Wave(begun, "an earlier run left it out of service", is_resumed=is_resumed))
+        proven |= {work.group for work in begun}
+    groups: dict[tuple[str, str], list[Work]] = {}
+    for work in works:
+        if work.host.id not in records:
+            groups.setdefault(work.group, []).append(work)
+    for (cluster, system), group in groups.items():
+        if (cluster, system) not in proven:
+            canary = min(group, key=lambda work: _rank_as_canary(work.host, alone))
+            group.remove(canary)
+            why = f"the canary of the cluster {cluster} with {system}"
+            waves.append(Wave((canary,), why, is_canary=True))
+    rest = [work for group in groups.values() for work in group]
+    shared = [work for work in rest if work.host.id not in alone]
+    size = goal.max_unavailable - len(progress.failed)
+    why = f"hypervisors.max_unavailable is {goal.max_unavailable}"
+    waves += (Wave((*shared[at : at + size],), why) for at in range(0, len(shared), size))
+    waves += (Wave((work,), "it runs a front-end") for work in rest if work.host.id in alone)
+    return waves
+
+
+def _rank_as_canary(host: Host, alone: Collection[int]) -> tuple[bool, bool, bool, int]:
+    """A host in service with few VMs, but some: they prove that VMs survive."""
+    return host.state != "on", host.id in alone, not host.vms, len(host.vms)
+
+
+def plan_after(goal: Goal, fleet: Fleet, waves: Collection[Wave], drivers: str) -> list[Wave]:
+    """The waves that follow these once a leader has other drivers."""
+    machines = {**fleet.machines}
+    for work in (work for wave in waves for work in wave.works):
+        software = work.machine.software
+        if work.packages and goal.release is not None:
+            packages = tuple((name, goal.release) for name, _ in software.packages)
+            software = replace(software, packages=packages)
+        machines[work.host.id] = replace(work.machine, software=software, drivers=fleet.drivers)
+    return plan_waves(goal, Fleet(fleet.hosts, machines, drivers), {}, Progress())

@@ -1,0 +1,110 @@
+"""The hypervisors on the command line: output, exit statuses and reviewed plans."""
+
+import json
+import math
+
+import pytest
+from tests.fakes.desired import desired
+from tests.fakes.simulated.commands import Commands, commands, simulate
+from tests.fakes.simulated.hosts import SimulatedHosts
+from tests.fakes.simulated.tool import running_zone
+
+from onebaton.hypervisors.model import Inspection
+
+PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"
+ALERT = "1 hypervisor cannot run the drivers of 6.10.5"
+
+
+@pytest.fixture
+def hosts() -> SimulatedHosts:
+    return SimulatedHosts(running_zone(desired(3)), 3)
+
+
+@pytest.fixture
+def zone(tmp_path, monkeypatch, capsys, hosts) -> Commands:
+    made = commands(tmp_path, hosts.cluster, monkeypatch, capsys)
+    monkeypatch.undo()
+    simulate(monkeypatch, made.cluster, {"store": made.store, **hosts.ports})
+    made.edit("rollout:", "hypervisors: {upgrade: true}\nrollout:")
+    return made
+
+
+def statuses(zone: Commands) -> list[str]:
+    assert zone.run("hypervisors", "--json") == 0, zone.err
+    return [host["status"] for host in json.loads(zone.out)["hosts"]]
+
+
+def test_status_plan_and_upgrade(zone, hosts):
+    hosts.hosts[1].packages, hosts.hosts[2].up_at = "6.8.0", math.inf
+    assert statuses(zone) == ["outdated", "incompatible", "unreachable"]
+    assert (zone.run("hypervisors status"), "No route to host" in zone.out) == (0, True)
+    assert (zone.run(PLAN), any(hosts.of_all("changes"))) == (3, False)
+    assert zone.run(UPGRADE) == 0, zone.err
+    assert statuses(zone) == ["current", "current", "unreachable"]
+    assert (zone.run(PLAN), "kvm2" in zone.out) == (0, True)
+
+
+def test_a_failed_host_is_shown_until_it_is_repaired(zone, hosts):
+    hosts.hosts[2].faults = {"install"}
+    assert zone.run(UPGRADE, "--host", "kvm2", "--drain") == 1
+    assert "onebaton hypervisors upgrade --host kvm2 --drain --config" in zone.err
+    assert statuses(zone) == ["outdated", "outdated", "failed"]
+    for words in (("status",), ("report last", "--format", "md")):
+        assert (zone.run(*words), "no space left" in zone.out) == (0, True)
+
+
+def test_bad_options_are_refused(zone):
+    assert zone.run(UPGRADE, "--host", "kvm9") == 2
+    zone.refused(UPGRADE, "--version", "6.8.0", naming="the zone runs 6.10.0")
+
+
+def test_the_doctor_runs_the_pre_flight(zone, hosts):
+    assert zone.run("doctor") == 0, zone.out
+    hosts.hosts[1].inspection = Inspection("disk", "/usr is full")
+    assert zone.run("doctor", "--json") == 4
+    blocking = [row["check"] for row in json.loads(zone.out)["rows"] if row["blocks"]]
+    assert blocking == ["hypervisor-upgrade"]
+
+
+def test_without_the_setting_the_run_ends_with_the_warning(zone, hosts):
+    zone.edit("hypervisors: {upgrade: true}\n", "")
+    hosts.hosts[1].packages = "6.8.0"
+    assert zone.run("rollout") == 0, zone.err
+    assert ALERT in zone.out.splitlines()[-1]
+    assert zone.run("report last", "--format", "md") == 0
+    assert ALERT in zone.out.splitlines()[0].replace("\\", "")
+    for command in ("status", "doctor", "verify"):
+        assert (zone.run(command), ALERT in zone.out) == (0, True)
+    assert zone.run(UPGRADE) == 0, zone.err
+    for command in ("status", "doctor", "verify"):
+        assert (zone.run(command), ALERT in zone.out) == (0, False)
+
+
+@pytest.mark.parametrize(("planning", "applying"), [(PLAN, UPGRADE), ("plan", "rollout")])
+def test_a_reviewed_plan_changes_its_own_hosts_once(zone, hosts, planning, applying):
+    hosts.hosts[2].up_at = math.inf
+    assert zone.run(planning, "--out", str(zone.plan), "--json") == 3, zone.err
+    assert "hypervisors:1" in [step["step_id"] for step in json.loads(zone.out)["steps"]]
+    hosts.hosts[2].up_at = 0
+    words = (applying, "--plan", str(zone.plan))
+    zone.edit("{upgrade: true}", "{upgrade: true, drain: true}")
+    zone.refused(*words, naming="hypervisors.drain")
+    zone.edit(", drain: true", "")
+    zone.killed(*words, at="after install kvm1")
+    assert zone.run(*words) == 0, zone.err
+    assert hosts.of_all("libvirt") == ["6.10.5", "6.10.5", "6.10.0"]
+    zone.refused(*words, naming="already applied")
+
+
+def test_a_plan_keeps_its_options_and_its_command(zone, hosts):
+    assert zone.run(PLAN, "--host", "kvm1", "--reboot", "--out", str(zone.plan)) == 3
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 65
+    assert zone.run(UPGRADE, "--host", "kvm2", "--plan", str(zone.plan)) == 2
+    assert zone.run(UPGRADE, "--plan", str(zone.plan)) == 0, zone.err
+    assert ["reboot" in changes for changes in hosts.of_all("changes")] == [False, True, False]
+
+
+def test_a_required_signature_applies_to_the_hypervisors_too(zone):
+    required = "plans: {require_signature: true, public_keys: [secrets/key.pub]}"
+    zone.edit("rollout:", f"{required}\nrollout:")
+    zone.refused(UPGRADE, naming="hypervisors plan --out")

@@ -1,0 +1,332 @@
+"""The hypervisors' upgrade on simulated hosts: alone, and as a part of a rollout."""
+
+import itertools
+import math
+from dataclasses import replace
+
+import pytest
+from tests.fakes.desired import desired
+from tests.fakes.simulated import cutover
+from tests.fakes.simulated.cluster import let_die, let_happen
+from tests.fakes.simulated.hosts import SimulatedHosts
+from tests.fakes.simulated.tool import Tool
+from tests.simulation.playing_hosts import play_hosts
+
+from onebaton.config.schema import StagesConfig
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.hypervisors.model import Inspection
+from onebaton.hypervisors.record import Records
+from onebaton.options import HostRequest
+
+OLD, NEW = "6.10.0", "7.4.0"
+DRAIN, REBOOT = HostRequest(drain=True), HostRequest(reboot=True)
+#: The simulated clock begins on a Thursday.
+CLOSED = StagesConfig(windows=("Sat 02:00-05:00 UTC",))
+
+
+def make(count=4, *, own=True, goal=None, **settings) -> tuple[Tool, SimulatedHosts]:
+    goal = goal or cutover.goal_of()
+    hosts = SimulatedHosts(cutover.zone(goal, own=own), count)
+    return Tool(hosts.cluster, goal, hosts=hosts, host_settings=settings), hosts
+
+
+def refusal(command, hosts: SimulatedHosts, *arguments) -> str:
+    with pytest.raises(RefusedError) as refused:
+        command(*arguments)
+    assert not any(hosts.of_all("changes"))
+    return refused.value.summary
+
+
+def failure(command, *arguments) -> str:
+    with pytest.raises(StepFailedError) as failed:
+        command(*arguments)
+    return failed.value.summary
+
+
+def test_each_cluster_and_system_has_a_canary_before_the_waves():
+    tool, hosts = make(8, max_unavailable=3)
+    hosts.hosts[5].cluster_id, hosts.hosts[6].system = 1, "almalinux 9.4"
+    waves = [step.partition(":")[2] for step in tool.upgrade_hosts()]
+    assert (waves, hosts.most_disabled) == (["0", "5", "6", "1,2,3", "4,7"], 3)
+    order = ["disable", "install", "libvirt", "copy", "agent", "canary", "enable"]
+    assert hosts.of_all("changes") == [order] * 8
+    assert (hosts.of_all("packages"), hosts.of_all("drivers")) == ([NEW] * 8, [OLD] * 8)
+    assert tool.upgrade_hosts() == []
+
+
+def test_disabled_and_offline_hosts_stay_so_and_are_no_canaries():
+    tool, hosts = make(3)
+    hosts.hosts[0].state, hosts.hosts[1].state = "disabled", "offline"
+    assert tool.upgrade_hosts() == ["hypervisors:2", "hypervisors:0,1"]
+    assert hosts.of_all("state") == ["disabled", "offline", "on"]
+    assert hosts.hosts[0].changes == ["install", "libvirt", "copy", "agent"]
+    assert hosts.hosts[1].changes == ["install", "libvirt"]
+
+
+def test_a_host_that_is_taken_offline_meanwhile_stays_so():
+    tool, hosts = make(1)
+    let_happen(
+        tool.cluster, "after canary kvm0", lambda: setattr(hosts.hosts[0], "state", "offline")
+    )
+    tool.upgrade_hosts()
+    assert hosts.of_all("state") == ["offline"]
+
+
+@pytest.mark.parametrize("cause", ["access", "busy", "disk", "repository", "dependencies"])
+def test_the_last_host_s_problem_refuses_the_whole_rollout(cause):
+    tool, hosts = make()
+    hosts.hosts[3].inspection = Inspection(cause, "the evidence")
+    assert "kvm3: the evidence" in refusal(tool.roll, hosts)
+    assert len(tool.cluster.machines) == 3
+
+
+def test_an_unsupported_system_is_refused_until_it_is_skipped():
+    tool, hosts = make()
+    hosts.hosts[3].system = "ubuntu 20.04"
+    assert "ubuntu-20.04: on kvm3" in refusal(tool.upgrade_hosts, hosts)
+    tool.host_settings["skip"] = ("kvm3", "kmv2")
+    assert "kmv2" in refusal(tool.upgrade_hosts, hosts)
+    tool.host_settings["skip"] = ("kvm3",)
+    tool.roll()
+    assert (hosts.hosts[3].changes, "on kvm3" in tool.report.alert) == ([], True)
+
+
+@pytest.mark.parametrize(
+    ("fault", "named"),
+    [("install", "E: no space left"), ("report", "monitoring report"), ("canary", "no bridge")],
+)
+def test_a_failed_canary_stops_the_rollout_before_the_cut_whatever_the_limit(fault, named):
+    tool, hosts = make(max_failures=3)
+    hosts.hosts[0].faults = {fault}
+    for _ in range(2):
+        assert named in failure(tool.roll)
+        assert (hosts.hosts[0].state, hosts.of_all("changes")[1:]) == ("disabled", [[]] * 3)
+        assert tool.cluster.cutover_note.record is None
+    hosts.hosts[0].faults.clear()
+    tool.roll()
+    assert (hosts.of_all("state"), hosts.of_all("agent")) == (["on"] * 4, [NEW] * 4)
+
+
+@pytest.mark.parametrize(("limit", "last"), [(0, OLD), (1, NEW)])
+def test_a_tolerated_failure_counts_as_unavailable_and_is_no_success(limit, last):
+    tool, hosts = make(6, max_unavailable=2, max_failures=limit)
+    hosts.hosts[1].faults = {"install"}
+    assert "kvm1: apt exited" in failure(tool.upgrade_hosts)
+    assert hosts.of_all("state") == ["on", "disabled", "on", "on", "on", "on"]
+    assert (hosts.hosts[5].packages, hosts.most_disabled) == (last, 2)
+
+
+def test_drivers_are_judged_by_what_is_on_the_host():
+    tool, hosts = make()
+    hosts.hosts[0].faults = {"copy"}
+    assert f"it has the drivers of {OLD}" in failure(tool.roll)
+
+
+def test_a_restarted_vm_fails_its_host_even_if_the_run_was_killed_meanwhile():
+    tool, hosts = make()
+    assert let_die(tool.cluster, tool.upgrade_hosts, "after install")
+    hosts.restart_vm(1)
+    assert "restarted: one-1" in failure(tool.upgrade_hosts)
+    tool.upgrade_hosts()
+    assert hosts.of_all("state") == ["on"] * 4
+
+
+def test_a_user_may_restart_a_vm_meanwhile():
+    def power_cycle(_host):
+        hosts.restart_vm(1)
+        hosts.vms[1] = replace(hosts.vms[1], operated_at=tool.cluster.clock.now())
+
+    tool, hosts = make(1)
+    hosts.while_installing = power_cycle
+    assert tool.upgrade_hosts() == ["hypervisors:0"]
+
+
+def test_running_operations_are_waited_for_until_the_deadline():
+    tool, hosts = make(1)
+    hosts.busy_until[0] = tool.cluster.clock.now() + 30
+    assert "VM 0 (vm0) is MIGRATE" in failure(tool.upgrade_hosts)
+    assert hosts.hosts[0].packages == OLD
+    tool.upgrade_hosts()
+    assert (hosts.hosts[0].packages, hosts.hosts[0].state) == (NEW, "on")
+
+
+@pytest.mark.parametrize("moment", [None, "after enable kvm0"])
+def test_an_unreachable_host_is_listed_and_caught_up(moment):
+    def switch_off():
+        hosts.hosts[2].up_at = math.inf
+
+    tool, hosts = make()
+    let_happen(tool.cluster, moment, switch_off) if moment else switch_off()
+    tool.roll()
+    assert (hosts.hosts[2].changes, "kvm2 (unreachable)" in tool.report.alert) == ([], True)
+    assert any(note.startswith("not upgraded: kvm2") for note in tool.report.notes)
+    hosts.hosts[2].up_at = 0
+    assert (tool.roll(), tool.report.alert) == (["hypervisors:2"], "")
+    assert hosts.of_all("agent") == [NEW] * 4
+
+
+def test_an_operator_s_command_replaces_the_package_step_and_is_checked():
+    tool, hosts = make(1, command=("play", "--limit={host}", "{version}", '{"a": 1}'))
+    assert f"it has opennebula-node-kvm {OLD}" in failure(tool.upgrade_hosts)
+    tool.staging.hooks.statuses["play"] = 2
+    assert "status 2" in failure(tool.upgrade_hosts)
+
+    def play(command, *_):
+        assert command == ["play", "--limit=kvm0", NEW, '{"a": 1}']
+        hosts.hosts[0].packages = NEW
+        return 0
+
+    tool.staging.hooks.run = play
+    tool.upgrade_hosts()
+    assert (hosts.hosts[0].libvirt, "install" in hosts.hosts[0].changes) == (NEW, False)
+
+
+def test_waves_need_a_window_but_an_interrupted_one_is_finished():
+    tool, hosts = make()
+    assert let_die(tool.cluster, tool.upgrade_hosts, "after install")
+    tool.staging.settings = CLOSED
+    with pytest.raises(RefusedError, match="maintenance window"):
+        tool.upgrade_hosts()
+    assert (hosts.of_all("state"), hosts.of_all("libvirt")) == (["on"] * 4, [NEW, OLD, OLD, OLD])
+
+
+# Draining
+
+
+def test_a_drained_host_is_empty_while_it_is_upgraded():
+    tool, hosts = make(drain=True)
+    held = []
+    hosts.while_installing = lambda host: held.append({*host.vms})
+    tool.upgrade_hosts()
+    assert (held, hosts.most_disabled) == ([set()] * 4, 1)
+
+
+def test_a_later_wave_beyond_the_spare_capacity_is_refused_first():
+    tool, hosts = make(max_unavailable=3)
+    for host in hosts.hosts:
+        host.memory_gib = 3
+    assert "spare capacity" in refusal(tool.upgrade_hosts, hosts, DRAIN)
+    tool.host_settings["max_unavailable"] = 1
+    assert len(tool.upgrade_hosts(DRAIN)) == 4
+
+
+def test_vms_that_cannot_move_are_named():
+    tool, hosts = make()
+    hosts.vms[5] = replace(hosts.vms[5], obstacle="it has a PCI device")
+    hosts.vms[6] = replace(hosts.vms[6], requirements=('NAME = "kvm3"',))
+    hosts.vms[7] = replace(hosts.vms[7], requirements=("CURRENT_VMS != 3",))
+    text = refusal(tool.upgrade_hosts, hosts, DRAIN)
+    assert [vm for vm in hosts.vms if f"(vm{vm})" in text] == [5, 6, 7]
+
+
+def test_a_failed_migration_prevents_the_reboot():
+    tool, hosts = make()
+    hosts.hosts[0].faults = {"migrate"}
+    assert "unable to connect" in failure(tool.upgrade_hosts, REBOOT)
+    assert hosts.hosts[0].changes == ["disable", "migrate"]
+
+
+def test_hosts_of_front_ends_are_rebooted_alone_after_the_leadership_has_moved():
+    tool, hosts = make(max_unavailable=3)
+    for host, node in zip(hosts.hosts, tool.cluster.machines, strict=False):
+        host.domains.append(node)
+    steps = tool.upgrade_hosts(REBOOT)
+    assert any(step.startswith("hand-over") for step in steps)
+    assert [changes.count("reboot") for changes in hosts.of_all("changes")] == [1] * 4
+    assert (hosts.most_disabled, tool.observe().quorum.healthy) == (1, 3)
+
+
+@pytest.mark.parametrize(("domains", "named"), [(["z-a1", "z-a3"], "quorum"), (["dns"], "dns")])
+def test_a_reboot_that_would_stop_too_much_is_refused(domains, named):
+    tool, hosts = make()
+    hosts.hosts[3].domains = domains
+    assert named in refusal(tool.upgrade_hosts, hosts, REBOOT)
+
+
+def test_the_quorum_is_checked_again_right_before_a_reboot():
+    tool, hosts = make()
+    hosts.hosts[3].domains = ["z-a1"]
+    let_happen(tool.cluster, "after libvirt kvm3", lambda: tool.cluster.kill("z-a3"))
+    assert "quorum" in failure(tool.upgrade_hosts, REBOOT)
+    assert "reboot" not in hosts.hosts[3].changes
+
+
+# In a rollout
+
+
+@pytest.mark.parametrize(("goal", "change"), [(None, "cut-over"), (desired(3), "hand-over")])
+def test_packages_come_before_the_leader_changes_and_drivers_after_it(goal, change):
+    tool, hosts = make(goal=goal)
+    kinds = [step.partition(":")[0] for step in tool.roll()]
+    at = kinds.index(change)
+    assert (kinds[at - 2 : at], kinds[-2:]) == (["hypervisors"] * 2, ["drivers"] * 2)
+    assert {*hosts.of_all("libvirt"), *hosts.of_all("agent")} == {tool.desired.image.version}
+    assert (tool.report.alert, tool.roll()) == ("", [])
+
+
+def test_no_host_changes_before_the_cut_is_approved_and_its_window_open():
+    tool, hosts = make()
+    tool.staging.settings = StagesConfig(approve=("cut",))
+    tool.roll()
+    assert tool.report.ending == "waiting"
+    tool.staging.settings = CLOSED
+    assert "maintenance window" in refusal(tool.roll, hosts)
+
+
+def test_a_rollback_restores_the_drivers_at_any_time_and_keeps_the_packages():
+    tool, hosts = make()
+    tool.roll()
+    cutover.accept_loss(tool.cluster)
+    tool.staging.settings = CLOSED
+    assert let_die(tool.cluster, tool.rollback, "after copy kvm0")
+    tool.rollback()
+    assert (hosts.of_all("packages"), hosts.of_all("agent")) == ([NEW] * 4, [OLD] * 4)
+    assert (hosts.of_all("state"), tool.cluster.store.read("hypervisors.json")) == (
+        ["on"] * 4,
+        None,
+    )
+
+
+def test_an_old_front_end_is_protected_before_the_cut_and_upgraded_by_finalize():
+    tool, hosts = make(own=False)
+    both = hosts.hosts[1]
+    both.is_front_end = True
+    assert let_die(tool.cluster, tool.roll, "after freeze")
+    assert both.is_held
+    tool.roll()
+    assert "kvm1 must wait for `onebaton finalize`" in tool.report.alert
+    assert (tool.upgrade_hosts(), {*both.changes}) == ([], {"hold"})
+    assert let_die(tool.cluster, tool.finalize, "after install")
+    assert (tool.finalize(), tool.report.alert) == (["hypervisors:1"], "")
+    assert (both.packages, both.agent, both.is_held, both.state) == (NEW, NEW, False, "on")
+
+
+def test_without_the_setting_no_host_changes_and_each_run_warns():
+    tool, hosts = make(upgrade=False)
+    for command in (tool.roll, tool.roll, tool.finalize):
+        command()
+        assert "4 hypervisors cannot run the drivers of 7.4.0" in tool.report.alert
+    assert not any(hosts.of_all("changes"))
+    tool.upgrade_hosts()
+    assert (tool.report.alert, hosts.of_all("agent")) == ("", [NEW] * 4)
+
+
+# Kills
+
+
+def test_killed_at_any_point_it_leaves_no_host_disabled():
+    for point in itertools.count():
+        tool, hosts = make(3)
+        hosts.hosts[1].state = "disabled"
+        if not let_die(tool.cluster, tool.upgrade_hosts, point):
+            break
+        tool.upgrade_hosts()
+        assert hosts.of_all("state") == ["on", "disabled", "on"], point
+        assert (hosts.of_all("libvirt"), hosts.canaries) == ([NEW] * 3, 0), point
+        assert Records(tool.cluster.store).hosts == {}
+    assert point > 30
+
+
+@pytest.mark.parametrize("seed", range(0, 200, 10))
+def test_schedules(seed):
+    assert play_hosts(seed).end.startswith("hypervisors")
