@@ -1,0 +1,176 @@
+"""A hypervisor's package step over ssh, with the real apt and dnf and small packages."""
+
+import base64
+import io
+import tarfile
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+from tests.e2e.containers import run_script
+from tests.fakes.cluster_config import cluster_config
+from tests.fakes.hypervisors import software
+from tests.integration.frontend_lab import Lab, front_ends, wait_for
+
+from onebaton import shell
+from onebaton.cloud.probe import Probe
+from onebaton.cloud.survey import parse_software
+from onebaton.config.hypervisors import HostUpgradeConfig
+from onebaton.config.repository import RepositoryConfig
+from onebaton.config.types import SecretSource
+from onebaton.errors import DeadlineError, StepFailedError
+from onebaton.hypervisors import machines
+from onebaton.hypervisors.model import Inspection, Machine
+from onebaton.model import Secret
+
+pytestmark = pytest.mark.integration
+
+SCRIPTS = Path(__file__).parent / "scripts"
+OLD, UNINSTALLABLE, NEW = "6.10.0", "7.2.0", "7.4.0"
+PASSWORD = "only-for-tests"
+#: The stand-in goes, and so do the sources that each pre-flight would download.
+PREPARE = """dpkg --purge $(dpkg-query -Wf '${Package} ' 'opennebula*')
+rm /etc/apt/sources.list.d/test.list; touch /etc/apt/sources.list
+mv /etc/apt/sources.list /etc/apt/sources.list.d /root"""
+RESET = f"""rm -f /run/broken /run/slow; : > /etc/apt/sources.list
+dpkg --force-hold --force-confnew -i /srv/www/Debian/12/*_{OLD}.deb"""
+APT_FILES = "find /etc/apt /var/lib/apt/lists /var/tmp -type f -exec md5sum {} + | sort"
+
+
+@dataclass
+class Hypervisor:
+    lab: Lab
+    machine: Machine
+    repository: RepositoryConfig
+    timeout_s: float = 120.0
+    password: str = PASSWORD
+
+    def sh(self, script: str) -> str:
+        return self.lab.sh(self.machine.ssh, script)
+
+    @property
+    def adapter(self) -> machines.SshHostMachines:
+        config, settings = cluster_config(), HostUpgradeConfig(timeout_s=self.timeout_s)
+        image = config.image.model_copy(update={"repository": self.repository})
+        config = config.model_copy(update={"image": image, "hypervisors": settings})
+        login = Secret(f"customer:{self.password}")
+        return machines.SshHostMachines(Probe(self.lab.ssh, config), self.lab.ssh, lambda *_: login)
+
+    @property
+    def release(self) -> str:
+        return parse_software(0, self.sh(shell.script("cloud/host_software.sh"))).release
+
+    def inspect(self, release: str = NEW) -> Inspection:
+        return self.adapter.inspect(self.machine, release)
+
+    def upgrade(self) -> list[str]:
+        found = self.inspect()
+        assert found.cause is None, found
+        return self.adapter.install(self.machine, NEW, found.packages)
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with front_ends(tmp_path_factory.mktemp("packages"), 1) as lab:
+        lab.sh(lab.hosts[0], PREPARE)
+        run_script(lab.hosts[0].name, SCRIPTS / "build_node_debs.sh")
+        packed = base64.b64decode(lab.sh(lab.hosts[0], "tar -C /srv/www -c Debian | base64"))
+        with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+            archive.extractall(lab.folder)  # noqa: S202 - the test's own
+        yield lab
+
+
+@pytest.fixture
+def host(lab: Lab) -> Hypervisor:
+    """The front-ends' repository is that for Debian 13."""
+    lab.sh(lab.hosts[0], RESET)
+    machine = Machine(lab.hosts[0], software("debian 12", OLD), OLD, "n1")
+    return Hypervisor(lab, machine, RepositoryConfig.model_construct(url=f"{lab.folder}/Debian/13"))
+
+
+@pytest.fixture(scope="module")
+def remote(lab: Lab) -> RepositoryConfig:
+    key = lab.folder / "repository.asc"
+    key.write_text(run_script(lab.hosts[0].name, SCRIPTS / "serve_node_packages.sh", timeout_s=900))
+    url, login = "http://127.0.0.1:8000/Debian/13", SecretSource(env="UNUSED")
+    return RepositoryConfig.model_construct(url=url, key=key, login=login)
+
+
+def test_pinned_and_held_packages_are_upgraded_and_the_host_keeps_its_settings(host):
+    host.sh("echo 'deb [trusted=yes] file:/srv/www/Debian/12 ./' > /etc/apt/sources.list")
+    host.sh("apt-get update; apt-mark hold opennebula-node-kvm")
+    host.sh("echo edited > /etc/opennebula-common.conf")
+    before = host.sh(APT_FILES)
+    assert (host.inspect().cause, host.release) == (None, OLD)
+    (warning,) = host.upgrade()
+    assert (host.release, host.sh(APT_FILES), f"{OLD}-1" in warning) == (NEW, before, True)
+    kept = host.sh("apt-mark showhold; cat /etc/opennebula-common.conf")
+    assert kept.split() == ["opennebula-node-kvm", "edited"]
+
+
+def test_each_problem_has_its_cause(host, monkeypatch):
+    assert host.inspect("7.6.0").cause == "repository"
+    found = host.inspect(UNINSTALLABLE)
+    assert (found.cause, "libmissing" in found.evidence) == ("dependencies", True)
+    assert (
+        replace(host, machine=replace(host.machine, hostname="other")).inspect().cause == "access"
+    )
+    host.sh("touch /run/slow; systemd-run --unit other dpkg -i /srv/www/Debian/12/*kvm_6*")
+    wait_for(lambda: host.release == "0", "the other installation")
+    assert host.inspect().cause == "busy"
+    host.sh("rm /run/slow; while systemctl is-active other; do sleep 0.2; done")
+    monkeypatch.setattr(machines, "FREE_MIB", 1 << 40)
+    assert host.inspect().cause == "disk"
+
+
+def test_a_failed_installation_is_explained_and_finished_by_the_next(host):
+    host.sh("touch /run/broken")
+    with pytest.raises(StepFailedError) as failed:
+        host.upgrade()
+    assert ("cannot configure libvirt" in failed.value.summary, host.release) == (True, "0")
+    host.sh("rm /run/broken")
+    host.upgrade()
+    assert host.release == NEW
+
+
+def test_an_installation_outlives_its_connection(host):
+    packages = host.inspect().packages
+    host.sh("touch /run/slow")
+    with pytest.raises(DeadlineError):
+        replace(host, timeout_s=5.0).adapter.install(host.machine, NEW, packages)
+    host.sh("pkill -x timeout; rm /run/slow")
+    assert (host.inspect().cause, host.release) == (None, NEW)
+
+
+@pytest.mark.long
+def test_apt_with_a_login_beside_the_host_s_own_source_for_that_address(host, remote):
+    host.repository = remote
+    own = "deb [signed-by=/etc/other.asc] http://127.0.0.1:8000/Debian/12/ ./"
+    host.sh(f"echo '{own}' > /etc/apt/sources.list")
+    refused = replace(host, password="wrong").inspect()
+    assert (refused.cause, "401" in refused.evidence) == ("repository", True)
+    host.upgrade()
+    assert host.release == NEW
+    assert host.sh(f"grep -rl {PASSWORD} /etc /var/tmp /var/log /var/lib/apt") == "/etc/httpd.conf"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_broken", [False, True])
+def test_dnf(host, remote, is_broken):
+    host.repository = remote
+    host.machine = replace(host.machine, software=software("almalinux 9.4", OLD, "dnf"))
+    host.sh(f"rpm -U --force --force-debian /srv/www/AlmaLinux/9/*/noarch/*-{OLD}-*")
+    assert replace(host, password="wrong").inspect().cause == "repository"
+    assert host.inspect("7.6.0").cause == "repository"
+    assert host.inspect(UNINSTALLABLE).cause == "dependencies"
+    if is_broken:
+        host.sh("touch /run/broken")
+        for _ in range(2):
+            with pytest.raises(StepFailedError) as failed:
+                host.upgrade()
+            assert "cannot configure libvirt" in failed.value.summary
+        host.sh("rm /run/broken")
+    host.upgrade()
+    assert host.sh("rpm -q --qf '%{VERSION}' opennebula-node-kvm") == NEW
+    assert host.sh(f"grep -rl {PASSWORD} /etc /var/tmp /var/log /var/lib/dnf") == "/etc/httpd.conf"
