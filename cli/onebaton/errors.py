@@ -44,6 +44,8 @@ class OnebatonError(Exception):
         self.message = message
         self.details = tuple(details)
         self.resolution = resolution
+        #: Another danger to the cloud, which is shown last.
+        self.alert = ""
 
     @property
     def summary(self) -> str:

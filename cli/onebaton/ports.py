@@ -419,6 +419,9 @@ class Hypervisors(Protocol):
     def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         """Copy the leader's drivers to these; return whether all were updated."""
 
+    def find_lacking(self, leader: SshTarget, hosts: Sequence[Hypervisor]) -> Mapping[int, str]:
+        """Log in to these; the reason for each that does not have the leader's drivers, by id."""
+
 
 # A change of the database schema
 

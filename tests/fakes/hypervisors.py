@@ -46,3 +46,6 @@ class FakeHypervisors:
         self.meanwhile()
         self.old = [one for one in self.old if one.id not in ids or one.id in self.unreachable]
         return self.unreachable.isdisjoint(ids)
+
+    def find_lacking(self, _leader: SshTarget, hosts: Sequence[Hypervisor]) -> dict[int, str]:
+        return {host.id: "No route to host" for host in hosts if host.id in self.unreachable}

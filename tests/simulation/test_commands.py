@@ -291,11 +291,22 @@ def test_hypervisors_follow_in_waves_and_none_of_them_fails_a_rollout(tmp_path, 
             ("sync:hypervisors", "failed")
         ]
         assert "1 of 3 hypervisors could not be updated: h3" in report["notes"]
+        assert "h3: No route to host" in report["notes"]
         assert "as oneadmin on z-b1: onehost sync --force 3" in " ".join(report["notes"])
 
         # The rollout is over: what it could not do is not begun again.
         assert main(words) == 0
         assert len(hosts.waves) == 3
+
+
+def test_drivers_that_onehost_sync_has_not_recorded_count(tmp_path, store, capsys):
+    file = make_folder(tmp_path / "z", more="  hypervisors: {sync: true}\n")
+    hosts = FakeHypervisors([Hypervisor(0, "h0", "6.10.0")])
+    hosts.update = lambda *_, **__: True
+    with wired(running_zone(desired(3)), store, hypervisors=hosts):
+        assert main(["rollout", "-c", str(file), "--json"]) == 0
+    step = json.loads(capsys.readouterr().out)["steps"][-1]
+    assert (step["step_id"], step["outcome"]) == ("sync:hypervisors", "done")
 
 
 @pytest.mark.parametrize("syncs", [True, False])

@@ -287,6 +287,15 @@ def test_a_rollback_restores_the_drivers_at_any_time_and_keeps_the_packages():
     )
 
 
+def test_a_rollback_succeeds_beside_a_host_whose_packages_had_failed():
+    tool, hosts = make(max_failures=1)
+    hosts.hosts[2].faults = {"install"}
+    assert "kvm2" in failure(tool.roll)
+    cutover.accept_loss(tool.cluster)
+    tool.rollback()
+    assert (hosts.of_all("agent"), hosts.hosts[2].state) == ([OLD] * 4, "disabled")
+
+
 def test_an_old_front_end_is_protected_before_the_cut_and_upgraded_by_finalize():
     tool, hosts = make(own=False)
     both = hosts.hosts[1]

@@ -36,7 +36,7 @@ apt_select() {
     -o "Dir::Etc::netrcparts=$work/logins" -o "Dir::Etc::Preferences=$work/pins"
     -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache" -o Acquire::Languages=none)
   # Another source may be broken. What counts is whether the packages can be installed.
-  apt-get "${options[@]}" update || true
+  apt-get "${options[@]}" update 2>&1 | grep '^[EW]: .*\(fetch\|sign\|Release\|Malformed\)' || true
   selected=()
   for name in $(dpkg-query -W -f '${db:Status-Status} ${Package}\n' 'opennebula*' |
     awk '$1 !~ /^(not-installed|config-files)$/ { print $2 }'); do

@@ -15,7 +15,7 @@ from onebaton.errors import ConfigError, OnebatonError, StepFailedError
 from onebaton.hypervisors.model import Cause, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines
 from onebaton.hypervisors.repository import choose_repository, pack_repository
-from onebaton.image.recipe import with_login
+from onebaton.image.recipe import public_url, with_login
 from onebaton.model import Member, Secret, SshTarget, Unknown
 from onebaton.model.survey import HostSoftware
 from onebaton.node.ssh import Ssh
@@ -34,8 +34,9 @@ _LOOPBACK = re.compile(r"127\..*|::1")
 _ROUTINE = re.compile(
     r"(Get|Hit|Ign):|\(?Reading |Building |Fetched |Preparing |Unpacking |Selecting |Setting up "
     r"|Processing triggers|debconf: |Inst |Conf |onebaton\t|.*not configured yet|.*; however:$"
-    r"|(dpkg: )?dependency problems|Errors were encountered|opennebula[\w-]*$"
-    r"|Installing new version"
+    r"|(dpkg: )?dependency problems|Errors were encountered|opennebula[\w -]*$"
+    r"|Installing new version|The following .*(upgraded|installed|changed):|\d+ upgraded, "
+    r"|Need to get |After this operation"
 )
 
 
@@ -93,7 +94,11 @@ class SshHostMachines(HostMachines):
         if done.status == 0:
             return Inspection(packages=tuple(_marked(done, "package")), domains=domains)
         causes: list[Cause] = [c for c in _marked(done, "checking") if c in get_args(Cause)]  # type: ignore[misc] # checked here
-        return Inspection(causes[-1] if causes else "disk", "; ".join(_list_errors(done)))
+        cause, errors = causes[-1] if causes else "disk", _list_errors(done)
+        if cause == "repository":
+            url = public_url(choose_repository(self.probe.config, machine.software))
+            errors.append(f"the repository for {machine.software.system} is {url}")
+        return Inspection(cause, "; ".join(errors))
 
     def install(self, machine: Machine, release: str, packages: Sequence[str]) -> Sequence[str]:
         done = self._run_packages(machine, "install", release, packages)

@@ -9,11 +9,8 @@ source ../node/agents.sh
 
 # update ID DRIVER HOST
 update() {
-  local output since place=$3
-  [[ $3 != *:* ]] || place="[$3]"
-  # Files of two releases may have the same size and time, so their contents are compared.
-  if ! output=$(as_oneadmin "$timeout_s" rsync --archive --copy-links --checksum --delete --compress \
-    --rsh "ssh ${ssh_options[*]}" -- /var/lib/one/remotes/ "$place:$drivers/" 2>&1 </dev/null); then
+  local output since
+  if ! output=$(copy_drivers "$timeout_s" "$3" 2>&1); then
     output="its drivers were not copied: ${output:-rsync timed out}"
   elif since=$(date +%s) && output=$(restart_agent "$timeout_s" "$@" 2>&1); then
     printf 'restarted\t%s\t%s\n' "$1" "$since"

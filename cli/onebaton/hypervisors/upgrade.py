@@ -185,8 +185,18 @@ class FleetUpgrade:
         return self._explain(unfinished) if unfinished else None
 
     def _unfinished(self) -> list[HostRecord]:
-        hosts = filter(self.goal.includes, (self.fleet.hosts[n] for n in self.records.hosts))
-        return [self.records.hosts[h.id] for h in hosts if h.name not in self.goal.settings.skip]
+        """The records of the hosts that this run is responsible for."""
+        goal, found = self.goal, []
+        for record in self.records.hosts.values():
+            host = self.fleet.hosts[record.id]
+            is_own = (
+                goal.includes(host)
+                and goal.may_change(host)
+                and host.name not in goal.settings.skip
+            )
+            if is_own and (goal.release is not None or not record.needs_packages):
+                found.append(record)
+        return found
 
     def _explain(self, failed: Sequence[HostRecord], ending: str = "") -> StepFailedError:
         parked = [name for record in failed for name in record.front_ends]

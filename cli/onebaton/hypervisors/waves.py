@@ -50,6 +50,9 @@ class Goal:
     def includes(self, host: Host) -> bool:
         return not self.request.hosts or host.name in self.request.hosts
 
+    def may_change(self, host: Host) -> bool:
+        return self.only is None or host.id in self.only
+
     def is_outdated(self, machine: Machine) -> bool:
         installed = machine.software.release
         return self.release is not None and numbers_of(installed) < numbers_of(self.release)
@@ -130,7 +133,7 @@ def find_work(goal: Goal, fleet: Fleet, host: Host, record: HostRecord | None) -
     drivers = machine.drivers != fleet.drivers and host.state != "offline"
     if not (packages or drain or drivers or record is not None):
         return None
-    is_planned = goal.only is None or host.id in goal.only
+    is_planned = goal.may_change(host)
     return Work(host, machine, packages, drain, reboot) if is_planned else "it is not in the plan"
 
 

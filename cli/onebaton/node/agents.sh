@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# On a front-end: start the hypervisors' monitoring agents as oned starts them (docs/opennebula.md,
-# "A server without Raft").
+# On a front-end: install drivers on hypervisors and start their monitoring agents, as oned does
+# (docs/opennebula.md, "A server without Raft").
 source read_conf.sh
 
 # attributes SECTION: print NAME<TAB>VALUE of each attribute of this section of monitord.conf.
@@ -25,6 +25,15 @@ ssh_agent=$(sed -n 's/^SSH_AUTH_SOCK=\([^;]*\).*/\1/p' /run/one/ssh-agent.env 2>
 # as_oneadmin SECONDS COMMAND...
 as_oneadmin() {
   runuser -u oneadmin -- env -C / "SSH_AUTH_SOCK=$ssh_agent" timeout $(($1 * ${DEADLINE_FACTOR:-1})) "${@:2}"
+}
+
+# copy_drivers SECONDS HOST [OPTION...]
+# Files of two releases may have the same size and time, so their contents are compared.
+copy_drivers() {
+  local place=$2
+  [[ $2 != *:* ]] || place="[$2]"
+  as_oneadmin "$1" rsync --archive --copy-links --checksum --delete --compress "${@:3}" \
+    --rsh "ssh ${ssh_options[*]}" -- /var/lib/one/remotes/ "$place:$drivers/" </dev/null
 }
 
 # configure_agents ADDRESS: agents that are restarted afterwards report to this address.

@@ -6,7 +6,7 @@ a host, so after a rollout most hosts still have the previous release's (docs/op
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
@@ -55,6 +55,17 @@ class SshHypervisors(Hypervisors):
         what = "updating the drivers of hypervisors"
         done = self.ssh.run(leader, script, timeout_s=timeout_s + QUERY_TIMEOUT_S, what=what)
         return done.stdout.strip() != "failed"
+
+    def find_lacking(self, leader: SshTarget, hosts: Sequence[Hypervisor]) -> Mapping[int, str]:
+        done = self.ssh.run(
+            leader,
+            shell.script("node/check_drivers.sh", timeout_s=ANSWER_TIMEOUT_S),
+            stdin="".join(f"{host.id}\t-\t{host.name}\n" for host in hosts),
+            timeout_s=ANSWERS_TIMEOUT_S,
+            what="reading the drivers on hypervisors",
+        )
+        rows = (line.partition("\t") for line in done.stdout.splitlines())
+        return {int(number): reason for number, _, reason in rows if number.isdecimal()}
 
 
 def find_misplaced_vms(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:

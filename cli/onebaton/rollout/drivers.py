@@ -4,7 +4,7 @@ This is not a planned step: the zone is complete without it, and a dead hypervis
 rollout. So errors are not raised, but listed in the report.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
@@ -51,7 +51,7 @@ def update_drivers(
 
     The first ^C stops after the current wave, the second one at once.
 
-    :param every: as for :func:`report_outdated`. If one fails, its whole wave is named then.
+    :param every: as for :func:`report_outdated`.
     """
     clock, reporter = ctx.clock, ctx.reporter
     started_at, begin = clock.now(), clock.monotonic()
@@ -71,7 +71,10 @@ def update_drivers(
                 reporter.note(f"updating the drivers of hypervisors {span}")
                 if not hypervisors.update(leader, wave, timeout_s=settings.timeout_s):
                     doubtful += wave
-        left = doubtful if every else hypervisors.outdated(leader)
+        # `onehost sync` may succeed without recording the release, so the hosts are asked.
+        doubtful = doubtful if every else [*hypervisors.outdated(leader)]
+        reasons = hypervisors.find_lacking(leader, doubtful) if doubtful else {}
+        left = {host: reasons[host.id] for host in doubtful if host.id in reasons}
         notes = _describe_update(len(found), left, leader)
         outcome = "failed" if left else "done"
     except OnebatonError as error:
@@ -90,7 +93,9 @@ def update_drivers(
     return outcome, notes
 
 
-def _describe_update(count: int, left: Sequence[Hypervisor], leader: SshTarget) -> tuple[str, ...]:
+def _describe_update(
+    count: int, left: Mapping[Hypervisor, str], leader: SshTarget
+) -> tuple[str, ...]:
     if not left:
         return (f"hypervisors with new drivers: {count}",)
     ids = ",".join(str(host.id) for host in left)
@@ -98,4 +103,5 @@ def _describe_update(count: int, left: Sequence[Hypervisor], leader: SshTarget) 
         f"{len(left)} of {count} hypervisors could not be updated: "
         f"{', '.join(host.name for host in left)}",
         f"to retry these, as oneadmin on {leader.name}: onehost sync --force {ids}",
+        *(f"{host.name}: {reason}" for host, reason in left.items()),
     )

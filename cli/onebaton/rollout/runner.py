@@ -297,7 +297,7 @@ class RunRecorder:
         self.steps: list[StepRow] = []
         self.ending: Ending = "finished"
         self.problem: tuple[str, ...] = ()
-        self.go_on = self.alert = ""
+        self.go_on = ""
         self.said: tuple[str, ...] = ()
         self.stages: list[StageRow] = []
         self._clock = clock
@@ -345,5 +345,4 @@ class RunRecorder:
             go_on=self.go_on,
             samples=tuple(self._samples),
             stages=tuple(self.stages),
-            alert=self.alert,
         )

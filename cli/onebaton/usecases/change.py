@@ -26,7 +26,7 @@ from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.step import Step, StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
-from onebaton.usecases.observation import observe, read_alert
+from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.target import Target
 from onebaton.views import GapRow, ReportView
 
@@ -62,6 +62,14 @@ class Change:
     @cached_property
     def cloud(self) -> CloudGuard | None:
         return guard_cloud(self.context, self.command)
+
+    @cached_property
+    def alert(self) -> str:
+        """The hypervisors that cannot run the zone's drivers. Read it when the run has ended."""
+        if self.context.config.clone is None and self.recorder.ending != "interrupted":
+            with contextlib.suppress(OnebatonError):
+                return read_alert(self.context, observe_once(self.context))
+        return ""
 
     def carry_out(self, world: World, decide: Callable[[World], Plan]) -> bool:
         """Take the steps while the servers are probed; returns whether there were any.
@@ -168,13 +176,8 @@ class Change:
             survey = context.cloud.survey(leader_of(world), log_in=True)
         except OnebatonError as error:
             return (f"the hypervisors were not examined ({error.message}): run `onebaton doctor`",)
-        self.recorder.alert = describe_incompatible(survey, world)
+        self.alert = describe_incompatible(survey, world)
         return list_remaining_work(survey, self.target.desired.image.version)
-
-    def alert_to_hypervisors(self, world: World | None = None) -> None:
-        """Let the report begin, and the run end, with the hosts that cannot run the drivers."""
-        with contextlib.suppress(OnebatonError):
-            self.recorder.alert = read_alert(self.context, world or observe(self.context))
 
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()
@@ -218,8 +221,8 @@ class Change:
         :param nothing: the notes of a run that had nothing to do.
         """
         if not self.recorder.is_worth_keeping:
-            notes, alert = ("nothing to do", *nothing), self.recorder.alert
-            return ReportView(title, (), self._gaps(), notes, self.run, alert=alert)
+            notes = ("nothing to do", *nothing)
+            return ReportView(title, (), self._gaps(), notes, self.run, alert=self.alert)
         return self._keep(self.recorder.view(title, self._gaps(), notes))
 
     @contextlib.contextmanager
@@ -235,8 +238,8 @@ class Change:
             recorder.record_failure(
                 error, resume or self.context.options.command_line(self.command)
             )
-            if recorder.alert and isinstance(error, OnebatonError):
-                error.resolution = f"{error.resolution or ''}\nwarning: {recorder.alert}".lstrip()
+            if isinstance(error, OnebatonError):
+                error.alert = self.alert
             ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"
             what = error.message if isinstance(error, CloudError) else ended
             view = recorder.view(
@@ -264,7 +267,7 @@ class Change:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
         note = f"kept as {location}, and as .md and .json beside it"
-        view = replace(view, notes=(*view.notes, note))
+        view = replace(view, notes=(*view.notes, note), alert=self.alert)
         kept.keep(self.context.store, view)
         return view
 

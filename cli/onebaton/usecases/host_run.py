@@ -103,8 +103,6 @@ class HostRun:
             return WavePlan(as_transitions(waves, world.quorum, partial(upgrade.execute, self)))
 
         self._change.take_steps(decide)
-        upgrade.records.is_rolling_back = False
-        upgrade.records.save()
 
     def conclude(self, upgrade: FleetUpgrade) -> None:
         """After the last waves of a command: note the result."""
@@ -112,12 +110,12 @@ class HostRun:
             self.notes.append(f"{plural(done, 'hypervisor has', 'hypervisors have')} passed")
         self.notes += upgrade.list_left()
         self._failure = upgrade.find_failure()
-        self._change.alert_to_hypervisors()
+        upgrade.records.is_rolling_back &= self._failure is not None
+        upgrade.records.save()
 
     def prepare(self, release: str | None, only: frozenset[int] | None) -> FleetUpgrade:
         """Check the hosts and take their waves, as a part of a change of the front-ends."""
         world, upgrade = self.begin(release, only=only)
-        self._change.alert_to_hypervisors(world)
         upgrade.check(world)
         self.take_waves(upgrade)
         upgrade.protect_deferred(world)

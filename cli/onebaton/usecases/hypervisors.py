@@ -84,7 +84,6 @@ def upgrade_hosts(
             show_plan(view)
             context.confirm("carry out this plan", "")
         guard.take(change.run)
-        change.alert_to_hypervisors(world)
         run.take_waves(upgrade)
         run.conclude(upgrade)
         run.require_no_failure(run.notes)

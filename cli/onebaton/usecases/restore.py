@@ -41,7 +41,6 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
             record = _load_first_server(change, backup, is_resumed=record is not None)
         complete_zone(change)
         notes = _list_caveats(context, backup, record.strays)
-        change.alert_to_hypervisors()
         notes += change.verify_cloud(strict=True, retry="verify", notes=notes)
         title = f"zone {context.config.zone.name} restored from the backup {backup.name}"
         return change.report(title, notes=notes, nothing=notes)

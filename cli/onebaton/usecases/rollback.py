@@ -97,7 +97,6 @@ def finalize(context: Context) -> ReportView:
         context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
     with begin_change(context, "finalize") as change:
         world = observe(context)
-        change.alert_to_hypervisors(world)
         if not decide(world).steps and not hosts:
             why = (
                 "the last cut-over is final already"

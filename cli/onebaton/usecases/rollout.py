@@ -184,7 +184,7 @@ class Rollout:
     def verify_cloud(self) -> None:
         self._notes += self._change.verify_cloud()
         self._hosts.require_no_failure(self._notes)
-        alerts = filter(None, [self._change.recorder.alert])
+        alerts = filter(None, [self._change.alert])
         self._notify("finished", self._title, *alerts, *self._driver_notes)
 
     def finish(self) -> ReportView:
@@ -199,14 +199,12 @@ class Rollout:
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
-        self._change.alert_to_hypervisors(self._decision.world)
         notes = (*self._cut.notes(), *self._decision.host_warnings)
         return self._change.report(self._title, nothing=notes)
 
     def report_pause(self) -> ReportView:
         recorder, zone = self._change.recorder, self._context.config.zone.name
         title = f"zone {zone} on its way to {self._image.version}: {recorder.ending}"
-        self._change.alert_to_hypervisors()
         return self._change.report(title, notes=(*recorder.said, *self._hosts.notes))
 
     def report_interruption(self) -> ReportView:

@@ -1,5 +1,7 @@
 """``verify``: checks that the cloud works."""
 
+from dataclasses import replace
+
 from onebaton.cloud.checks import CloudError
 from onebaton.context import Context
 from onebaton.errors import RefusedError
@@ -18,12 +20,12 @@ def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
         )
     recorder = RunRecorder(name_run(context, "verify"), context.clock)
     world = observe(context)
-    recorder.alert = read_alert(context, world)
+    alert = read_alert(context, world)
     guard.warnings += update_prometheus(context, world)
     try:
         guard.verify(world, recorder, strict=True)
     except CloudError as error:
         recorder.ending = "failed"
-        return recorder.view(f"zone {zone}: {error.message}", (), ()), error
+        return replace(recorder.view(f"zone {zone}: {error.message}", (), ()), alert=alert), error
     proved = ", ".join(row.proved for row in recorder.steps)
-    return recorder.view(f"zone {zone}: {proved}", (), guard.warnings), None
+    return replace(recorder.view(f"zone {zone}: {proved}", (), guard.warnings), alert=alert), None
