@@ -322,7 +322,8 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             f"the data of {member.server.name} diverged from the zone's",
             f"record {record} of its logdb is not applied, later ones are: it led once, kept a "
-            "write that no other server confirmed, and lacks the one that replaced it",
+            "write that no other server confirmed, and lacks the one that replaced it. An "
+            "overloaded follower can show the same sign with intact data",
             remedy,
         )
 
