@@ -8,6 +8,7 @@ fails a phase leaves the wave, and stays disabled.
 import contextlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Protocol
 
 from onebaton.config.inventory import VerifyConfig
@@ -143,7 +144,10 @@ class Maintenance:
             return f"after the package step it has {found}" * self.goal.is_outdated(machine)
 
         self._each("listing the QEMU processes of", outdated(), self._record_processes)
-        self._each("upgrading the packages of", outdated(), self._install)
+        warned: dict[str, list[str]] = {}
+        self._each("upgrading the packages of", outdated(), partial(self._install, warned))
+        for warning, names in warned.items():
+            self.operator.warn(f"{abridge(names)}: {warning}")
         self._fail(self._examine(outdated(), judge))
         self._each("restarting libvirt on", outdated(), self._restart_libvirt)
 
@@ -152,14 +156,14 @@ class Maintenance:
             now, processes = self.ctx.clock.now(), self.machines.list_processes(work.machine)
             self.records.update(work.host.id, processes=processes, listed_at=now)
 
-    def _install(self, work: Work) -> None:
+    def _install(self, warned: dict[str, list[str]], work: Work) -> None:
         release = self.goal.release or ""
         if self.goal.settings.command:
             self.operator.run_command(work, release)
             return
         packages = self.inspections[work.host.id].packages
         for warning in self.machines.install(work.machine, release, packages):
-            self.operator.warn(f"{work.host.name}: {warning}")
+            warned.setdefault(warning, []).append(work.host.name)
 
     def _restart_libvirt(self, work: Work) -> None:
         """The same QEMU processes must run afterwards, except where a user has ended one."""
@@ -284,8 +288,7 @@ class Maintenance:
 
     def _announce(self, what: str, works: Iterable[Work]) -> None:
         self.ctx.require_lock()
-        self.ctx.reporter.note(text := f"{what} {abridge(work.host.name for work in works)}")
-        self.ctx.reporter.progress(text)
+        self.ctx.reporter.progress(f"{what} {abridge(work.host.name for work in works)}")
 
     def _each(
         self, what: str, works: Sequence[Work], act: Callable[[Work], None], *, at_once: int = 0
