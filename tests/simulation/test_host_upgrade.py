@@ -336,6 +336,6 @@ def test_killed_at_any_point_it_leaves_no_host_disabled():
     assert point > 30
 
 
-@pytest.mark.parametrize("seed", range(0, 200, 10))
+@pytest.mark.parametrize("seed", [*range(0, 200, 10), 1770])
 def test_schedules(seed):
     assert play_hosts(seed).end.startswith("hypervisors")

@@ -121,8 +121,10 @@ def _attributes_in(element: Element, *paths: str) -> dict[str, str]:
 def parse_vm(vm: Element) -> Vm:
     state, lcm_state = int(vm.findtext("STATE", "")), int(vm.findtext("LCM_STATE", ""))
     name = lcm_state_name(lcm_state) if state == _ACTIVE else vm_state_name(state)
-    is_busy = vm_state(state, lcm_state) is not None
     history = sorted(vm.iterfind("HISTORY_RECORDS/*"), key=lambda r: int(r.findtext("SEQ") or 0))
+    # Right after one.vm.migrate, a VM is still RUNNING, and has a record that has not begun.
+    is_leaving = name == "RUNNING" and len(history) > 1 and history[-1].findtext("STIME") == "0"
+    is_busy = is_leaving or vm_state(state, lcm_state) is not None
     ends = (r.findtext("ETIME") for r in history if r.findtext("ACTION", "0") not in _NO_USER)
     operated_at = max((int(end or 0) for end in ends), default=0)
     requirements = ("TEMPLATE/AUTOMATIC_REQUIREMENTS", "USER_TEMPLATE/SCHED_REQUIREMENTS")

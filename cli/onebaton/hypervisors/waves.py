@@ -172,7 +172,7 @@ def plan_waves(
             waves.append(Wave((canary,), why, is_canary=True))
     rest = [work for group in groups.values() for work in group]
     shared = [work for work in rest if work.host.id not in alone]
-    size = goal.max_unavailable - len(progress.failed)
+    size = max(1, goal.max_unavailable - len(progress.failed))
     why = f"hypervisors.max_unavailable is {goal.max_unavailable}"
     waves += (Wave((*shared[at : at + size],), why) for at in range(0, len(shared), size))
     waves += (Wave((work,), "it runs a front-end") for work in rest if work.host.id in alone)

@@ -72,3 +72,10 @@ def test_obstacles_to_a_live_migration(given, can_move):
 )
 def test_only_a_user_s_operation_explains_an_ended_process(given, operated_at):
     assert parse_vm(ET.fromstring(vm_xml(**given))).operated_at == operated_at
+
+
+@pytest.mark.parametrize(("began_at", "is_busy"), [(0, True), (50, False)])
+def test_a_migration_that_has_not_begun_is_not_over(began_at, is_busy):
+    vm = ET.fromstring(vm_xml(history=((1, 0, 0), (2, 0, 0))))
+    ET.SubElement(vm.findall("HISTORY_RECORDS/*")[-1], "STIME").text = str(began_at)
+    assert parse_vm(vm).is_busy is is_busy
