@@ -280,6 +280,7 @@ def test_a_rollback_restores_the_drivers_at_any_time_and_keeps_the_packages():
     tool.staging.settings = CLOSED
     assert let_die(tool.cluster, tool.rollback, "after copy kvm0")
     tool.rollback()
+    assert [changes[-2:] for changes in hosts.of_all("changes")] == [["agent", "enable"]] * 4
     assert (hosts.of_all("packages"), hosts.of_all("agent")) == ([NEW] * 4, [OLD] * 4)
     assert (hosts.of_all("state"), tool.cluster.store.read("hypervisors.json")) == (
         ["on"] * 4,

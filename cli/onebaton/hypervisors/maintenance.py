@@ -265,6 +265,10 @@ class Maintenance:
                     f"{template_of(work)} is for other clusters; see hypervisors.templates"
                 )
 
+        # After a rollback, VM ids are given out again. A canary could get that of a VM which was
+        # created since the cut, and would destroy its disks.
+        if self.records.is_rolling_back:
+            return
         works = self._select(lambda w: self._was_enabled(w) and bool(template_of(w)))
         self._each("starting a canary VM on", works, run, at_once=CALLERS)
 
