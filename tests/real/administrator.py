@@ -50,8 +50,11 @@ class Administrator:
             *options,
         ]
 
-    def adopt(self, *options: str) -> Outcome:
-        """Write ``cluster.yaml`` with ``onebaton adopt``, then complete it."""
+    def adopt(self, *options: str, upgrades_hosts: bool = False) -> Outcome:
+        """Write ``cluster.yaml`` with ``onebaton adopt``, then complete it.
+
+        :param upgrades_hosts: keep that section; without it, the file is as older ones are.
+        """
         estate = self.estate
         outcome = self._run(self.adopt_command(*options), status=0)
         password = estate.folder / "backup_password"
@@ -66,6 +69,8 @@ class Administrator:
             settings["verify"] = {"template": CANARY}
             settings["backup"] = {"repository": "backups", "password": {"file": password.name}}
             settings["state"] = "state"
+            if not upgrades_hosts:
+                del settings["hypervisors"]
         return outcome
 
     def accept_proposals(self) -> int:

@@ -45,24 +45,30 @@ class Cloud:
         #: The id of the imported VM, which the migration to 7.0 ends.
         self.imported: int | None = None
         self._template = -1
-        #: Process id of QEMU by id of the virtual machine. A restart would change it.
-        self._processes: dict[int, int] = {}
+        #: Host and process id of QEMU by id of the virtual machine. A restart would change it.
+        self._processes: dict[int, tuple[int, int]] = {}
 
-    def set_up(self, name: str = "kvm1") -> None:
-        """Register the hypervisor, by a name in /etc/hosts, a hook, an image and the template."""
-        host = self._call("one.host.allocate", name, "qemu", "qemu", -1)
+    def set_up(self, *names: str) -> None:
+        """Register the hypervisors, by names in /etc/hosts, a hook, an image and the template."""
+        hosts = [self._call("one.host.allocate", n, "qemu", "qemu", -1) for n in names or ["kvm1"]]
         if self._is_customised:
             self._call("one.hook.allocate", HOOK)
         self.create_image("shared")
         self._template = self._call("one.template.allocate", TEMPLATE)
 
-        def is_monitored() -> bool:
+        def is_monitored(host: int) -> bool:
             info = ET.fromstring(self._call("one.host.info", host, False))
             error = info.findtext("TEMPLATE/ERROR")
             assert not error, f"the hypervisor cannot be monitored: {error}"
             return info.findtext("STATE") == MONITORED
 
-        wait_until("monitoring of the hypervisor", is_monitored, timeout_s=TIMEOUT_S, interval_s=1)
+        for host in hosts:
+            wait_until(
+                "monitoring of the hypervisor",
+                partial(is_monitored, host),
+                timeout_s=TIMEOUT_S,
+                interval_s=1,
+            )
 
     def create_image(self, name: str) -> None:
         # The datastore may not be monitored yet. Before 6.10, the argument has the opposite sense.
@@ -134,10 +140,37 @@ class Cloud:
     def newest_vm(self) -> int:
         return next(reversed(self._processes))
 
-    def deploy_vm(self) -> None:
-        """Create a virtual machine, and wait until the scheduler has it running."""
-        vm = self._call("one.template.instantiate", self._template, "", False, "", False)
+    def deploy_vm(self, host: int | None = None) -> None:
+        """Create a virtual machine, and wait until it runs; by default the scheduler places it."""
+        vm = self._call("one.template.instantiate", self._template, "", host is not None, "", False)
+        if host is not None:
+            self._call("one.vm.deploy", vm, host, False, -1, "")
         self._wait_for_process(vm)
+
+    def list_vms_on(self, host: int) -> list[int]:
+        return [vm for vm, (place, _) in self._processes.items() if place == host]
+
+    def migrate_vm(self, vm: int, host: int) -> None:
+        self._call("one.vm.migrate", vm, host, True, False, -1, 0)
+
+        def has_arrived() -> bool:
+            return self._read_processes().get(vm, (None,))[0] == host
+
+        wait_until(f"VM {vm} on host {host}", has_arrived, timeout_s=TIMEOUT_S, interval_s=1)
+        self._wait_for_state(vm, RUNNING)
+        self.require_migrated([vm])
+
+    def require_migrated(self, vms: list[int]) -> None:
+        """These VMs were live-migrated: each QEMU received a running machine instead of booting."""
+        now, estate = self._read_processes(), self._estate
+        for vm in vms:
+            host, process = now[vm]
+            assert host != self._processes[vm][0]
+            assert "-incoming" in estate.sh(
+                estate.hypervisors[host], f"cat /proc/{process}/cmdline"
+            )
+            self._processes[vm] = now[vm]
+        self.require_vms_running()
 
     def create_terminated_vm(self, template: str) -> None:
         """Create a virtual machine that has run once, so that it has a history."""
@@ -178,9 +211,12 @@ class Cloud:
 
         wait_until(f"state {state} of VM {vm}", has_state, timeout_s=TIMEOUT_S, interval_s=0.5)
 
-    def _read_processes(self) -> dict[int, int]:
-        lines = self._estate.run_script(self._estate.hypervisor, "list_vms.sh").splitlines()
-        return {int(vm): int(process) for vm, process in map(str.split, lines)}
+    def _read_processes(self) -> dict[int, tuple[int, int]]:
+        lists = (self._estate.run_script(one, "list_vms.sh") for one in self._estate.hypervisors)
+        rows = [
+            (n, *map(int, r.split())) for n, text in enumerate(lists) for r in text.splitlines()
+        ]
+        return {vm: (host, process) for host, vm, process in rows}
 
     def _call(self, method: str, *arguments):
         return self._estate.call(self._estate.vip, method, *arguments)

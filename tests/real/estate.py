@@ -1,4 +1,4 @@
-"""The lab's machines: three hand-built front-ends, onebaton's nodes, and a hypervisor."""
+"""The lab's machines: three hand-built front-ends, onebaton's nodes, and hypervisors."""
 
 import shlex
 import time
@@ -13,7 +13,7 @@ from tests.real.images import SCRIPTS
 HAND_BUILT = "hand-built"
 #: Host names, with the last number of their addresses.
 FRONT_ENDS = {"fe1": 5, "fe2": 6, "fe3": 7}
-MACHINES = {**FRONT_ENDS, "kvm1": 50}
+MACHINES = {**FRONT_ENDS, "kvm1": 50, "kvm2": 51, "kvm3": 52}
 #: STATE of a server without Raft, and of a leader.
 LEADING = (0, LEADER)
 
@@ -26,6 +26,7 @@ class Estate(Lab):
     #: Writes a second, through the virtual IP and through the servers.
     write_rates_hz = (17.0, 3.0)
     has_fireedge = True
+    hypervisor_names = ("kvm1",)
 
     @property
     def vip(self) -> str:
@@ -44,8 +45,12 @@ class Estate(Lab):
 
     @property
     def hypervisor(self) -> str:
-        """The hypervisor's address."""
-        return f"{self.net}.{MACHINES['kvm1']}"
+        """The first hypervisor's address."""
+        return self.hypervisors[0]
+
+    @property
+    def hypervisors(self) -> list[str]:
+        return [f"{self.net}.{MACHINES[name]}" for name in self.hypervisor_names]
 
     def addresses(self, generation: str) -> list[str]:
         if generation == HAND_BUILT:
@@ -100,8 +105,8 @@ class Estate(Lab):
     def save_logs(self, directory: Path) -> None:
         """Keep the logs of all running machines."""
         directory.mkdir(parents=True, exist_ok=True)
-        is_running = self._container(self.hypervisor) in running_containers()
-        for address in (*self.running(), *[self.hypervisor] * is_running):
+        hypervisors = (a for a in self.hypervisors if self._container(a) in running_containers())
+        for address in (*self.running(), *hypervisors):
             logs = self.run_script(address, "print_logs.sh")
             (directory / f"{self._container(address)}.log").write_text(logs)
 
@@ -109,9 +114,11 @@ class Estate(Lab):
 class OneMachineEstate(Estate):
     """The first front-end is the hypervisor."""
 
-    @property
-    def hypervisor(self) -> str:
-        return self.addresses(HAND_BUILT)[0]
+    hypervisor_names = ("fe1",)
+
+
+class ThreeHostEstate(Estate):
+    hypervisor_names = ("kvm1", "kvm2", "kvm3")
 
 
 class VmEstate(Estate):

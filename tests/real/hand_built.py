@@ -8,7 +8,7 @@ from tests.e2e.containers import wait_for_boot
 from tests.e2e.running import wait_until
 from tests.kvm.hosts import SCRIPTS as KVM_SCRIPTS
 from tests.kvm.hosts import WITH_TAP_DEVICES, disable_hairpin
-from tests.real.estate import HAND_BUILT, MACHINES, Estate
+from tests.real.estate import FRONT_ENDS, HAND_BUILT, MACHINES, Estate
 from tests.real.images import (
     FRONT_END,
     HYPERVISOR,
@@ -27,7 +27,7 @@ START_FIREEDGE = "systemctl enable --now --quiet opennebula-fireedge"
 
 def build_zone(estate: Estate, packages: Packages) -> None:
     """Start the machines, and wait until the three servers have a leader."""
-    _start_machines(estate, packages, MACHINES)
+    _start_machines(estate, packages, (*FRONT_ENDS, *estate.hypervisor_names))
     first, *others = servers = estate.addresses(HAND_BUILT)
     estate.run_script(first, "make_certificate.sh")
     for address in others:
@@ -41,7 +41,8 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     estate.run_script(
         first, "create_zone.sh", ZONE=estate.name, SERVERS=" ".join(servers), DUMP=DUMP
     )
-    estate.copy(first, estate.hypervisor, "/var/lib/one/.ssh")
+    for address in estate.hypervisors:
+        estate.copy(first, address, "/var/lib/one/.ssh")
     for address in others:
         estate.copy(first, address, "/var/lib/one/.ssh", "/var/lib/one/.one", DUMP)
         estate.run_script(address, "load_database.sh", DUMP=DUMP)
@@ -129,15 +130,18 @@ def _start_machines(
     shutil.rmtree(storage, ignore_errors=True)
     storage.mkdir()
     for machine, address in addresses.items():
-        role = FRONT_END
-        if address == estate.hypervisor:
-            role = HYPERVISOR if machine == "kvm1" else ONE_MACHINE
-        shared = [] if address == estate.hypervisor else ["--volume", f"{storage}:{SHARED}"]
+        role, own = FRONT_END, ["--volume", f"{storage}:{SHARED}"]
+        if machine not in FRONT_ENDS:
+            # A reboot ends a container, and its next start writes /etc/hosts again.
+            known = (f"--add-host={name}:{place}" for name, place in addresses.items())
+            role, own = HYPERVISOR, ["--restart=always", *known]
+        elif address == estate.hypervisor:
+            role, own = ONE_MACHINE, []
         PODMAN.run(
             [
                 *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),
                 *("--systemd=always", "--network", network, "--ip", address),
-                *("--cap-add", "NET_ADMIN,NET_RAW", *options, *shared, *repository_mount(packages)),
+                *("--cap-add", "NET_ADMIN,NET_RAW", *options, *own, *repository_mount(packages)),
                 *(build_image(role, packages), "/sbin/init"),
             ],
             timeout_s=120,

@@ -22,7 +22,7 @@ from onebaton.image.recipe import Package, read_index
 #: ``SINGLE_FROM`` names an older first release, for ``test_single.py`` alone.
 FIRST, PATCH, LATEST = os.environ.get("SINGLE_FROM", "6.10.0"), "6.10.5", "7.4.0"
 FRONT_END_PACKAGES = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge")
-HYPERVISOR_PACKAGES = ("opennebula-common", "opennebula-rubygems")
+HYPERVISOR_PACKAGES = ("opennebula-common", "opennebula-rubygems", "opennebula-node-kvm")
 
 NEEDED = (
     f"set ONEBATON_REPO to a directory with the Debian 12 packages of OpenNebula {FIRST} and "

@@ -86,7 +86,15 @@ def test_cut_over(zone: Zone, administrator: Administrator):
     assert "drivers:kvm1" in refusal.err
     administrator.sync_drivers(sync=False)
     with zone.under_writes(f"cut-over to {LATEST}"):
-        administrator.onebaton("rollout", *ACCEPT)
+        rollout = administrator.onebaton("rollout", *ACCEPT)
+    for text in (
+        rollout.out.splitlines()[-1],
+        first_line_of_report(administrator),
+        administrator.onebaton("status").out,
+        administrator.onebaton("doctor").out,
+        administrator.onebaton("drift", status=CHANGES).out,
+    ):
+        assert "1 hypervisor cannot run the drivers" in text
     assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("b", LATEST, led_by=["a", "b"])
     # The rollout has repaired what the migration left, and only that.
@@ -114,9 +122,7 @@ def test_roll_back(zone: Zone, administrator: Administrator, packages: Packages)
     with zone.under_writes("rollback"):
         administrator.onebaton("rollback", "--yes")
     administrator.choose_release(packages.roll_target)
-    # A rollback discards the writes of the new generation, and no others.
-    left, returned = zone.last_on_old_schema.last_seen, zone.leaderships[-1].first_seen
-    zone.writes = [w for w in zone.writes if w.acknowledged < left or w.sent > returned]
+    zone.forget_rolled_back_writes()
     zone.verify("a", packages.roll_target, led_by=["b", "a"])
 
 

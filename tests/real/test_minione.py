@@ -12,8 +12,9 @@ from tests.real.cloud import Cloud
 from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT, Estate, OneMachineEstate
 from tests.real.hand_built import build_like_minione
+from tests.real.hosts import Hosts
 from tests.real.lab import LOGS, built_estate
-from tests.real.packages import LATEST, Packages
+from tests.real.packages import FIRST, LATEST, Packages
 from tests.real.zone import Zone
 
 
@@ -37,7 +38,7 @@ def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
 
 def test_adopt(zone: Zone, administrator: Administrator):
     zone.cloud.require_working()
-    adopted = " ".join(administrator.adopt("--version", LATEST).out.split())
+    adopted = " ".join(administrator.adopt("--version", LATEST, upgrades_hosts=True).out.split())
     assert "not taken over" not in adopted
     assert "is a hypervisor too, and stays one" in adopted
     administrator.accept_proposals()
@@ -62,5 +63,25 @@ def test_cut_over(zone: Zone, administrator: Administrator):
     zone.cloud.create_image("made-by-a-new-node")
 
 
+def test_the_old_front_end_keeps_its_packages_and_drivers(zone: Zone, administrator: Administrator):
+    hosts = Hosts(zone.estate)
+    hosts.cycle_offline(0)
+    assert hosts.packages() == hosts.drivers() == [FIRST]
+    zone.cloud.require_vms_running()
+    assert "must wait for `onebaton finalize`" in administrator.onebaton("status").out
+
+
 def test_roll_back(zone: Zone, administrator: Administrator):
     zone.roll_back_to_single(administrator)
+
+
+def test_finalize_upgrades_the_old_front_end(zone: Zone, administrator: Administrator):
+    hosts = Hosts(zone.estate)
+    administrator.onebaton("abort", "--yes")
+    with zone.under_writes("miniONE again, and finalize"):
+        administrator.onebaton("rollout")
+        administrator.onebaton("finalize", "--yes")
+    hosts.cycle_offline(0)
+    assert hosts.packages() == hosts.drivers() == [LATEST]
+    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    assert "cannot run the drivers" not in administrator.onebaton("status").out

@@ -83,9 +83,13 @@ class Zone:
         self.cloud.terminate_vm(self.cloud.newest_vm)
         with self.under_writes("rollback to the single front-end"):
             administrator.onebaton("rollback", "--yes")
+        self.forget_rolled_back_writes()
+        self.verify_single(led_by=["a", HAND_BUILT])
+
+    def forget_rolled_back_writes(self) -> None:
+        """A rollback discards the writes of the new generation, and no others."""
         left, returned = self.last_on_old_schema.last_seen, self.leaderships[-1].first_seen
         self.writes = [w for w in self.writes if w.acknowledged < left or w.sent > returned]
-        self.verify_single(led_by=["a", HAND_BUILT])
 
     def _require_servers(self, servers: list[str], version: str) -> None:
         estate = self.estate

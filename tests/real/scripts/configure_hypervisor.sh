@@ -16,3 +16,8 @@ done
 exec /usr/bin/virsh.real "$@"
 WRAPPER
 chmod 0755 /usr/bin/virsh
+
+# Containers share their hardware's id, and libvirt migrates only between different ones.
+echo 'host_uuid_source = "machine-id"' >>/etc/libvirt/libvirtd.conf
+rm -f /var/lib/dbus/machine-id
+: >/etc/machine-id
