@@ -70,3 +70,7 @@ backup:
   repository: s3:https://s3.eu-central-1.amazonaws.com/example-backups/cloud
   password: {file: secrets/backup}
   keep: {daily: 7, weekly: 4}
+
+hypervisors:
+  # Each rollout upgrades their packages and drivers in place. That needs root on them, by ssh.
+  upgrade: true

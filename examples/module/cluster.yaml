@@ -61,3 +61,7 @@ backup:
   repository: sftp:backup@backup.example.org:/srv/onebaton
   password: {file: secrets/backup}
   keep: {daily: 7, weekly: 4}
+
+hypervisors:
+  # Each rollout upgrades their packages and drivers in place. That needs root on them, by ssh.
+  upgrade: true
