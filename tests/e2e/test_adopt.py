@@ -68,6 +68,8 @@ def adopt(old: ForeignZone) -> str:
         (f"version: {OLD}", f"version: {NEW}"),
         ("file:/srv/packages", str(standin_repository())),
         ("  packages: [", "  scripts: [shorter.sh]\n  packages: ["),
+        # The stand-in monitors no host, so none would pass its upgrade.
+        ("hypervisors:\n  upgrade: true\n", ""),
     ):
         assert before in text
         text = text.replace(before, after)

@@ -8,11 +8,10 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from onebaton.config.hypervisors import HostUpgradeConfig
-from onebaton.health.compatibility import numbers_of
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Fleet, Host, Machine
 from onebaton.hypervisors.record import HostRecord
-from onebaton.model import Unknown
+from onebaton.model import Unknown, version_key
 from onebaton.model.survey import is_older_series
 from onebaton.options import HostRequest
 
@@ -55,7 +54,7 @@ class Goal:
 
     def is_outdated(self, machine: Machine) -> bool:
         installed = machine.software.release
-        return self.release is not None and numbers_of(installed) < numbers_of(self.release)
+        return self.release is not None and version_key(installed) < version_key(self.release)
 
 
 @dataclass(frozen=True, slots=True)
