@@ -68,8 +68,6 @@ class SshCloud(Cloud):
             ]
 
         seen, failures = self._check_twice(ctx, world, leader, nodes, evaluate)
-        if self.probe.config.upgrades_hosts:  # their packages come before the leader changes
-            failures = [failure for failure in failures if not failure.item.startswith("drivers:")]
         baseline = self._record(seen, leader, seen.services[nodes[0]])
         # An old server may have Sunstone instead, so only a login that fails there is excused.
         if self._log_in_to_web(ctx, leader).status != "fail":
@@ -211,7 +209,9 @@ class SshCloud(Cloud):
             failure for failure in failures if failure.item.startswith("drivers:") and not syncs
         ]
         warnings = []
-        if names := [*dict.fromkeys(failure.item.partition(":")[2] for failure in later)]:
+        names = [*dict.fromkeys(failure.item.partition(":")[2] for failure in later)]
+        # With hypervisors.upgrade, the report gives the reason for each host that was left out.
+        if names and not self.probe.config.upgrades_hosts:
             more = f" and {len(names) - 5} more" if len(names) > 5 else ""
             warnings.append(
                 f"upgrade OpenNebula's node packages on {', '.join(names[:5])}{more} now: the new "

@@ -121,11 +121,12 @@ def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | 
     places = [f"on {abridge(old)}"] * bool(old)
     places += [f"probably on {abridge(silent)} (unreachable)"] * bool(silent)
     waiting = [name for name, found in old.items() if found.is_front_end and world.kept_servers]
-    first = f"{abridge(waiting)} must wait for `onebaton finalize`. " * bool(waiting)
+    remedies = [f"{abridge(waiting)} must wait for `onebaton finalize`."] * bool(waiting)
+    remedies += ["Run `onebaton hypervisors upgrade`."] * (len(waiting) < len(old) + len(silent))
     return Finding(
         f"{plural(len(old) + len(silent), 'hypervisor')} cannot run the drivers of {release}",
         f"the node packages are too old {' and '.join(places)}",
-        f"{first}`onebaton hypervisors upgrade` upgrades the packages.",
+        " ".join(remedies),
     )
 
 

@@ -18,7 +18,7 @@ from onebaton.options import HostRequest
 #: The kinds of steps: with packages, a drain or a reboot; and with the drivers alone.
 KINDS = ("hypervisors", "drivers")
 DEFERRED = "it is a front-end too, and is upgraded once no rollback needs it (`onebaton finalize`)"
-NO_PACKAGES = "it has no packages of OpenNebula"
+NO_PACKAGES = "it has no packages of OpenNebula, so newer drivers may not run there"
 UNREACHABLE = "it is unreachable, and a later run catches up"
 SKIPPED = "it is in hypervisors.skip"
 

@@ -48,9 +48,12 @@ configure_agents() {
 }
 
 # restart_agent SECONDS ID DRIVER HOST
+# OpenNebula's script ends only an agent that was started for the host's present name. The pause makes
+# the new agent's first report later than this second.
 restart_agent() {
+  local agent="^[^ ]*ruby [^ ]*/monitord-client[.]rb $3 $2 "
   as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$4" \
-    "$(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")" \
+    "pkill -KILL -f ${agent@Q}; sleep 1; $(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")" \
     <<< "<MONITOR_CONFIGURATION>$agent_settings<HOST_ID>$2</HOST_ID></MONITOR_CONFIGURATION>"
 }
 
