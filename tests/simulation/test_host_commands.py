@@ -2,9 +2,11 @@
 
 import json
 import math
+import signal
 
 import pytest
 from tests.fakes.desired import desired
+from tests.fakes.simulated.cluster import let_happen
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import running_zone
@@ -112,3 +114,22 @@ def test_a_required_signature_applies_to_the_hypervisors_too(zone):
     required = "plans: {require_signature: true, public_keys: [secrets/key.pub]}"
     zone.edit("rollout:", f"{required}\nrollout:")
     zone.refused(UPGRADE, naming="hypervisors plan --out")
+
+
+@pytest.mark.parametrize("moment", ["pre-flight", "last wave"])
+def test_a_request_to_stop_is_not_lost_before_the_leader_changes(zone, hosts, moment):
+    def interrupt() -> None:
+        signal.raise_signal(signal.SIGINT)
+
+    def inspect(machine, _release) -> Inspection:
+        if len(zone.cluster.machines) > 3 and machine.hostname == "kvm0":
+            interrupt()
+        return Inspection()
+
+    if moment == "pre-flight":
+        hosts.inspect = inspect
+    else:
+        let_happen(zone.cluster, "after install kvm2", interrupt)
+    assert zone.run("rollout") == 130
+    assert (zone.cluster.leader.machine, hosts.of_all("state")) == ("z-a1", ["on"] * 3)
+    assert any(hosts.of_all("changes")) is (moment == "last wave")

@@ -53,6 +53,7 @@ class Change:
         self.run = name_run(context, command.split(maxsplit=1)[0])
         self._journal = Journal(context.store, context.clock, self.run)
         self._probes: list[ServerProbe] = []
+        self._stops: list[threading.Event] = []
         self._is_reporting = False
 
     @cached_property
@@ -90,6 +91,7 @@ class Change:
         ctx: StepContext | None = None,
         listeners: Sequence[Listener] = (),
         staged: Callable[[threading.Event], StageBoundaries] | None = None,
+        inherits_stop: bool = False,
     ) -> None:
         """Take steps until the plan is empty, or the run is to stop after a stage.
 
@@ -97,6 +99,7 @@ class Change:
 
         :param probed: ``servers`` includes the virtual IP.
         :param staged: builds what happens between stages, from the request to stop.
+        :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
         context, recorder, times = self.context, self.recorder, {}
         ctx = ctx or make_step_context(context)
@@ -131,7 +134,10 @@ class Change:
             if probe is not None:
                 self._probes.append(probe)
                 listeners = (probe, *listeners) if probed == "servers" else listeners
-            with self.reporting_failure(resume), stop_on_signals(context.reporter) as stop:
+            with (
+                self.reporting_failure(resume),
+                self._watching_signals(inherits=inherits_stop) as stop,
+            ):
                 reached = staged(stop).reached if staged else lambda _world, _plan: Clearance.GO
                 Runner(
                     ctx=replace(ctx, observe=observe_in_step, require_lock=self.lock.require),
@@ -143,6 +149,17 @@ class Change:
                     resume_command=resume,
                     recorder=recorder,
                 ).run(seen=seen, before=before, reached=reached)
+
+    @contextlib.contextmanager
+    def _watching_signals(self, *, inherits: bool) -> Iterator[threading.Event]:
+        """A request to stop that nested steps receive reaches the steps around them too."""
+        with stop_on_signals(self.context.reporter) as stop:
+            if inherits and any(other.is_set() for other in self._stops):
+                stop.set()
+            self._stops.append(stop)
+            yield stop
+        for other in self._stops if stop.is_set() else ():
+            other.set()
 
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.

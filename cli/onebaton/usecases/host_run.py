@@ -102,7 +102,7 @@ class HostRun:
                 require_window(self._context, wave, upgrade.again)
             return WavePlan(as_transitions(waves, world.quorum, partial(upgrade.execute, self)))
 
-        self._change.take_steps(decide)
+        self._change.take_steps(decide, inherits_stop=True)
 
     def conclude(self, upgrade: FleetUpgrade) -> None:
         """After the last waves of a command: note the result."""
