@@ -88,13 +88,13 @@ def test_cut_over(zone: Zone, administrator: Administrator):
     with zone.under_writes(f"cut-over to {LATEST}"):
         rollout = administrator.onebaton("rollout", *ACCEPT)
     for text in (
-        rollout.out.splitlines()[-1],
+        rollout.out[rollout.out.rindex("\nwarning: ") :],
         first_line_of_report(administrator),
         administrator.onebaton("status").out,
         administrator.onebaton("doctor").out,
         administrator.onebaton("drift", status=CHANGES).out,
     ):
-        assert "1 hypervisor cannot run the drivers" in text
+        assert "1 hypervisor cannot run the drivers" in " ".join(text.split())
     assert first_line_of_report(administrator).endswith("1 host is monitored, a canary VM ran")
     zone.verify("b", LATEST, led_by=["a", "b"])
     # The rollout has repaired what the migration left, and only that.
