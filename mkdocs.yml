@@ -27,6 +27,7 @@ validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn
 nav:
   - Overview: index.md
   - Start:
+      - Requirements: requirements.md
       - Installation: install.md
       - Adopting a zone: adopt.md
       - Demo and new zones: start.md
@@ -35,6 +36,7 @@ nav:
       - Operating systems: images.md
       - AWS: aws.md
   - Upgrade:
+      - Checklist: upgrade-day.md
       - Inventory: inventory.md
       - Rolling upgrades: roll.md
       - Schema upgrades and rollback: cut-over.md
