@@ -396,7 +396,6 @@ def inventory(inputs: DriftInputs) -> Iterator[Deviation]:
         yield f"{', '.join(added.servers)}: {added.item}", "as in the inventory", found, remedy
 
 
-#: All comparisons in display order, by the names that ``--json`` prints.
 def hypervisors(inputs: DriftInputs) -> Iterator[Deviation]:
     if found := find_incompatible(inputs.survey, inputs.world):
         yield found.what, "node packages of the zone's series", found.evidence, found.way_out
@@ -405,6 +404,7 @@ def hypervisors(inputs: DriftInputs) -> Iterator[Deviation]:
         yield name, "in service", error or "its upgrade is unfinished", remedy
 
 
+#: All comparisons in display order, by the names that ``--json`` prints.
 AREAS = {
     "members": members,
     "nodes": nodes,
