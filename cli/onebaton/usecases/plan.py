@@ -27,7 +27,7 @@ from onebaton.review.settings import settings_of
 from onebaton.rollout.gates import refuse_if_any
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import DesiredState, Situation
-from onebaton.rollout.stages import WINDOW_STAGES
+from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
@@ -54,6 +54,10 @@ class Decision:
     examined: DoctorInputs | None
     waves: tuple[Sequence[Wave], Sequence[Wave]] = ((), ())
     host_warnings: tuple[str, ...] = ()
+
+    @property
+    def route(self) -> Itinerary:
+        return itinerary(self.world, self.plan, self.desired.image.digest)
 
     @property
     def leader_change(self) -> int | None:

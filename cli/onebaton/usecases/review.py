@@ -15,7 +15,6 @@ from onebaton.review.artefact import AnyArtefact, Artefact, essence
 from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.stages import itinerary
 from onebaton.rollout.steps.step import Step
 from onebaton.state.store import digest_of
 from onebaton.usecases.observation import observe
@@ -112,7 +111,7 @@ def confirm_plan(
     """Show the plan and ask, unless its next step must not wait; ask again if it has changed."""
     desired = decision.desired
     while decision.whole_plan.steps:
-        if itinerary(decision.world, decision.plan, desired.image.digest).must_continue:
+        if decision.route.must_continue:
             break
         context.reporter.progress("")
         show(decision.describe())

@@ -18,7 +18,6 @@ from onebaton.rollout.boundaries import Run, StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.stage_progress import Approval, is_unfinished
-from onebaton.rollout.stages import itinerary
 from onebaton.usecases.change import Change, begin_change, make_step_context
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
@@ -83,13 +82,13 @@ def approve_and_resume(context: Context, approver: str | None) -> ReportView:
 
 def _may_wait(decision: Decision) -> bool:
     """Once the leader is changing, the zone is completed before any hypervisor is examined."""
-    route = itinerary(decision.world, decision.plan, decision.desired.image.digest)
+    route = decision.route
     return not route.must_continue and (decision.leader_change is not None or not route.ahead)
 
 
 def _require_stage(context: Context, decision: Decision) -> None:
     until = context.options.until
-    stages = itinerary(decision.world, decision.plan, decision.desired.image.digest).stages
+    stages = decision.route.stages
     if until is not None and until not in stages:
         kind = "a cut-over" if "cut" in stages else "a roll"
         raise UsageError(
