@@ -13,13 +13,17 @@ from onebaton.clone.clone import CONFIG_FILE
 from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
-from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.repair import Repairer
-from onebaton.cutover.standby import SshStandBy
-from onebaton.cutover.trial_copy import Migrations
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model import CutoverPhase, Reference, Secret, SshTarget, xmlrpc_endpoint
+from onebaton.node.cutover.auto_restart import SshAutoRestart
+from onebaton.node.cutover.copies import SshCopies
+from onebaton.node.cutover.databases import SshDatabases
+from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.cutover.repair import Repairer
+from onebaton.node.cutover.single import SshSingleFrontEnd
+from onebaton.node.cutover.standby import SshStandBy
+from onebaton.node.cutover.trial_copy import Migrations
 from onebaton.node.facts import Examiner
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.hypervisors import SshHypervisors
@@ -32,7 +36,17 @@ from onebaton.node.ssh import Ssh
 from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
 from onebaton.platform.factory import make_platform
-from onebaton.ports import Hypervisors, Platform, Reporter, StandBy, Store, ZoneApi
+from onebaton.ports import (
+    AutoRestart,
+    Databases,
+    Hypervisors,
+    Platform,
+    Reporter,
+    SingleFrontEnd,
+    StandBy,
+    Store,
+    ZoneApi,
+)
 from onebaton.rollout.boundaries import run_program
 from onebaton.rollout.notices import Notify, Webhook
 from onebaton.rollout.probing import ServerProbe
@@ -328,18 +342,32 @@ class Context(contextlib.ExitStack):
         return Repairer(self._new_nodes, execute, self.reporter.progress)
 
     @cached_property
-    def standby(self) -> StandBy:
+    def _accepted(self) -> set[str]:
         accepted, record = {*self.options.accepted}, self.notes.cutover.load()
         if record is not None and record.phase is CutoverPhase.CUTTING:
             # An interrupted cut-over resumes with the losses that were accepted for it.
             accepted.update(record.accepted)
-        return SshStandBy(
-            self._new_nodes,
-            session=self.session,
-            warn=self.reporter.warn,
-            accepted=accepted,
-            progress=self.reporter.progress,
-        )
+        return accepted
+
+    @cached_property
+    def copies(self) -> SshCopies:
+        return SshCopies(self._new_nodes, self.reporter, self._accepted)
+
+    @cached_property
+    def standby(self) -> StandBy:
+        return SshStandBy(self._new_nodes, self.copies, self.session)
+
+    @cached_property
+    def single(self) -> SingleFrontEnd:
+        return SshSingleFrontEnd(self._new_nodes, self.session)
+
+    @cached_property
+    def auto_restart(self) -> AutoRestart:
+        return SshAutoRestart(self._new_nodes)
+
+    @cached_property
+    def databases(self) -> Databases:
+        return SshDatabases(self._new_nodes, self._accepted)
 
     # The operator's own systems
 

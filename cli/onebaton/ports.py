@@ -271,7 +271,7 @@ class FrontEnds(Protocol):
 
         A source without Raft has no log, and its index never changes. Rows are compared instead,
         and count as records; ``up_to`` then means that it has stopped. The same holds for
-        :meth:`StandBy.follow`.
+        :meth:`Copies.follow`.
 
         :param up_to: last record to ship; by default, the last applied one.
         :param keep_list: leave the target's server list as it is.
@@ -423,15 +423,14 @@ class Hypervisors(Protocol):
         """Log in to these; the reason for each that does not have the leader's drivers, by id."""
 
 
-# A change of the database schema
+# A cut-over. Every call can be retried after a crash.
 
 
-class StandBy(Protocol):
-    """The next generation before and during a cut-over: migrated copies, and ``oned`` held on one.
+class Copies(Protocol):
+    """Copies of the zone on new nodes, migrated ahead. Sources are only read.
 
     A new node has two databases. The *warm* one has the zone's own schema and is kept current by
-    shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it in
-    the end. Every call can be retried after a crash. Sources are only read.
+    shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it.
     """
 
     def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
@@ -472,6 +471,22 @@ class StandBy(Protocol):
 
     def warm_checksums(self, host: SshTarget) -> Checksums:
         """``CHECKSUM TABLE`` of the warm database, as ``FrontEnds.table_checksums`` has it."""
+
+    def mark_complete(self, host: SshTarget) -> None:
+        """Mark the migrated copy as complete, so that the node counts as seeded."""
+
+    def settle(self, host: SshTarget) -> None:
+        """Remove the cut-over's temporary databases and markers; refused while ``oned`` is held."""
+
+    def discard(self, host: SshTarget) -> None:
+        """Stop and mask ``oned``, and remove fence, copies, markers and its database.
+
+        :raises StepFailedError: if ``oned`` or the virtual IP remains.
+        """
+
+
+class StandBy(Protocol):
+    """The next release's ``oned``, from its start until it may lead."""
 
     def hold(
         self,
@@ -535,7 +550,9 @@ class StandBy(Protocol):
         :raises RefusedError: if the old servers were allowed to restart.
         """
 
-    # A single front-end as the old generation.
+
+class SingleFrontEnd(Protocol):
+    """A single front-end as the old generation."""
 
     def assign_vips(self, old: SshTarget, vips: Sequence[Vip], *, is_routed: bool = False) -> None:
         """Give the virtual IPs to a front-end without Raft, now and at each start of its ``oned``.
@@ -570,8 +587,12 @@ class StandBy(Protocol):
         :raises RefusedError: if one is unreadable, does not fit, or would replace other files.
         """
 
-    # If the run that cuts over dies, one generation resumes service automatically. The new node
-    # decides which: by `release` or `start`, or by an old server that asks there before them.
+
+class AutoRestart(Protocol):
+    """If the run that cuts over dies, one generation resumes service automatically.
+
+    The new node decides which: by its release or start, or by an old server that asks before that.
+    """
 
     def open_decision(self, host: SshTarget) -> str:
         """Forget earlier decisions on this new node; returns its ssh host keys."""
@@ -593,7 +614,9 @@ class StandBy(Protocol):
     def is_abandoned(self, host: SshTarget) -> bool:
         """Whether the old servers were allowed to restart, in place of this node's server."""
 
-    # The node's own database: the one with the configured name, migrated or not.
+
+class Databases(Protocol):
+    """A node's own database: the one with the configured name, migrated or not."""
 
     def list_alone(self, host: SshTarget, *, server: Server) -> None:
         """Write a server list with this server alone, and the zone's state as enabled."""
@@ -614,15 +637,3 @@ class StandBy(Protocol):
 
     def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
         """All virtual machines by id, except for those in the state DONE."""
-
-    def mark_complete(self, host: SshTarget) -> None:
-        """Mark the migrated copy as complete, so that the node counts as seeded."""
-
-    def settle(self, host: SshTarget) -> None:
-        """Remove the cut-over's temporary databases and markers; refused while ``oned`` is held."""
-
-    def discard(self, host: SshTarget) -> None:
-        """Stop and mask ``oned``, and remove fence, copies, markers and its database.
-
-        :raises StepFailedError: if ``oned`` or the virtual IP remains.
-        """

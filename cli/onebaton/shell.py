@@ -16,10 +16,10 @@ _COMMENT = {".sh": "#", ".sql": "--", ".rb": "#", ".awk": "#"}
 _FILES = {
     path: path.read_text(encoding="utf-8")
     for suffix in _COMMENT
-    for path in _PACKAGE.glob(f"*/*{suffix}")
+    for path in _PACKAGE.rglob(f"*{suffix}")
 }
 #: The first line of a script, and the only comment that is sent.
-_NAME_LINE = re.compile(r"^# (\w+/\w+\.sh)$", re.MULTILINE)
+_NAME_LINE = re.compile(r"^# ([\w/]+/\w+\.sh)$", re.MULTILINE)
 _PARAMETERS_LINE = re.compile(r'^: "\$\{.*', re.MULTILINE)
 
 #: Precedes a script, on one line: writes the number of the line that aborts it to standard error.

@@ -1,4 +1,4 @@
-"""Two machines behind the ports ``FrontEnds`` and ``StandBy``: simulated, or as containers.
+"""Two machines behind ``FrontEnds`` and a cut-over's ports: simulated, or as containers.
 
 The suites act and observe through the ports. A lab adds what no port does: clients' writes,
 an operator's edits, and faults.
@@ -18,16 +18,16 @@ from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.frontends import TRAFFIC
 from tests.fakes.simulated.machines import SCHEMA, FakeMachine
 from tests.integration import frontend_lab
+from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import endpoint, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.context import SystemClock
-from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import UnavailableError
 from onebaton.model import ConfigChange, RaftState, Schema, Secret, Server, SshTarget
 from onebaton.node.configuration import IMAGE_ARCHIVE
-from onebaton.ports import Clock, FrontEnds, StandBy, ZoneApi
+from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.ports import Clock, FrontEnds, ZoneApi
 from onebaton.zone.api import OneZone
 
 #: Parameters of a suite's lab.
@@ -49,7 +49,7 @@ class NodeLab(ABC):
     """
 
     frontends: FrontEnds
-    standby: StandBy
+    standby: CutoverPorts
     api: ZoneApi
     clock: Clock
     hosts: list[SshTarget]
@@ -251,10 +251,9 @@ class ContainerLab(NodeLab):
         other_key = " ".join((lab.folder / "key.pub").read_text().split()[:2])
         self.ssh = lab.as_user("root", lambda _identity: other_key)
         self.frontends = replace(lab.frontends, ssh=self.ssh)
-        self.standby = SshStandBy(
+        self.standby = CutoverPorts(
             NewNodes(self.ssh, DatabaseConfig(), self.vip, 2633, 22),
             session=lambda: session,
-            warn=pytest.fail,
             accepted=(),
         )
         self.api, self.clock = OneZone(session), SystemClock()

@@ -1,10 +1,9 @@
-"""The contract of the port ``StandBy``, for the simulated machines and the real adapter.
+"""The contract of a cut-over's ports, for the simulated machines and the real adapters.
 
 An old server with 6.10.0 leads, and a new node has 7.0.2. The tests run in order; each begins where
 the last one ended.
 """
 
-import inspect
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -17,6 +16,7 @@ from tests.contract.node_lab import (
     NodeLab,
     open_lab,
 )
+from tests.integration.cutover_ports import CutoverPorts
 
 from onebaton.errors import (
     DeadlineError,
@@ -36,7 +36,7 @@ from onebaton.model import (
     VirtualMachine,
     WritesSinceCut,
 )
-from onebaton.ports import StandBy
+from onebaton.ports import AutoRestart, Copies, Databases, SingleFrontEnd, StandBy
 
 pytestmark = pytest.mark.contract
 
@@ -50,7 +50,7 @@ TERMS_AHEAD = 1000
 ANY = Server(0, "any", "http://127.0.0.1:2633/RPC2")
 ANY_VIP = Vip("10.201.86.100", 24, "eth0")
 #: A call of each method.
-CALLS: dict[str, Callable[[StandBy, SshTarget], object]] = {
+CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "begin": lambda port, host: port.begin(host, timeout_s=TIMEOUT_S),
     "follow": lambda port, host: port.follow(host, host, timeout_s=TIMEOUT_S),
     "prime": lambda port, host: port.prime(host, host, timeout_s=TIMEOUT_S).__enter__(),
@@ -95,7 +95,7 @@ def lab(request, tmp_path_factory) -> Iterator[NodeLab]:
 
 
 @pytest.fixture
-def port(lab: NodeLab) -> StandBy:
+def port(lab: NodeLab) -> CutoverPorts:
     return lab.standby
 
 
@@ -163,7 +163,8 @@ def assert_nothing_is_released(lab: NodeLab, problem: str) -> None:
 
 
 def test_every_method_is_called_on_an_unreachable_machine():
-    methods = {name for name, _ in inspect.getmembers(StandBy) if not name.startswith("_")}
+    ports = (Copies, StandBy, SingleFrontEnd, AutoRestart, Databases)
+    methods = {name for port in ports for name in dir(port) if not name.startswith("_")}
     assert methods == set(CALLS)
 
 

@@ -10,10 +10,10 @@ import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.migrator import start_migrator
-from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model import OnedbRun, SshTarget
+from onebaton.node.cutover.migrator import start_migrator
+from onebaton.node.cutover.new_nodes import NewNodes
 
 pytestmark = [
     pytest.mark.integration,

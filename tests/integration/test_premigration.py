@@ -11,16 +11,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 import pytest
+from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.premigration import DERIVED, USED, VERSIONS, Premigration
-from onebaton.cutover.standby import SshStandBy
-from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import LogPosition, PremigrationStage, Server, SshTarget, VirtualMachine
 from onebaton.node import object_xml, raft_log
+from onebaton.node.cutover.copies import SshCopies
+from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.cutover.premigration import DERIVED, USED, VERSIONS, Premigration
+from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.node.mariadb import NodeDatabase, literal
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.zone.api import DOCUMENT_TYPE
@@ -42,8 +43,8 @@ class Road:
     source: SshTarget
     node: SshTarget
     nodes: NewNodes
-    ahead: SshStandBy
-    strict: SshStandBy
+    ahead: CutoverPorts
+    strict: CutoverPorts
     own: Server
     reports: list[str] = field(default_factory=list)
 
@@ -163,10 +164,9 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
         lab.sh(node, "echo MIGRATE_ROW_MS=0.2 >> /etc/one/standin.conf")
         nodes = NewNodes(lab.ssh, DatabaseConfig(), lab.vip.address, 2633, 22)
         ahead, strict = (
-            SshStandBy(
+            CutoverPorts(
                 nodes,
                 session=lambda: pytest.fail("no oned is asked"),
-                warn=pytest.fail,
                 accepted=accepted,
             )
             for accepted in (("document_pool",), ())
@@ -347,7 +347,7 @@ def test_a_batch_that_was_interrupted_is_made_again(road, monkeypatch):
         (Premigration, "bring"),
         (NewNodes, "upgrade"),
         (Premigration, "_put_changed"),
-        (SshStandBy, "_require_in_sync"),
+        (SshCopies, "_require_in_sync"),
     ):
         road.write(_vm(30, state=1), _history(30, 0, etime=1), "DELETE FROM vm_pool WHERE oid = 31")
         with monkeypatch.context() as patch:

@@ -9,9 +9,9 @@ import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.repair import Repairer, Row
 from onebaton.model import OnedbRun, SshTarget
+from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.cutover.repair import Repairer, Row
 
 pytestmark = [
     pytest.mark.integration,

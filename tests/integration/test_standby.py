@@ -10,13 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from tests.e2e.running import PATIENCE_S
+from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.new_nodes import NewNodes
-from onebaton.cutover.standby import SshStandBy
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model import PremigrationStage, RaftState, Secret, Server, SshTarget, Unknown
+from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.zone.api import session_of
 
 pytestmark = pytest.mark.integration
@@ -47,11 +47,10 @@ def new(lab: Lab) -> SshTarget:
 
 
 @pytest.fixture
-def standby(lab: Lab) -> SshStandBy:
-    return SshStandBy(
+def standby(lab: Lab) -> CutoverPorts:
+    return CutoverPorts(
         NewNodes(lab.ssh, DatabaseConfig(), lab.vip.address, 2633, 22),
         session=lambda: session_of("oneadmin", Secret(PASSWORD)),
-        warn=pytest.fail,
         accepted=("document_pool",),
     )
 
@@ -66,7 +65,7 @@ def configure(lab: Lab, new: SshTarget) -> None:
     )
 
 
-def hold(standby: SshStandBy, lab: Lab) -> None:
+def hold(standby: CutoverPorts, lab: Lab) -> None:
     old, new = lab.hosts
     standby.hold(
         new,
@@ -90,7 +89,7 @@ def reached(lab: Lab, host: SshTarget) -> bool:
     return not isinstance(lab.frontends.facts_of([host])[host.name], Unknown)
 
 
-def leads(standby: SshStandBy, host: SshTarget) -> bool:
+def leads(standby: CutoverPorts, host: SshTarget) -> bool:
     status = standby.held_status(host)
     return status is not None and status.state is RaftState.LEADER
 
@@ -318,7 +317,7 @@ def test_a_heartbeat_is_refused_in_an_old_term_and_heard_in_a_new_one(standby, n
 
 
 def arm_auto_restart(
-    standby: SshStandBy, old: SshTarget, new: SshTarget, *, after_s: float = RETURN_S
+    standby: CutoverPorts, old: SshTarget, new: SshTarget, *, after_s: float = RETURN_S
 ) -> None:
     """What is prepared before a cut-over stops the old server."""
     host_keys = standby.open_decision(new)

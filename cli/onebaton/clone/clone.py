@@ -19,7 +19,6 @@ from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.config.aws import AwsConfig
 from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.config.types import Name, find_problem
-from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import (
     ClonePhase,
@@ -32,6 +31,7 @@ from onebaton.model import (
     World,
     grpc_endpoint,
 )
+from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.node.seed_pipes import Dump
 from onebaton.plural import plural
 from onebaton.ports import Store
@@ -284,7 +284,7 @@ class CloneBuilder:
             )
         if schema != required:
             begin = self.ctx.clock.monotonic()
-            self.ctx.standby.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
+            self.ctx.databases.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 
     def change(self) -> Mapping[str, int]:

@@ -20,7 +20,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NoReturn
 
-from onebaton.cutover.premigration import SETTINGS
 from onebaton.cutover.prepare import future_server, hold, require_warm_parity, start_followers
 from onebaton.cutover.rollback import (
     OldServers,
@@ -53,6 +52,7 @@ from onebaton.model import (
     SshTarget,
     World,
 )
+from onebaton.model.cutover import SETTINGS
 from onebaton.parallel import meanwhile, on_all, on_each
 from onebaton.plural import plural
 from onebaton.ports import Clock, Reporter
@@ -302,7 +302,7 @@ class CutoverRun:
         with ExitStack() as migrators:
 
             def prime(host: SshTarget) -> None:
-                migrators.enter_context(ctx.standby.prime(self.source, host, timeout_s=timeout_s))
+                migrators.enter_context(ctx.copies.prime(self.source, host, timeout_s=timeout_s))
 
             ctx.reporter.progress("starting the migrators of the last batch")
             on_all(hosts, prime)
@@ -336,7 +336,7 @@ class CutoverRun:
                 self.roll_back(record, error, harmless=False)
         record = self._serve(record)
         with meanwhile(
-            partial(on_each, [*self.old.values()], self.ctx.standby.cancel_auto_restart)
+            partial(on_each, [*self.old.values()], self.ctx.auto_restart.cancel_auto_restart)
         ):
             self._complete_others(record)
 
@@ -392,7 +392,7 @@ class CutoverRun:
 
         with self._timed("last records migrated"), meanwhile(unfence_and_copy) as unfenced:
             try:
-                batch = ctx.standby.follow(
+                batch = ctx.copies.follow(
                     source, self.host, up_to=index, timeout_s=self._time_left(record)
                 )
             except DeadlineError:
@@ -408,7 +408,7 @@ class CutoverRun:
                 "defaultquota`), or restart opennebula.service there when the others have joined"
             )
         with self._timed("last rows compared"):
-            differing = ctx.standby.differing_rows(source, self.host)
+            differing = ctx.copies.differing_rows(source, self.host)
         if differing:
             raise StepFailedError(
                 f"after the last records, rows on {self.host.name} differ from {source.name}",
@@ -424,10 +424,10 @@ class CutoverRun:
                 ctx.frontends.ship_log(self.source, self.host, up_to=index)
                 reached = ctx.frontends.log_position(self.host).last_applied
                 _require_reached(self.host, reached, index)
-            ctx.standby.list_alone(self.host, server=self.server)
+            ctx.databases.list_alone(self.host, server=self.server)
         with self._timed("database migrated"):
             left_s = self._time_left(record)
-            ctx.standby.upgrade(self.host, source=self.source, timeout_s=left_s)
+            ctx.databases.upgrade(self.host, source=self.source, timeout_s=left_s)
 
     def _unfence(self) -> None:
         """Remove the stand-by's fence: its server list alone keeps it from winning an election.
@@ -544,17 +544,17 @@ class CutoverRun:
 
         def complete(host: SshTarget) -> None:
             timeout_s = ctx.timeouts.catch_up_s
-            batch = ctx.standby.follow(self.source, host, up_to=index, timeout_s=timeout_s)
+            batch = ctx.copies.follow(self.source, host, up_to=index, timeout_s=timeout_s)
             _require_reached(host, batch.reached.last_applied, index)
             require_parity_before_start(ctx, self.host, host, outside=True)
-            ctx.standby.mark_complete(host)
+            ctx.copies.mark_complete(host)
 
         for host, answer in on_each(self.others, complete).items():
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(
                     f"the copy on {host.name} is unusable and will be reseeded: {answer.message}"
                 )
-                ctx.standby.discard(host)
+                ctx.copies.discard(host)
 
     # Resuming after a killed run
 
@@ -570,7 +570,7 @@ class CutoverRun:
         problem = None
         if self._has_written(record, facts):
             return None
-        if self.ctx.standby.is_abandoned(self.host):
+        if self.ctx.auto_restart.is_abandoned(self.host):
             problem = "its run died, and the old servers restarted"
         elif self._is_released(facts) and leads(self.ctx, self.leader):
             problem = f"{self.leader.name} leads again, and {name} may lead too"
@@ -662,7 +662,7 @@ class CutoverRun:
             raise StepFailedError(f"{self.server.name} has accepted writes", resolution=remedy)
         # If this run dies now, the old servers start by themselves, although this one was released.
         with suppress(OnebatonError):
-            self.ctx.standby.give_up(self.host)
+            self.ctx.auto_restart.give_up(self.host)
 
 
 def _require_reached(host: SshTarget, reached: int, index: int | None) -> None:

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
 from onebaton.errors import RefusedError
 from onebaton.model import (
     SOLO_ID,
@@ -18,6 +17,7 @@ from onebaton.model import (
     Zone,
     grpc_endpoint,
 )
+from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.parallel import on_all
 from onebaton.plural import plural
 from onebaton.rollout.situation import Situation, stage_of
@@ -76,7 +76,7 @@ class Prepare(Step):
                 # This creates the database's user: the migrator needs it, and a seed lacks it.
                 ctx.configure(host, SOLO_ID)
                 ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
-                run = ctx.standby.begin(host, timeout_s=ONEDB_TIMEOUT_S)
+                run = ctx.copies.begin(host, timeout_s=ONEDB_TIMEOUT_S)
                 ctx.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
             catch_up_in_batches(ctx, source, host)
 
@@ -149,7 +149,7 @@ def catch_up_in_batches(
     """
 
     def follow_batch() -> int:
-        follow = partial(ctx.standby.follow, source, timeout_s=ctx.timeouts.catch_up_s)
+        follow = partial(ctx.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s)
         batch = on_all([host, *others], follow)[host]
         ctx.reporter.progress(
             f"{plural(batch.records, 'change')} transferred to {host.name}, "
@@ -236,8 +236,8 @@ def require_warm_parity(ctx: StepContext, source: SshTarget, host: SshTarget) ->
         ctx,
         source,
         f"the warm copy on {host.name}",
-        bring=lambda index: ctx.standby.follow(source, host, up_to=index, timeout_s=timeout_s),
-        read=lambda: ctx.standby.warm_checksums(host),
+        bring=lambda index: ctx.copies.follow(source, host, up_to=index, timeout_s=timeout_s),
+        read=lambda: ctx.copies.warm_checksums(host),
         resolution=(
             "No zone uses it. Run `onebaton abort`, then the same command again to re-create the "
             "new nodes."

@@ -17,11 +17,7 @@ import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 
-from onebaton.cutover import onedb_output
-from onebaton.cutover.new_nodes import ONEDB_TIMEOUT_S
-from onebaton.cutover.premigration import VERSIONS
 from onebaton.cutover.rules import not_too_old, refuse_losses
-from onebaton.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model import (
     SOLO_ID,
@@ -34,6 +30,10 @@ from onebaton.model import (
     World,
     is_table,
 )
+from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.node.cutover import onedb_output
+from onebaton.node.cutover.premigration import VERSIONS
+from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.gates import large_enough, require_gates, same_schema
@@ -156,7 +156,7 @@ class Rehearsal:
                     is_cleared = True
             elif _collide(node.spec, spec):
                 # This stops oned before it removes its fence.
-                self.ctx.standby.discard(node.host)
+                self.ctx.copies.discard(node.host)
                 self.ctx.reporter.note(f"discarded the stand-by on {name}: a rollout re-creates it")
                 is_cleared = True
         return is_cleared

@@ -42,7 +42,7 @@ from onebaton.model import (
 )
 from onebaton.parallel import on_all, on_each
 from onebaton.plural import plural
-from onebaton.ports import StandBy
+from onebaton.ports import Databases
 from onebaton.rollout.gates import Finding, local_images_finding, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import (
@@ -295,7 +295,7 @@ _DOCUMENTS = "document_pool"
 NOTHING = "nothing was written since the cut"
 
 
-def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
+def lost_writes(world: World, databases: Databases) -> tuple[str, ...]:
     """Describe the writes since the cut, which would be lost.
 
     An unreachable database is not an error here: it may be the reason for the rollback.
@@ -306,7 +306,7 @@ def lost_writes(world: World, standby: StandBy) -> tuple[str, ...]:
     if _is_rolling_back(last_cutover) and not _has_new_leader(world, last_cutover):
         return ("the cut-over is already being rolled back: this resumes the rollback",)
     try:
-        since = standby.written_since(_new_leader(world, last_cutover), last_cutover.cut_index)
+        since = databases.written_since(_new_leader(world, last_cutover), last_cutover.cut_index)
     except OnebatonError as error:
         return (f"what was written since the cut is unknown: {error.message}",)
     if not since.records:
@@ -358,7 +358,7 @@ def _new_leader(world: World, last_cutover: CutoverRecord) -> SshTarget:
     )
 
 
-def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
+def changed_machines(world: World, databases: Databases) -> tuple[str, ...]:
     """Describe the VMs that changed since the cut; none if the new generation is not serving.
 
     The old generation is unaware of these changes: it could start a moved VM a second time.
@@ -370,8 +370,8 @@ def changed_machines(world: World, standby: StandBy) -> tuple[str, ...]:
         return ()
     leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)
     try:
-        new = standby.machines(_new_leader(world, last_cutover))
-        old = standby.machines(machine_of(leader, world.nodes))
+        new = databases.machines(_new_leader(world, last_cutover))
+        old = databases.machines(machine_of(leader, world.nodes))
     except OnebatonError as error:
         return (f"which virtual machines changed is unknown: {error.message}",)
     return tuple(
@@ -439,11 +439,11 @@ def arm_auto_restart(
     ctx: StepContext, old: Sequence[SshTarget], new: SshTarget, *, after_s: float
 ) -> None:
     """Make the old servers restart by themselves if this run dies before a new one may lead."""
-    on_all(old, ctx.standby.cancel_auto_restart)
-    host_keys = ctx.standby.open_decision(new)
+    on_all(old, ctx.auto_restart.cancel_auto_restart)
+    host_keys = ctx.auto_restart.open_decision(new)
 
     def prepare(host: SshTarget) -> bool:
-        return ctx.standby.arm_auto_restart(host, new, host_keys=host_keys, after_s=after_s)
+        return ctx.auto_restart.arm_auto_restart(host, new, host_keys=host_keys, after_s=after_s)
 
     for host, answer in on_each(old, prepare).items():
         if answer is not True:
@@ -466,7 +466,7 @@ def bring_back(ctx: StepContext, old: OldServers, leader_id: int) -> None:
         interval_s=POLL_S,
     )
     wait_first_write(ctx)
-    on_each(list(started.values()), ctx.standby.cancel_auto_restart)
+    on_each(list(started.values()), ctx.auto_restart.cancel_auto_restart)
     if leader in started:
         wait_one_vip_holder(ctx, old[leader])
     else:
@@ -481,7 +481,7 @@ def wait_first_write(ctx: StepContext) -> None:
 
 def forget(ctx: StepContext, new: Sequence[SshTarget]) -> None:
     """Remove the new nodes' databases, then the cut-over's record; warn of unreachable nodes."""
-    for host, answer in on_each(new, ctx.standby.discard).items():
+    for host, answer in on_each(new, ctx.copies.discard).items():
         if isinstance(answer, OnebatonError):
             ctx.reporter.warn(f"{host.name} keeps its copy of the zone: {answer.message}")
     ctx.cutover_note.forget()
@@ -588,7 +588,7 @@ class RollBack(Step):
         ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
         bring_back(ctx, old_servers(record, world), record.leader_id)
         # Clients kept writing after the operator saw the list of losses, so it is shown again.
-        for line in (*lost_writes(world, ctx.standby), *changed_machines(world, ctx.standby)):
+        for line in (*lost_writes(world, ctx.databases), *changed_machines(world, ctx.databases)):
             ctx.reporter.warn(line)
             self.on_loss(line)
         forget(ctx, running)
@@ -658,7 +658,7 @@ class Finalize(Step):
                 "masked there"
             )
         new = [member.host for member in world.members if member.host not in old]
-        for host, answer in on_each(new, ctx.standby.settle).items():
+        for host, answer in on_each(new, ctx.copies.settle).items():
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")
         record = ctx.cutover_note.load()

@@ -75,7 +75,7 @@ class KeepHypervisor(Step):
 
     def apply(self, ctx: StepContext, world: World) -> None:
         host = host_named(world, self.machine)
-        ctx.standby.keep_hypervisor(host, ctx.frontends.facts(host).bound_objects)
+        ctx.single.keep_hypervisor(host, ctx.frontends.facts(host).bound_objects)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         if left := ctx.frontends.facts(host_named(world, self.machine)).bound_objects:
@@ -89,7 +89,7 @@ class KeepHypervisor(Step):
 def _assign_vips(ctx: StepContext, old: SshTarget) -> None:
     # The platform comes first: once the machine has the address, a resumed run skips this step.
     routed = [ctx.platform.route_vip(v.address, old.address, is_rollback=False) for v in ctx.vips]
-    ctx.standby.assign_vips(old, ctx.vips, is_routed=all(routed))
+    ctx.single.assign_vips(old, ctx.vips, is_routed=all(routed))
 
 
 def route_vips_back(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None:
@@ -104,7 +104,7 @@ def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
     # It may have had the virtual IP from the beginning, and a rollback has to restore that.
     _assign_vips(ctx, old)
     ctx.reporter.progress("moving the hypervisors' monitoring to the virtual IP")
-    if failed := ctx.standby.move_monitoring(old):
+    if failed := ctx.single.move_monitoring(old):
         raise RefusedError(
             f"the monitoring agent could not be restarted on {', '.join(failed)}",
             resolution=f"Check that oneadmin on {old.name} can log in there, or take these hosts "
@@ -125,7 +125,7 @@ class ImageCopy:
     is_shared: bool
 
     def copy(self, *, is_last: bool = False, timeout_s: float = ROUND_TIMEOUT_S) -> None:
-        self.ctx.standby.copy_images(
+        self.ctx.single.copy_images(
             self.source,
             self.node,
             is_shared=self.is_shared,

@@ -10,6 +10,11 @@ from onebaton.model.facts import LogPosition
 from onebaton.model.image import Schema
 from onebaton.model.zone import Zone
 
+#: For ``onedb`` on a whole database: with 50,000 VMs an upgrade took 160 to 195 s.
+ONEDB_TIMEOUT_S = 4 * 3600.0
+#: The table of the zone's settings, such as the default quotas. ``oned`` reads it only at startup.
+SETTINGS = "system_attributes"
+
 
 class CutoverPhase(Enum):
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.

@@ -288,7 +288,7 @@ def _unescape(field: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """The databases on a node that is prepared for a cut-over; see ``cutover/premigration.py``."""
+    """The databases on a node that is prepared for a cut-over; see ``premigration.py``."""
 
     warm: str
     migrated: str

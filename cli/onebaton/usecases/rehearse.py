@@ -10,7 +10,8 @@ from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model import ClonePhase, Examination, SshTarget
 from onebaton.rollout.gates import refuse_if_any
 from onebaton.usecases.change import begin_change, make_step_context, name_run
-from onebaton.usecases.clones import CloneRequest, create_clone, remove_clone
+from onebaton.usecases.clones import create_clone, remove_clone
+from onebaton.usecases.cloning import CloneRequest
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView
 

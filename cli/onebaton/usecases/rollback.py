@@ -71,8 +71,8 @@ def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
     """The step that rolls back, and what would be lost, a sentence each."""
     world = observe(context, for_rollback=True)
     step = rollback.choose_rollback(world)
-    machines = rollback.changed_machines(world, context.standby)
-    lost = (*rollback.lost_writes(world, context.standby), *machines)
+    machines = rollback.changed_machines(world, context.databases)
+    lost = (*rollback.lost_writes(world, context.databases), *machines)
     if machines and "vm_pool" not in context.options.accepted:
         raise RefusedError(
             "the old generation is out of date about virtual machines: one could run twice",

@@ -42,6 +42,7 @@ rollout:
   probe:
     enabled: false
 """
+CUTOVER_PORTS = ("copies", "standby", "single", "auto_restart", "databases")
 MACHINES = (
     SOLO,
     *(f"z-{slot}{number}" for slot in "ab" for number in range(1, 10)),
@@ -74,7 +75,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "frontends": cluster.frontends,
         "platform": cluster.platform,
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
-        "standby": cluster.standby,
+        **dict.fromkeys(CUTOVER_PORTS, cluster.standby),
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "take_inventory": lambda _hosts: Inventory((), {}),

@@ -1,6 +1,6 @@
 """Copies migrated ahead and a held ``oned`` in a simulated cluster.
 
-Implements :class:`onebaton.ports.StandBy`. The
+Implements all ports of a cut-over. The
 migrator changes every row of some tables; what was not brought over, or was brought over
 unmigrated, stays visible in the rows.
 """

@@ -1,5 +1,5 @@
 """A rehearsal's node in a simulated cluster, in the place of
-:class:`onebaton.cutover.trial_copy.Migrations`.
+:class:`onebaton.node.cutover.trial_copy.Migrations`.
 
 The copy is a real copy of the machine's tables, and the migrator really drops what it drops.
 """
@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import PASSWORD, USER, SimulatedCluster
 from tests.fakes.simulated.machines import FakeMachine
 
-from onebaton.cutover.trial_copy import PremigrationProof
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import OnedbRun, Schema, Secret, SshTarget
+from onebaton.node.cutover.trial_copy import PremigrationProof
 from onebaton.node.raft_log import Contents
 from onebaton.views import ObjectRow
 

@@ -54,7 +54,7 @@ def test_a_value_is_written_by_its_type(value, text):
 
 def test_a_parameter_cannot_end_its_quotes_or_stand_for_another():
     assert r"table_schema = '\' :database' AND" in sql("node/tables.sql", database="' :database")
-    statements = sql("cutover/create_notes.sql", notes="a`; b")
+    statements = sql("node/cutover/create_notes.sql", notes="a`; b")
     assert statements.startswith("DROP DATABASE IF EXISTS `a``; b`;")
 
 

@@ -425,7 +425,7 @@ class ResetElectionTimeout(Step):
         if member.facts is not None and member.facts.ahead is not None:
             # The node comes last: as long as it has its stage, this step is planned again.
             others = (m for m in world.members if m is not member and m.node and m.facts)
-            on_all([other.host for other in others], ctx.standby.settle)
-            ctx.standby.settle(member.host)
+            on_all([other.host for other in others], ctx.copies.settle)
+            ctx.copies.settle(member.host)
         servers = ctx.api.zone(member.server.endpoint).servers
         ctx.configure(member.host, member.server.id, servers)

@@ -110,7 +110,7 @@ class Seed(Step):
         require_good_source(ctx, world, source)
         for target, facts in on_all(targets, ctx.frontends.facts).items():
             if facts.ahead is not None:
-                ctx.standby.discard(target)
+                ctx.copies.discard(target)
             elif facts.oned_active:
                 ctx.frontends.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
         ctx.reporter.progress(f"copying secrets, files and configuration from {source.name}")

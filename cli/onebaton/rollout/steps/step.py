@@ -34,7 +34,18 @@ from onebaton.model import (
     machine_of,
     xmlrpc_endpoint,
 )
-from onebaton.ports import Clock, FrontEnds, Platform, Reporter, StandBy, ZoneApi
+from onebaton.ports import (
+    AutoRestart,
+    Clock,
+    Copies,
+    Databases,
+    FrontEnds,
+    Platform,
+    Reporter,
+    SingleFrontEnd,
+    StandBy,
+    ZoneApi,
+)
 from onebaton.rollout.situation import Situation, seeding_s
 from onebaton.state.store import Note
 from onebaton.views import PartRow
@@ -71,7 +82,11 @@ class StepContext:
     steered_timeout_ms: int
     timeouts: Timeouts
     gates: Gates
+    copies: Copies
     standby: StandBy
+    single: SingleFrontEnd
+    auto_restart: AutoRestart
+    databases: Databases
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
     accepted: frozenset[str] = frozenset()

@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.cutover.new_nodes import NewNodes, read_onedb, response_body
-from onebaton.cutover.premigration import DERIVED, VERSIONS, Premigration, delete_sql
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
+from onebaton.node.cutover.new_nodes import NewNodes, read_onedb
+from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration, delete_sql
+from onebaton.node.cutover.rpc import response_body
 from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.node.tables import Table, read_tables
@@ -108,7 +109,7 @@ class Migrations:
         """Remove a rehearsal's leftovers, except the seeded database; True if there were any."""
         names = self._names
         text = shell.script(
-            "cutover/trial_clear.sh",
+            "node/cutover/trial_clear.sh",
             vips=self._nodes.vips,
             user=self._nodes.database.user,
             warm=names.warm,
@@ -118,13 +119,13 @@ class Migrations:
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
 
     def database_bytes(self, host: SshTarget) -> int:
-        text = shell.script("cutover/database_size.sh", database=self._warm)
+        text = shell.script("node/cutover/database_size.sh", database=self._warm)
         output = self._nodes.run(host, text, "measuring the database")
         return max(int(size) for size in output.split())
 
     def ask_version(self, host: SshTarget) -> tuple[int, list[str]]:
         output = self._nodes.run(
-            host, shell.script("cutover/ask_version.sh"), "asking onedb version"
+            host, shell.script("node/cutover/ask_version.sh"), "asking onedb version"
         )
         status, *lines = output.splitlines()
         return int(status), [line for line in lines if line]
@@ -155,7 +156,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
 
     def fsck_production(self, source: SshTarget, *, timeout_s: float) -> OnedbRun:
         """The same by the old release, on the zone's own database."""
-        text = shell.script("cutover/production_fsck.sh")
+        text = shell.script("node/cutover/production_fsck.sh")
         return read_onedb(self._nodes.run(source, text, "onedb fsck --dry", timeout_s=timeout_s))
 
     def list_removed(self, host: SshTarget) -> tuple[ObjectRow, ...]:
@@ -164,12 +165,18 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         with self._nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
             before, after = read_tables(session, warm, copy)
             statements = [
-                sql("cutover/removed_objects.sql", table=name, warm=warm, copy=copy, limit=limit)
+                sql(
+                    "node/cutover/removed_objects.sql",
+                    table=name,
+                    warm=warm,
+                    copy=copy,
+                    limit=limit,
+                )
                 for name, table in before.items()
                 if name in after and {"oid", "name"} <= table.shape.keys()
             ]
             statements.append(
-                sql("cutover/ended_machines.sql", done=DONE, warm=warm, copy=copy, limit=limit)
+                sql("node/cutover/ended_machines.sql", done=DONE, warm=warm, copy=copy, limit=limit)
             )
             rows = session.rows(";\n".join(statements), what="listing removed objects")
         return tuple(ObjectRow(table, int(oid), name, change) for table, oid, name, change in rows)
@@ -180,7 +187,9 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         conf = conf_for_copy(base64.b64decode(found).decode("utf-8", "surrogateescape"), self._copy)
         self._nodes.fence(host, "onebaton_rehearsal", outside=(outside,))
         text = shell.script(
-            "cutover/trial_start.sh", port=self._nodes.port, timeout_ms=f"{timeout_s * 1000:.0f}"
+            "node/cutover/trial_start.sh",
+            port=self._nodes.port,
+            timeout_ms=f"{timeout_s * 1000:.0f}",
         )
         stdin = base64.b64encode(conf.encode("utf-8", "surrogateescape")) + b"\n"
         output = self._nodes.start_fenced(host, text, stdin=stdin, timeout_s=timeout_s)
@@ -259,7 +268,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         return PremigrationProof(tuple(found or derived), dict(sorted(rows.items())), seconds)
 
     def _begin(self, host: SshTarget) -> None:
-        text = shell.script("cutover/trial_begin.sh", copy=self._copy)
+        text = shell.script("node/cutover/trial_begin.sh", copy=self._copy)
         self._nodes.run(host, text, "beginning a rehearsal")
 
     def _sample(
@@ -298,7 +307,7 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
     so that the result of the first migration is compared as well.
     """
     return sql(
-        "cutover/note_sample.sql",
+        "node/cutover/note_sample.sql",
         notes=notes,
         warm=warm,
         table=table.name,

@@ -4,25 +4,21 @@ Scripts run as root over ssh and may be repeated. They contain no secrets: the d
 is read from a file on the node.
 """
 
-import re
 import time
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
-from onebaton.model import OnedbRun, SshTarget
-from onebaton.node import service
+from onebaton.model import OnedbRun, Server, SshTarget
+from onebaton.node import object_xml, service
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.ssh import Ssh, explain_status
 from onebaton.node.start_failure import explain_start
 from onebaton.process import Completed
 from onebaton.shell import script
-from onebaton.zone.api import FailedCallError
 
 SHORT_TIMEOUT_S = 30.0
-#: For ``onedb`` on a whole database: with 50,000 VMs an upgrade took 160 to 195 s.
-ONEDB_TIMEOUT_S = 4 * 3600.0
 #: For dropping databases and for comparing rows.
 LONG_TIMEOUT_S = 600.0
 #: Number of last output lines that an error shows.
@@ -82,9 +78,15 @@ class NewNodes:
     def open_database(self, host: SshTarget, name: str) -> NodeDatabase:
         return NodeDatabase(self.ssh, host, name)
 
+    def write_list(self, host: SshTarget, servers: Sequence[Server], *, enabled: bool) -> None:
+        # This is safe while oned runs: it reads the list only when it stands for election.
+        own = self.own(host)
+        statement = object_xml.statement(own, servers, enabled=enabled)
+        own.rows(statement, what="writing the server list", timeout_s=SHORT_TIMEOUT_S)
+
     def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
         text = script(
-            "cutover/copy_database.sh", original=original, copy=copy, user=self.database.user
+            "node/cutover/copy_database.sh", original=original, copy=copy, user=self.database.user
         )
         self.run(host, text, "copying the database", timeout_s=timeout_s)
 
@@ -96,7 +98,7 @@ class NewNodes:
         :param way: ``alone``, ``once``, ``beside`` or ``scratch``; see ``onedb.sh``.
         """
         text = script(
-            "cutover/onedb.sh",
+            "node/cutover/onedb.sh",
             command=command,
             database=database,
             user=self.database.user,
@@ -123,7 +125,7 @@ class NewNodes:
         """Allow only ssh into and out of the node, and test that with the addresses ``outside``."""
         what = "setting up the fence"
         text = script(
-            "cutover/fence.sh",
+            "node/cutover/fence.sh",
             table=table,
             port=self.port,
             ssh_port=self.ssh_port,
@@ -188,19 +190,6 @@ def read_onedb(output: str) -> OnedbRun:
         peak_rss_bytes=int(peak_kib or 0) * 1024,
         lines=tuple(line.rstrip() for line in lines if line.strip()),
     )
-
-
-def response_body(answer: str) -> bytes:
-    """The body of an HTTP response; FailedCallError if it is incomplete or reports a failure."""
-    if not answer:
-        raise FailedCallError("the connection was refused")
-    head, _, body = answer.replace("\r\n", "\n").partition("\n\n")
-    status = head.partition("\n")[0]
-    if not re.fullmatch(r"HTTP/1\.\d 200\b.*", status):
-        raise FailedCallError(f"it answered with {status[:40]!r}")
-    if not body.rstrip().endswith("</methodResponse>"):
-        raise FailedCallError("it closed the connection before the response was complete")
-    return body.encode()
 
 
 def explain_failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:

@@ -3,9 +3,9 @@
 import pytest
 
 from onebaton import shell
-from onebaton.cutover import trial_copy
-from onebaton.cutover.new_nodes import read_onedb
 from onebaton.node import oned_conf
+from onebaton.node.cutover import trial_copy
+from onebaton.node.cutover.new_nodes import read_onedb
 from onebaton.node.mariadb import derive_name
 
 CONF = """\
@@ -72,7 +72,7 @@ def test_a_run_that_was_over_before_the_first_poll_has_no_peak():
 
 def test_no_script_names_a_password():
     script = shell.script(
-        "cutover/onedb.sh",
+        "node/cutover/onedb.sh",
         command="upgrade -v",
         database="x",
         user="u",

@@ -36,7 +36,7 @@ class Machines:
 
     def copy(self, is_shared="no", is_last="no"):
         script = shell.script(
-            "cutover/copy_images.sh",
+            "node/cutover/copy_images.sh",
             address="127.0.0.1",
             ssh_port=22,
             new="a1",

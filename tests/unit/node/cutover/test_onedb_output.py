@@ -3,9 +3,14 @@
 import pytest
 from tests.cases import read_case
 
-from onebaton.cutover.onedb_output import count_errors, list_findings, list_migrators, list_warnings
-from onebaton.cutover.repair import Row, by_subject, subject_of
 from onebaton.model import OnedbRun
+from onebaton.node.cutover.onedb_output import (
+    count_errors,
+    list_findings,
+    list_migrators,
+    list_warnings,
+)
+from onebaton.node.cutover.repair import Row, by_subject, subject_of
 
 
 def run_of(name: str, status: int) -> OnedbRun:

@@ -5,7 +5,7 @@
 # Exits with 83 if there is no complete seed, with 84 if the node was released and may hold its own
 # writes, and with 97 if oned runs.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
-source ../node/unit.sh
+source ../unit.sh
 source databases.sh
 
 stage=/var/lib/onebaton/ahead

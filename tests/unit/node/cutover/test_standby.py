@@ -3,10 +3,10 @@
 import pytest
 
 from onebaton import shell
-from onebaton.cutover import standby
-from onebaton.cutover.new_nodes import response_body
 from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
+from onebaton.node.cutover import standby
+from onebaton.node.cutover.rpc import response_body
 from onebaton.zone.api import FailedCallError
 
 NODE = SshTarget("n4", "10.0.0.14")
@@ -87,7 +87,9 @@ def test_without_a_configuration_nothing_is_held():
 
 
 def test_the_unit_cannot_start_without_its_fence():
-    script = shell.script("cutover/hold_prepare.sh", token="t", hooks="/a b", vips="10.0.0.100")
+    script = shell.script(
+        "node/cutover/hold_prepare.sh", token="t", hooks="/a b", vips="10.0.0.100"
+    )
     before, _, after = script.rpartition("\nkill_oned\n")
     # What keeps systemd from reviving it comes before what it would revive is killed.
     assert "Restart=no" in before

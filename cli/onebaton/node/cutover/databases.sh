@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Functions for the databases on a new node.
-source ../node/sql.sh
+source ../sql.sh
 
 # put FILE: replace a file by standard input, durably.
 put() {

@@ -11,9 +11,9 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
-from onebaton.cutover.new_nodes import RESUME, NewNodes
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import OnedbRun, SshTarget
+from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.mariadb import Session
 from onebaton.parallel import Running, has_ended, meanwhile
 

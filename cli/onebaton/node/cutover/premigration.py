@@ -23,11 +23,12 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from typing import Self
 
-from onebaton.cutover.migrator import Migrator, start_migrator
-from onebaton.cutover.new_nodes import NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, SshTarget
+from onebaton.model.cutover import SETTINGS
 from onebaton.node import object_xml
+from onebaton.node.cutover.migrator import Migrator, start_migrator
+from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.mariadb import Names, Session, identifiers, literal, sql
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.node.row_sync import MariaDbReader
@@ -54,8 +55,6 @@ USED = "onebaton_used"
 _DUMP_SETTINGS = (
     "SET NAMES utf8mb4;\nSET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO', foreign_key_checks = 0"
 )
-#: The zone's settings, such as the default quotas. ``oned`` reads them only when it starts.
-SETTINGS = "system_attributes"
 ZONES = "zone_pool"
 _DOCUMENTS = "document_pool"
 #: Keys in one statement of a comparison.
@@ -73,7 +72,7 @@ _LOCAL_COLUMNS = {"logdb": frozenset({"timestamp", "applied"})}
 def notes_sql(names: Names, tables: Sequence[Table]) -> str:
     """Re-create the database of notes, and the triggers that record changed rows there."""
     notes = names.notes
-    statements = [sql("cutover/create_notes.sql", notes=notes)]
+    statements = [sql("node/cutover/create_notes.sql", notes=notes)]
     for table in tables:
         if table.key:
             key = identifiers(table.key)
@@ -261,7 +260,7 @@ class Premigration:
         self.session.rows(_DUMP_SETTINGS, what=what)
         statements = [
             self._not_ready_sql,
-            sql("cutover/create_batch.sql", batch=names.batch, warm=names.warm),
+            sql("node/cutover/create_batch.sql", batch=names.batch, warm=names.warm),
         ]
         for name, table in tables.items():
             statements.append(f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.warm}`.`{name}`")

@@ -15,10 +15,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from onebaton import shell
-from onebaton.cutover import onedb_output
-from onebaton.cutover.new_nodes import LONG_TIMEOUT_S, ONEDB_TIMEOUT_S, SHOWN_LINES, NewNodes
 from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
+from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.node.cutover import onedb_output
+from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, SHOWN_LINES, NewNodes
 from onebaton.node.mariadb import derive_name
 
 #: One finds, the next confirms and repairs, the third verifies. The others are for changed rows.
@@ -154,5 +155,5 @@ class Repairer:
 
     def _drop_copy(self, host: SshTarget) -> None:
         user = self.nodes.database.user
-        text = f"{shell.script('cutover/databases.sh')}drop_databases {user} {self._copy}"
+        text = f"{shell.script('node/cutover/databases.sh')}drop_databases {user} {self._copy}"
         self.nodes.run(host, text, "dropping the scratch copy", timeout_s=LONG_TIMEOUT_S)

@@ -11,7 +11,7 @@
 # server of the zone, for a copy that is discarded afterwards.
 : "${way:?}"
 : "${time:?}"  # what migrators take for the current time
-source ../node/unit.sh
+source ../unit.sh
 source databases.sh
 
 half=/var/lib/onebaton/half-migrated

@@ -5,10 +5,10 @@
 : "${new:?}" "${database:?}"
 : "${is_shared:?}"  # yes: several servers will need the images
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
-source ../node/datastores.sh
+source ../datastores.sh
 source ask_new_node.sh
 source refuse.sh
-source ../node/sqlite.sh
+source ../sqlite.sh
 
 # Marks a directory as a copy of this machine's, in which files may be deleted.
 mark=.onebaton-copy

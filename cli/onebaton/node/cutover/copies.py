@@ -1,0 +1,177 @@
+"""The premigrated copies of a cut-over, and the file that holds their stage."""
+
+from collections.abc import Collection, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+
+from onebaton import shell
+from onebaton.errors import StepFailedError
+from onebaton.model import Batch, LogPosition, OnedbRun, PremigrationStage, SshTarget
+from onebaton.node import raft_log, row_sync
+from onebaton.node.cutover.migrator import Migrator
+from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
+from onebaton.node.cutover.premigration import Premigration
+from onebaton.node.mariadb import Names, Session, standby_names
+from onebaton.plural import plural
+from onebaton.ports import Reporter
+
+#: The file on a node that holds its ``PremigrationStage``.
+STAGE_FILE = "/var/lib/onebaton/ahead"
+
+
+@dataclass(frozen=True)
+class SshCopies:
+    """The port ``Copies``. The migrator may drop rows of the tables ``accepted``."""
+
+    nodes: NewNodes
+    reporter: Reporter
+    accepted: Collection[str]
+    last_batches: dict[SshTarget, Batch] = field(default_factory=dict)
+    _migrators: dict[SshTarget, Migrator] = field(default_factory=dict)
+
+    @property
+    def _names(self) -> Names:
+        return standby_names(self.nodes.database.name)
+
+    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
+        names = self._names
+        text = shell.script(
+            "node/cutover/set_aside.sh",
+            database=names.migrated,
+            warm=names.warm,
+            notes=names.notes,
+            batch=names.batch,
+        )
+        self.nodes.run(host, text, "setting the seed aside", timeout_s=timeout_s)
+        with self._copy(host, timeout_s) as copy:
+            copy.track_changes()
+            copy.duplicate()
+            run = copy.upgrade()
+            copy.verify_empty_batch()
+            copy.make_ready()
+        self.set_stage(host, PremigrationStage.MIGRATED)
+        return run
+
+    def follow(
+        self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
+    ) -> Batch:
+        with self._both(source, host, timeout_s) as (session, copy):
+            records = self._update_warm(source, session, copy, up_to)
+            self.reporter.progress(f"migrating {plural(records, 'change')} on {host.name}")
+            rows, migrator_s = copy.bring(self._migrators.pop(host, None))
+            reached = raft_log.position(copy.session)
+            self._require_in_sync(host, copy.session, reached)
+            if up_to is None:
+                # In a cut-over there is no time for it: the next call does it.
+                copy.make_ready()
+        self.last_batches[host] = Batch(records, rows, reached, migrator_s)
+        return self.last_batches[host]
+
+    @contextmanager
+    def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:
+        with ExitStack() as primed:
+            with self._both(source, host, timeout_s) as (session, copy):
+                migrator = primed.enter_context(copy.start_migrator())
+                migrator.wait_loaded()
+                self._update_warm(source, session, copy, None)
+            self._migrators[host] = migrator
+            primed.callback(self._migrators.pop, host, None)
+            yield
+
+    def _update_warm(
+        self, source: SshTarget, session: Session, copy: Premigration, up_to: int | None
+    ) -> int:
+        if source.address == self.nodes.solo_address:
+            return row_sync.sync(
+                session, copy.session, is_stopped=up_to is not None, progress=self.reporter.progress
+            )
+        return raft_log.ship(
+            session,
+            copy.session,
+            warn=self.reporter.warn,
+            progress=self.reporter.progress,
+            up_to=up_to,
+            timeout_s=copy.left_s,
+        )
+
+    def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
+        if source.address == self.nodes.solo_address:
+            return ()  # the last follow() has compared all rows, and fails if any differs
+        with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
+            return copy.differing_rows(session)
+
+    def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
+        return raft_log.read_checksums(self.nodes.open_database(host, self._names.warm))
+
+    def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
+        return Premigration.open(
+            self.nodes, host, self._names, timeout_s=timeout_s, accepted=self.accepted
+        )
+
+    @contextmanager
+    def _both(
+        self, source: SshTarget, host: SshTarget, timeout_s: float
+    ) -> Iterator[tuple[Session, Premigration]]:
+        with (
+            self.nodes.own(source).session(timeout_s=timeout_s) as session,
+            self._copy(host, timeout_s) as copy,
+        ):
+            yield session, copy
+
+    def _require_in_sync(self, host: SshTarget, session: Session, reached: LogPosition) -> None:
+        names = self._names
+        rows = session.rows(
+            f"USE `{names.migrated}`;{raft_log.POSITION_SQL};\nUSE `{names.warm}`",
+            what="reading the log position",
+        )
+        migrated = raft_log.position_of(rows[0])
+        if migrated != reached:
+            raise StepFailedError(
+                f"the log positions of the migrated and the warm copy on {host.name} differ",
+                details=[
+                    f"{name}: record {at.last_index} (applied {at.last_applied}, term {at.term})"
+                    for name, at in (("migrated", migrated), ("warm", reached))
+                ],
+                resolution="Run the same command again. If it fails here again, use the offline "
+                "migration (--cut plain).",
+            )
+
+    def stage(self, host: SshTarget) -> PremigrationStage | None:
+        command = f"cat {STAGE_FILE} 2>/dev/null || true"
+        text = self.nodes.run(host, command, "reading the stage").strip()
+        return PremigrationStage(text) if text else None
+
+    def set_stage(self, host: SshTarget, stage: PremigrationStage) -> None:
+        text = f"{shell.script('node/cutover/databases.sh')}put {STAGE_FILE} <<< {stage.value}"
+        self.nodes.run(host, text, "writing the stage")
+
+    def mark_complete(self, host: SshTarget) -> None:
+        text = f"rm -f {STAGE_FILE}; sync {PurePosixPath(STAGE_FILE).parent}"
+        self.nodes.run(host, text, "removing the stage")
+
+    def settle(self, host: SshTarget) -> None:
+        names, user = self._names, self.nodes.database.user
+        text = shell.script(
+            "node/cutover/settle.sh",
+            user=user,
+            warm=names.warm,
+            notes=names.notes,
+            batch=names.batch,
+        )
+        what = "removing the cut-over's temporary databases"
+        self.nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)
+
+    def discard(self, host: SshTarget) -> None:
+        names = self._names
+        text = shell.script(
+            "node/cutover/discard.sh",
+            vips=self.nodes.vips,
+            user=self.nodes.database.user,
+            database=names.migrated,
+            warm=names.warm,
+            notes=names.notes,
+            batch=names.batch,
+        )
+        what = "discarding the copy"
+        self.nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)

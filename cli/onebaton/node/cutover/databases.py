@@ -1,0 +1,90 @@
+"""A node's own database: the one with the configured name, migrated or not."""
+
+import re
+from collections import Counter
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from onebaton.model import OnedbRun, Server, SshTarget, VirtualMachine, WritesSinceCut
+from onebaton.node import raft_log, row_sync
+from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
+from onebaton.node.cutover.premigration import count_rows, require_rows_kept
+from onebaton.node.mariadb import Rows, Session, sql
+from onebaton.zone import api
+
+_CHANGE = re.compile(
+    rb"\s*(?:INSERT\s+(?:IGNORE\s+)?INTO|REPLACE\s+INTO|UPDATE|DELETE\s+FROM)\s+`?(\w+)",
+    re.IGNORECASE,
+)
+#: The table of the highest ids; it holds no objects.
+_COUNTERS = "pool_control"
+
+
+@dataclass(frozen=True)
+class SshDatabases:
+    """The port ``Databases``. The migrator may drop rows of the tables ``accepted``."""
+
+    nodes: NewNodes
+    accepted: Collection[str]
+
+    def list_alone(self, host: SshTarget, *, server: Server) -> None:
+        self.nodes.write_list(host, (server,), enabled=True)
+
+    def upgrade(
+        self, host: SshTarget, *, source: SshTarget | None = None, timeout_s: float
+    ) -> OnedbRun:
+        run = self.nodes.upgrade(host, self.nodes.database.name, way="once", timeout_s=timeout_s)
+        if source is not None:
+            before, after = (self._count_rows(node) for node in (source, host))
+            require_rows_kept(before, after, self.accepted, host)
+        return run
+
+    def _count_rows(self, host: SshTarget) -> dict[str, int]:
+        return count_rows(row_sync.open_reader(self.nodes.own(host)))
+
+    def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
+        records, times, objects, purged = 0, [], Counter[str](), False
+        with self.nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
+            while rows := _records_after(session, index):
+                purged = purged or int(rows[0][0]) > index + 1
+                records += len(rows)
+                index = int(rows[-1][0])
+                times += [float(timestamp) for _, timestamp, _ in rows if int(timestamp) > 0]
+                objects.update(_table_of(sqlcmd) for _, _, sqlcmd in rows)
+        del objects[_COUNTERS]
+        return WritesSinceCut(
+            records,
+            min(times, default=None),
+            max(times, default=None),
+            dict(sorted(objects.items())),
+            purged,
+        )
+
+    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
+        statement = sql("node/cutover/virtual_machines.sql", done=api.DONE)
+        rows = self.nodes.own(host).rows(
+            statement, what="reading the virtual machines", timeout_s=LONG_TIMEOUT_S
+        )
+        return {
+            int(oid): VirtualMachine(name, api.vm_state_name(int(state)), machine)
+            for oid, name, state, machine in rows
+        }
+
+
+def _records_after(session: Session, index: int) -> Rows:
+    statement = sql(
+        "node/cutover/records_after.sql",
+        index=index,
+        no_index=raft_log.NO_INDEX,
+        limit=raft_log.BATCH_RECORDS,
+    )
+    return session.rows(statement, what="reading the log")
+
+
+def _table_of(sqlcmd: str) -> str:
+    """The table that a log record changes; ``_COUNTERS``, which is ignored, if it is damaged."""
+    try:
+        found = _CHANGE.match(raft_log.decode(sqlcmd))
+    except ValueError:
+        found = None
+    return found[1].decode() if found else _COUNTERS

@@ -1,0 +1,184 @@
+"""The held stand-by: the next ``oned`` runs on a premigrated copy, isolated by ``held.sh``.
+
+It cannot lead or reach the zone. At the cut it only needs the last records and its real server list
+(docs/opennebula.md, "The held stand-by").
+"""
+
+import base64
+import json
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+
+from onebaton import shell
+from onebaton.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.model import (
+    PremigrationStage,
+    RaftStatus,
+    Secret,
+    Server,
+    SshTarget,
+)
+from onebaton.node import object_xml, oned_conf
+from onebaton.node.cutover.auto_restart import DECISION
+from onebaton.node.cutover.copies import SshCopies
+from onebaton.node.cutover.new_nodes import RESUME, NewNodes
+from onebaton.node.cutover.premigration import ZONES
+from onebaton.node.cutover.rpc import SshRpcTransport
+from onebaton.zone.api import OneZone
+
+#: Directories in which ``oned`` searches for the commands of Raft's hooks.
+HOOK_DIRECTORIES = ("/var/lib/one/remotes/hooks", "/var/lib/one/remotes")
+
+
+@dataclass(frozen=True)
+class SshStandBy:
+    """The port ``StandBy``. ``session`` returns ``user:password``."""
+
+    nodes: NewNodes
+    copies: SshCopies
+    session: Callable[[], Secret]
+    #: Statements that write the real server list, built before :meth:`unfence` locks its table.
+    _real_lists: dict[SshTarget, str] = field(default_factory=dict)
+
+    def hold(
+        self,
+        host: SshTarget,
+        *,
+        server: Server,
+        election_timeout_ms: int,
+        outside: Sequence[str],
+        timeout_s: float,
+    ) -> bool:
+        stage = self.copies.stage(host)
+        if stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
+            problem = (
+                f"oned on {host.name} was already released and cannot be held again"
+                if stage is PremigrationStage.RELEASED
+                else f"{host.name} has no migrated copy to hold oned on"
+            )
+            raise RefusedError(problem, resolution=RESUME)
+        nodes = self.nodes
+        command = shell.script(
+            "node/cutover/hold_look.sh",
+            vips=nodes.vips,
+            port=nodes.port,
+            database=nodes.database.name,
+        )
+        output = nodes.run(host, command, "reading the state of the stand-by")
+        seen = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+        token = _token(server, election_timeout_ms, seen["at_start"])
+        conf = base64.b64decode(seen["config"]).decode("utf-8", "replace")
+        hooks = find_hook_paths(conf, host, server.id, election_timeout_ms)
+        runs = is_held(seen, token)
+        if not runs:
+            text = shell.script(
+                "node/cutover/hold_prepare.sh", token=token, hooks="\n".join(hooks), vips=nodes.vips
+            )
+            nodes.run(host, text, "isolating oned")
+        nodes.fence(host, "onebaton_held", outside=outside)
+        # Two more servers that never answer: with this list it can win no election.
+        nodes.write_list(host, object_xml.held(server), enabled=False)
+        if not runs:
+            text = shell.script(
+                "node/cutover/hold_start.sh",
+                vips=nodes.vips,
+                port=nodes.port,
+                timeout_ms=f"{timeout_s * 1000:.0f}",
+            )
+            self.copies.reporter.progress(f"starting oned on {host.name}, behind its fence")
+            nodes.start_fenced(host, text, timeout_s=timeout_s)
+        self.copies.set_stage(host, PremigrationStage.HELD)
+        return not runs
+
+    def held_status(self, host: SshTarget) -> RaftStatus | None:
+        transport = SshRpcTransport(self.nodes, host)
+        try:
+            return OneZone(self.session(), post=transport.post).raft_status(transport.endpoint)
+        except UnavailableError:
+            if not transport.reached:
+                raise
+            return None
+
+    def heartbeat(self, host: SshTarget, term: int) -> None:
+        transport = SshRpcTransport(self.nodes, host)
+        OneZone(self.session(), post=transport.post).heartbeat(transport.endpoint, term)
+
+    def unfence(self, host: SshTarget, *, server: Server) -> None:
+        own = self.nodes.own(host)
+        self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
+        # oned's lock file stays aside, because onedb may be migrating the last batch now.
+        text = shell.script("node/cutover/loosen.sh", server=server.known_as, database=own.name)
+        self.nodes.run(host, text, "removing the fence")
+
+    def release(self, host: SshTarget, *, server: Server) -> None:
+        own = self.nodes.own(host)
+        statement = self._real_lists.pop(host, None)
+        last = self.copies.last_batches.get(host)
+        if statement is None or (last is not None and ZONES in last.rows):
+            statement = object_xml.statement(own, (server,), enabled=True)
+        text = shell.script(
+            "node/cutover/release.sh",
+            server=server.known_as,
+            database=own.name,
+            vips=self.nodes.vips,
+        )
+        self.nodes.run(host, text, "releasing oned", stdin=statement)
+        # The cut-over does not depend on these services.
+        with suppress(StepFailedError):
+            text = f"{shell.script('node/unit.sh')}start_web_services"
+            self.nodes.run(host, text, "starting web services")
+
+    def start(self, host: SshTarget) -> None:
+        start = shell.script("node/start.sh", address=host.address)
+        self.nodes.run(host, f"{DECISION}decide_released\n{start}", "starting oned")
+
+
+def is_held(seen: Mapping[str, str], token: str) -> bool:
+    """Whether the output of ``hold_look.sh`` shows ``oned`` held with ``token`` and isolated."""
+    return (
+        seen["ActiveState"] == "active"
+        and not seen["UnitFileState"].startswith("enabled")
+        and seen["held"] == token
+        and seen["held_instance"] == seen["instance"] != ""
+        and int(seen["listening"]) > 0
+        and (seen["fence"], seen["bound"]) == ("yes", "yes")
+        and (seen["lock"], seen["vip"], seen["armed"]) == ("no", "no", "no")
+    )
+
+
+def find_hook_paths(
+    conf: str, host: SshTarget, server_id: int, election_timeout_ms: int
+) -> tuple[str, ...]:
+    """Possible paths of Raft's hooks; fails if ``conf`` has another id or election timeout."""
+    settings = oned_conf.settings(conf, file="oned.conf")
+    desired = (str(server_id), str(election_timeout_ms))
+    found = (settings.get("FEDERATION/SERVER_ID"), settings.get("RAFT/ELECTION_TIMEOUT_MS"))
+    if found != desired:
+        raise StepFailedError(
+            f"oned.conf of {host.name} does not have the stand-by's settings",
+            details=[
+                f"SERVER_ID {found[0]} instead of {desired[0]}",
+                f"ELECTION_TIMEOUT_MS {found[1]} instead of {desired[1]}",
+            ],
+            resolution=RESUME,
+        )
+    # oned uses the first hook of each name; this includes them all.
+    commands = [
+        command
+        for statement in oned_conf.parse(conf, file="oned.conf")
+        if statement.name in ("RAFT_LEADER_HOOK", "RAFT_FOLLOWER_HOOK")
+        and (command := statement.attribute("COMMAND"))
+    ]
+    # For an absolute command PurePosixPath ignores the directory.
+    paths = (
+        str(PurePosixPath(directory, name)) for name in commands for directory in HOOK_DIRECTORIES
+    )
+    return tuple(dict.fromkeys(paths))
+
+
+def _token(server: Server, election_timeout_ms: int, at_start: str) -> str:
+    """One word that identifies a held ``oned`` and what it read at its start (``hold_look.sh``)."""
+    identity = [server.id, server.name, server.endpoint, election_timeout_ms, at_start]
+    return base64.b64encode(json.dumps(identity).encode()).decode()
