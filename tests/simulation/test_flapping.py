@@ -10,9 +10,10 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model import Health
-from onebaton.rollout.runner import MAX_REPEATS, UnexaminedError
+from onebaton.rollout.runner import UnexaminedError
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Seed
+from onebaton.rollout.steps.step import MAX_REPEATS
 from onebaton.usecases.observation import observe
 from onebaton.zone.settle import SILENCE_S
 

@@ -37,7 +37,7 @@ from onebaton.plural import plural
 from onebaton.ports import Store
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import StepContext, Stopwatch
+from onebaton.rollout.steps.step import StepContext, Stopwatch, run_step
 from onebaton.state.store import Note
 
 # Files in a clone's local directory: its configuration, its password, and facts about production.
@@ -257,10 +257,7 @@ class CloneBuilder:
         """Create the nodes, and check the fence around them before any data are copied."""
         ctx = self.ctx
         begin = ctx.clock.monotonic()
-        step, no_zone = Provision(self.specs), World.without_zone()
-        if step.check(ctx, no_zone):
-            step.apply(ctx, no_zone)
-        step.verify(ctx, no_zone)
+        run_step(Provision(self.specs), ctx, World.without_zone())
         names = ", ".join(spec.name for spec in self.specs)
         self.watch.since(begin, f"{names} created from {self.desired.image.short}")
         self.require_fence()

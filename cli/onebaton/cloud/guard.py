@@ -15,7 +15,7 @@ from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model import Member, PremigrationStage, SshTarget, World
 from onebaton.model.survey import CloudSurvey, Logins
-from onebaton.rollout.runner import RunRecorder
+from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed

@@ -14,7 +14,7 @@ The zone accepts no writes until the new server leads, so everything in between 
 small intervals, and reports its duration.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -54,9 +54,6 @@ from onebaton.model import (
 )
 from onebaton.model.cutover import SETTINGS
 from onebaton.parallel import meanwhile, on_all, on_each
-from onebaton.plural import plural
-from onebaton.ports import Clock, Reporter
-from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import (
     STANDBY_OUTAGE_S,
     CutWay,
@@ -75,6 +72,7 @@ from onebaton.rollout.steps.step import (
     SOME_TIME,
     Step,
     StepContext,
+    Timed,
     booted,
     host_named,
     leading_alone,
@@ -84,7 +82,6 @@ from onebaton.rollout.steps.step import (
     stopped,
     with_facts,
 )
-from onebaton.views import StepRow
 from onebaton.waiting import Pending
 
 POLL_S = 0.05
@@ -531,7 +528,7 @@ class CutoverRun:
         begin = self.ctx.clock.monotonic()
         self.ctx.reporter.progress(f"cutting over: {part}")
         yield
-        self.ctx.reporter.note(f"{part}: {self.ctx.clock.monotonic() - begin:.2f} s")
+        self.ctx.emit(Timed(part, self.ctx.clock.monotonic() - begin))
 
     # After the downtime
 
@@ -706,72 +703,3 @@ def _served(situation: Situation, step: CutOver) -> CutoverRecord:
     if last_cutover.cut_index is None and leader is not None and leader.raft is not None:
         last_cutover = replace(last_cutover, cut_index=leader.raft.log_index)
     return replace(last_cutover, phase=CutoverPhase.SERVED, served_at=SOME_TIME)
-
-
-#: A zone with fewer servers survives no loss.
-MIN_REDUNDANT_SIZE = 3
-
-
-class CutReport:
-    """A ``Reporter`` that collects the timings of a cut-over for the rollout's report."""
-
-    def __init__(self, clock: Clock, reporter: Reporter, world: World) -> None:
-        self._reporter = reporter
-        self._clock = clock
-        self._world = world
-        self._is_cutting = False
-        self._parts: list[str] = []
-        self._was_alone = False
-        self._redundant_at: float | None = None
-
-    def note(self, text: str) -> None:
-        if self._is_cutting:
-            self._parts.append(text)
-        self._reporter.note(text)
-
-    def progress(self, text: str) -> None:
-        self._reporter.progress(text)
-
-    def warn(self, text: str) -> None:
-        if self._is_cutting:
-            self._parts.append(f"warning: {text}")
-        self._reporter.warn(text)
-
-    def expect(self, seconds: float | None) -> None:
-        self._reporter.expect(seconds)
-
-    def before(self, step: Step) -> None:
-        self._is_cutting = isinstance(step, CutOver)
-
-    def seen(self, world: World) -> None:
-        self._is_cutting = False
-        self._world = world
-        if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
-            return
-        if len(world.members) < MIN_REDUNDANT_SIZE:
-            self._was_alone = True
-        elif self._was_alone and self._redundant_at is None and world.quorum.tolerance > 0:
-            self._redundant_at = self._clock.now()
-
-    def notes(self, taken: Sequence[StepRow] = ()) -> tuple[str, ...]:
-        """The report's closing sentences after the steps ``taken``; none without a cut-over."""
-        last_cutover, size = self._world.last_cutover, len(self._world.members)
-        if (
-            last_cutover is None
-            or last_cutover.phase is not CutoverPhase.SERVED
-            or last_cutover.served_at is None
-        ):
-            return ()
-        way = "held stand-by" if last_cutover.way == "stand-by" else "offline migration"
-        seconds = last_cutover.served_at - last_cutover.began_at
-        notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
-        notes += [f"in the cut: {line}" for line in self._parts]
-        if size < MIN_REDUNDANT_SIZE:
-            notes.append(f"redundancy: a zone of {plural(size, 'server')} survives no loss")
-        elif self._redundant_at is not None:
-            # The zone is redundant from the end of the step that made it so, not from the
-            # observation after it.
-            ends = [step.started_at + (step.duration_s or 0.0) for step in taken]
-            at = max((end for end in ends if end <= self._redundant_at), default=self._redundant_at)
-            notes.append(f"time without redundancy: {at - last_cutover.served_at:.0f} s")
-        return (*notes, *kept_generation(last_cutover))

@@ -27,7 +27,6 @@ from onebaton.model import (
     NodeState,
     OnedbRun,
     SshTarget,
-    World,
     is_table,
 )
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
@@ -47,12 +46,11 @@ from onebaton.rollout.situation import (
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import (
-    Step,
     StepContext,
     Stopwatch,
     desired_nodes,
     host_named,
-    is_needed,
+    run_step,
 )
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
@@ -183,8 +181,8 @@ class Rehearsal:
         is_warm = situation.is_up(spec) and situation.is_seeded(spec)
         begin = ctx.clock.monotonic()
         if blockers:
-            self._run_step(Destroy(blockers), situation.world)
-        self._run_step(Provision((spec,)), situation.world)
+            run_step(Destroy(blockers), ctx, situation.world, again=self.again)
+        run_step(Provision((spec,)), ctx, situation.world, again=self.again)
         self._watch.since(begin, "one node of the new image")
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
@@ -194,15 +192,10 @@ class Rehearsal:
             ctx.reporter.note(f"{spec.name} was kept, and is being caught up")
         else:
             begin = ctx.clock.monotonic()
-            self._run_step(Seed(source.host.name, (spec.name,)), there)
+            run_step(Seed(source.host.name, (spec.name,)), ctx, there, again=self.again)
             self._watch.since(begin, f"seed from {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
         return source, host
-
-    def _run_step(self, step: Step, world: World) -> None:
-        if is_needed(step, self.ctx, world, again=self.again):
-            step.apply(self.ctx, world)
-        step.verify(self.ctx, world)
 
     def _require_room(self, source: SshTarget, host: SshTarget) -> None:
         size = self.migrations.database_bytes(source)

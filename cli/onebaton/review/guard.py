@@ -18,6 +18,7 @@ from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.plan_file import PlanFile
 from onebaton.review.use import Deviation, SingleUse, changed_setup
+from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.step import Step
 
@@ -195,6 +196,13 @@ class PlanGuard(SingleUse[Artefact]):
 
     def _read_state(self) -> tuple[str, int] | None:
         return _pair((self._inputs or self._read_inputs()).state)
+
+    def on(self, event: Event) -> None:
+        match event:
+            case Observed(world, is_in_step=False):
+                self.seen(world)
+            case StepBegun(step):
+                self.before(step)
 
     def seen(self, world: World) -> None:
         """Compare a new observation with the plan, before the next step is chosen."""

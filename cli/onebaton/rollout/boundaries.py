@@ -23,7 +23,8 @@ from onebaton.model import Health, World
 from onebaton.ports import Clock, Reporter, ZoneApi
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.runner import Clearance, RunRecorder
+from onebaton.rollout.recorder import RunRecorder
+from onebaton.rollout.runner import Clearance
 from onebaton.rollout.stage_progress import Progress, Soak, Waiting
 from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary, itinerary
 from onebaton.state.store import Note
@@ -292,14 +293,14 @@ class StageBoundaries:
         self._ask(stage, route)
         text = f"waits for an approval before the stage {stage}"
         self.recorder.stages.append(StageRow(self.clock.now(), stage, "waiting", text))
-        self.recorder.ending, self.recorder.go_on = "waiting", self.run.approving
-        self.recorder.said = (
+        self.recorder.ending, self.recorder.resume_command = "waiting", self.run.approving
+        self.recorder.pause_reason = (
             text,
             *why,
             route.describe_wait(),
             f"left to do: {'; '.join(map(str, route.plan.steps))}",
         )
-        self._notify("waiting", stage, *self.recorder.said)
+        self._notify("waiting", stage, *self.recorder.pause_reason)
         return Clearance.STOP
 
     def _ask(self, stage: Stage, route: Itinerary) -> None:
@@ -311,9 +312,9 @@ class StageBoundaries:
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
     def _stop(self, route: Itinerary) -> Clearance:
-        self.recorder.ending, self.recorder.go_on = "stopped", self.run.beyond
+        self.recorder.ending, self.recorder.resume_command = "stopped", self.run.beyond
         left = len(route.ahead)
-        self.recorder.said = (
+        self.recorder.pause_reason = (
             f"stopped after the stage {self.run.until}, as asked: {left} "
             f"{'step is' if left == 1 else 'steps are'} left",
             route.describe_wait(),

@@ -11,7 +11,9 @@ from onebaton.errors import OnebatonError
 from onebaton.model import Hypervisor, SshTarget
 from onebaton.plural import plural
 from onebaton.ports import Hypervisors
-from onebaton.rollout.runner import Outcome, RunRecorder, stop_on_signals
+from onebaton.rollout.recorder import RunRecorder
+from onebaton.rollout.runner import Outcome
+from onebaton.rollout.signals import stop_on_signals
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.views import StepRow
 

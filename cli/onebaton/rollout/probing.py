@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from onebaton.model import Health, World
+from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.rollout.steps.step import Step
@@ -20,6 +21,13 @@ class ServerProbe:
         self._probe = probe
         self._swapped: set[str] = set()
         self._lacked_vip = False
+
+    def on(self, event: Event) -> None:
+        match event:
+            case Observed(world, is_in_step=False):
+                self.seen(world)
+            case StepBegun(step):
+                self.before(step)
 
     def seen(self, world: World) -> None:
         """Probe all members, even those that are down, except one that is being swapped."""

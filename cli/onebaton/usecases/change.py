@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
-from typing import Literal, Protocol
+from typing import Literal
 
 from onebaton.cloud import prometheus
 from onebaton.cloud.baseline import baselines
@@ -19,11 +19,14 @@ from onebaton.model import World
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
 from onebaton.rollout.drivers import report_outdated, update_drivers
+from onebaton.rollout.events import Event, EventStream, Listener, Planned
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
-from onebaton.rollout.runner import Clearance, Outcome, Runner, RunRecorder, stop_on_signals
+from onebaton.rollout.recorder import RunRecorder
+from onebaton.rollout.runner import Clearance, Outcome, Runner
+from onebaton.rollout.signals import StopRequests
 from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.step import Step, StepContext, leader_of
+from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
 from onebaton.usecases.observation import observe, observe_once, read_alert
@@ -31,14 +34,19 @@ from onebaton.usecases.target import Target
 from onebaton.views import GapRow, ReportView
 
 
-class Listener(Protocol):
-    """Follows a run."""
+class Forecast:
+    """Shows the remaining time, from the durations of the same kinds of steps in earlier runs."""
 
-    def seen(self, world: World) -> None:
-        """Called with each new observation, before the plan is made from it."""
+    def __init__(self, context: Context) -> None:
+        self._reporter, self._times = context.reporter, {}
+        with contextlib.suppress(OnebatonError):
+            self._times = kept.step_times(context.store)
 
-    def before(self, step: Step, /) -> None:
-        """Called before each step."""
+    def on(self, event: Event) -> None:
+        if isinstance(event, Planned):
+            kinds = [step.id.partition(":")[0] for step in event.plan.steps]
+            is_known = bool(kinds) and self._times.keys() >= {*kinds}
+            self._reporter.expect(sum(self._times[kind] for kind in kinds) if is_known else None)
 
 
 class Change:
@@ -53,7 +61,7 @@ class Change:
         self.run = name_run(context, command.split(maxsplit=1)[0])
         self._journal = Journal(context.store, context.clock, self.run)
         self._probes: list[ServerProbe] = []
-        self._stops: list[threading.Event] = []
+        self._stops = StopRequests(context.reporter)
         self._is_reporting = False
 
     @cached_property
@@ -88,7 +96,6 @@ class Change:
         *,
         observer: Callable[[Context], World] = observe,
         probed: Literal["nothing", "vip", "servers"] = "nothing",
-        ctx: StepContext | None = None,
         listeners: Sequence[Listener] = (),
         staged: Callable[[threading.Event], StageBoundaries] | None = None,
         inherits_stop: bool = False,
@@ -101,65 +108,19 @@ class Change:
         :param staged: builds what happens between stages, from the request to stop.
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
-        context, recorder, times = self.context, self.recorder, {}
-        ctx = ctx or make_step_context(context)
+        context = self.context
+        ctx = replace(make_step_context(context), require_lock=self.lock.require)
         resume = context.options.command_line(self.command)
-        with contextlib.suppress(OnebatonError):
-            times = kept.step_times(context.store)
-
-        def before(step: Step) -> None:
-            self.lock.require()
-            for listener in listeners:
-                listener.before(step)
-
-        def seen(world: World) -> None:
-            recorder.seen(world)
-            for listener in listeners:
-                listener.seen(world)
-
-        def decide_and_estimate(world: World) -> Plan:
-            plan = decide(world)
-            kinds = [step.id.partition(":")[0] for step in plan.steps]
-            is_known = bool(kinds) and times.keys() >= {*kinds}
-            context.reporter.expect(sum(times[kind] for kind in kinds) if is_known else None)
-            return plan
-
-        def observe_in_step() -> World:
-            world = ctx.observe()
-            recorder.seen(world)
-            return world
-
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
                 self._probes.append(probe)
                 listeners = (probe, *listeners) if probed == "servers" else listeners
-            with (
-                self.reporting_failure(resume),
-                self._watching_signals(inherits=inherits_stop) as stop,
-            ):
-                reached = staged(stop).reached if staged else lambda _world, _plan: Clearance.GO
-                Runner(
-                    ctx=replace(ctx, observe=observe_in_step, require_lock=self.lock.require),
-                    reporter=context.reporter,
-                    observe=partial(observer, context),
-                    decide=decide_and_estimate,
-                    journal=self._journal,
-                    stop=stop,
-                    resume_command=resume,
-                    recorder=recorder,
-                ).run(seen=seen, before=before, reached=reached)
-
-    @contextlib.contextmanager
-    def _watching_signals(self, *, inherits: bool) -> Iterator[threading.Event]:
-        """A request to stop that nested steps receive reaches the steps around them too."""
-        with stop_on_signals(self.context.reporter) as stop:
-            if inherits and any(other.is_set() for other in self._stops):
-                stop.set()
-            self._stops.append(stop)
-            yield stop
-        for other in self._stops if stop.is_set() else ():
-            other.set()
+            listeners = (self.recorder, Forecast(context), *listeners)
+            events = EventStream(listeners, self._journal, context.reporter)
+            with self.reporting_failure(resume), self._stops.watch(inherits=inherits_stop) as stop:
+                runner = Runner(ctx, events, partial(observer, context), decide, stop, resume)
+                runner.run(staged(stop).reached if staged else lambda _world, _plan: Clearance.GO)
 
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.

@@ -13,7 +13,7 @@ from onebaton.model import CutoverPhase, Image, NodeState, World
 from onebaton.node.configuration import read_files
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import desired_nodes
+from onebaton.rollout.steps.step import desired_nodes, run_step
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, read_backups
 from onebaton.usecases.bootstrap import complete_zone
@@ -151,10 +151,8 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
         # The unfinished changes of the old zone ended with it.
         context.notes.forget_changes()
         latest(context.store).forget()
-    if step.check(ctx, nowhere):
-        context.reporter.note(str(step))
-        step.apply(ctx, nowhere)
-    step.verify(ctx, nowhere)
+    context.reporter.note(str(step))
+    run_step(step, ctx, nowhere)
     return tuple(node.instance for node in context.platform.nodes())
 
 

@@ -14,8 +14,8 @@ from onebaton.review import plan_file
 from onebaton.review.artefact import AnyArtefact, Artefact, essence
 from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
+from onebaton.rollout.events import Event
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.step import Step
 from onebaton.state.store import digest_of
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, read_settings
@@ -30,8 +30,7 @@ class NoGuard:
         return plan
 
     def take(self, run: str) -> None: ...
-    def seen(self, world: World) -> None: ...
-    def before(self, step: Step) -> None: ...
+    def on(self, event: Event) -> None: ...
     def finished(self) -> None: ...
 
 

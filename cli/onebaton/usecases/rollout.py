@@ -9,16 +9,16 @@ from dataclasses import replace
 
 from onebaton.config.schema import Event
 from onebaton.context import Context
-from onebaton.cutover.cut import CutReport
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll
+from onebaton.report.cut import CutReport
 from onebaton.review.artefact import Artefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import Run, StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.stage_progress import Approval, is_unfinished
-from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
@@ -108,7 +108,7 @@ class Rollout:
         self._is_cut_over = bool(decision.world.kept_servers) or restarts_zone
         verb = "cut over" if self._is_cut_over else "rolled"
         self._title = f"zone {context.config.zone.name} {verb} to {image.version}"
-        self._cut = CutReport(context.clock, context.reporter, decision.world)
+        self._cut = CutReport(context.clock, decision.world)
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._notes: list[str] = []
@@ -151,7 +151,6 @@ class Rollout:
         self._change.take_steps(
             lambda world: guard.decided(world, plan_roll(desired, world)),
             probed="servers",
-            ctx=replace(make_step_context(self._context), reporter=self._cut),
             listeners=(self._cut, guard),
             staged=self._make_boundaries,
         )
@@ -204,12 +203,12 @@ class Rollout:
     def report_pause(self) -> ReportView:
         recorder, zone = self._change.recorder, self._context.config.zone.name
         title = f"zone {zone} on its way to {self._image.version}: {recorder.ending}"
-        return self._change.report(title, notes=(*recorder.said, *self._hosts.notes))
+        return self._change.report(title, notes=(*recorder.pause_reason, *self._hosts.notes))
 
     def report_interruption(self) -> ReportView:
         recorder = self._change.recorder
         recorder.ending = "interrupted"
-        recorder.go_on = self._context.options.command_line("rollout")
+        recorder.resume_command = self._context.options.command_line("rollout")
         return self._change.report(self._title, notes=self._notes)
 
     def _forget(self) -> None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from onebaton.cloud.checks import CloudError
 from onebaton.context import Context
 from onebaton.errors import RefusedError
-from onebaton.rollout.runner import RunRecorder
+from onebaton.rollout.recorder import RunRecorder
 from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
 from onebaton.usecases.observation import observe, read_alert
 from onebaton.views import ReportView

@@ -3,7 +3,7 @@
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from types import MappingProxyType, SimpleNamespace
+from types import MappingProxyType
 
 import pytest
 from tests.fakes.clock import VirtualClock
@@ -11,8 +11,9 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
 from onebaton.model import Quorum
+from onebaton.rollout.events import EventStream, Observed, StepEnded
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.runner import Clearance, Runner, RunRecorder
+from onebaton.rollout.runner import Clearance, Runner
 from onebaton.rollout.steps.step import Step
 from onebaton.state import journal
 from onebaton.state.store import DirectoryStore
@@ -78,18 +79,32 @@ class Letters:
         return Seen(self.letters)
 
 
+class Heard(list):
+    on = list.append
+
+
+@dataclass(frozen=True)
+class BareContext:
+    clock: VirtualClock
+    reporter: object = None
+    emit: object = None
+    observe: object = None
+
+    def require_lock(self) -> None:
+        """It is always held."""
+
+
 def runner(tmp_path, world, stop=None):
     clock = VirtualClock()
-    return Runner(
-        ctx=SimpleNamespace(clock=clock),
-        reporter=ListReporter(),
-        observe=world.observe,
-        decide=world.decide,
-        journal=journal.Journal(DirectoryStore(tmp_path), clock, "run"),
-        stop=stop or threading.Event(),
-        resume_command="onebaton rollout",
-        recorder=RunRecorder("run", clock),
-    )
+    kept = journal.Journal(DirectoryStore(tmp_path), clock, "run")
+    stream = EventStream([Heard()], kept, ListReporter())
+    stop = stop or threading.Event()
+    return Runner(BareContext(clock), stream, world.observe, world.decide, stop, "onebaton rollout")
+
+
+def heard(one: Runner, kind: type) -> list:
+    """The subject of each event of this kind."""
+    return [event[0] for event in one.events.listeners[0] if isinstance(event, kind)]
 
 
 def events(tmp_path):
@@ -100,7 +115,7 @@ def test_every_step_is_checked_applied_verified_and_journalled(tmp_path):
     world = Letters(["a", "b"])
     one = runner(tmp_path, world)
     one.run()
-    taken = one.recorder.steps
+    taken = heard(one, StepEnded)
     assert [t.step_id for t in taken] == ["destroy:a", "destroy:b"]
     assert world.log == [f"{verb} {x}" for x in "ab" for verb in ("check", "apply", "verify")]
     assert events(tmp_path) == [
@@ -118,7 +133,7 @@ def test_a_step_found_done_is_verified(tmp_path):
     world.check = lambda letter: bool(world.letters.remove(letter))
     one = runner(tmp_path, world)
     one.run()
-    taken = one.recorder.steps
+    taken = heard(one, StepEnded)
     assert world.log == ["check a", "verify a"]
     assert taken[0].outcome == "skipped"
 
@@ -189,11 +204,10 @@ def test_a_second_interrupt_stops_within_a_step(tmp_path):
 def test_what_is_asked_before_a_step_decides_and_the_world_is_observed_again(tmp_path):
     world = Letters(["a", "b"])
     asked = iter([Clearance.OBSERVE_AGAIN, Clearance.GO, Clearance.OBSERVE_AGAIN, Clearance.STOP])
-    seen = []
     one = runner(tmp_path, world)
-    one.run(seen=seen.append, reached=lambda _world, _plan: next(asked))
-    assert [t.step_id for t in one.recorder.steps] == ["destroy:a"]
-    assert seen == [("a", "b"), ("a", "b"), ("b",), ("b",)]
+    one.run(reached=lambda _world, _plan: next(asked))
+    assert [t.step_id for t in heard(one, StepEnded)] == ["destroy:a"]
+    assert heard(one, Observed) == [("a", "b"), ("a", "b"), ("b",), ("b",)]
     assert events(tmp_path)[-1] == ("stopped", "destroy:b")
 
 
@@ -223,7 +237,7 @@ def test_each_step_that_was_tried_is_reported(tmp_path):
     one = runner(tmp_path, world)
     with pytest.raises(StepFailedError):
         one.run()
-    assert [(t.step_id, t.outcome) for t in one.recorder.steps] == [
+    assert [(t.step_id, t.outcome) for t in heard(one, StepEnded)] == [
         ("destroy:a", "done"),
         ("destroy:b", "failed"),
     ]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
@@ -52,6 +52,24 @@ from onebaton.views import PartRow
 from onebaton.waiting import Pending, T, wait_for
 
 AGAIN = "Run the same command again to plan from the current state."
+#: How often a step, or its verification, is repeated after a connection has failed.
+MAX_REPEATS = 3
+
+
+class Applying(NamedTuple):
+    """An event: a step has passed its check, and begins to change something."""
+
+    step: Step
+
+
+class Timed(NamedTuple):
+    """An event: a part of the write downtime has ended."""
+
+    part: str
+    seconds: float
+
+    def __str__(self) -> str:
+        return f"{self.part}: {self.seconds:.2f} s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +112,7 @@ class StepContext:
     deadline_factor: float = 1.0
     require_lock: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
+    emit: Callable[[Applying | Timed], None] = lambda _event: None
 
     def endpoint(self, address: str) -> str:
         return xmlrpc_endpoint(address, self.port)
@@ -233,16 +252,36 @@ class FollowerStep(Step):
         return True
 
 
-def is_needed(step: Step, ctx: StepContext, world: World, *, again: str) -> bool:
-    """Call a step's ``check``; a refusal then names the step, and the command to run ``again``."""
+def run_step(
+    step: Step,
+    ctx: StepContext,
+    world: World,
+    *,
+    again: str = "the same command",
+    may_repeat: Callable[[UnavailableError], bool] = lambda _error: False,
+) -> tuple[bool, str | None]:
+    """Check, apply and verify a step; returns whether it was applied, and what was proved.
+
+    :param may_repeat: whether to verify again after a lost connection.
+    """
     try:
-        return step.check(ctx, world)
+        is_needed = step.check(ctx, world)
     except RefusedError as error:
         raise RefusedError(
             f"the next step must not be taken now: {error.message}",
             details=[f"the step: {step}", *error.details],
             resolution=f"Check `onebaton status`. To plan again and resume: {again}",
         ) from error
+    if is_needed:
+        ctx.emit(Applying(step))
+        step.apply(ctx, world)
+    for _ in range(MAX_REPEATS):
+        try:
+            return is_needed, step.verify(ctx, world)
+        except UnavailableError as error:
+            if not may_repeat(error):
+                raise
+    return is_needed, step.verify(ctx, world)
 
 
 def leader_of(world: World) -> Member:

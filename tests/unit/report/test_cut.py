@@ -3,15 +3,20 @@
 from dataclasses import replace
 
 import pytest
+from oned.journal import Journal
 from tests.fakes.clock import VirtualClock
 from tests.fakes.desired import desired
 from tests.fakes.planned.seen import PRIOR
 from tests.fakes.planned.zone import zone
 from tests.fakes.reporter import ListReporter
+from tests.fakes.store import MemoryStore
 
-from onebaton.cutover.cut import CutOver, CutReport
+from onebaton.cutover.cut import CutOver
 from onebaton.model import CutoverPhase, CutoverRecord, Health, World
+from onebaton.report.cut import CutReport
+from onebaton.rollout.events import EventStream, Observed, StepBegun
 from onebaton.rollout.steps.provision import Seed
+from onebaton.rollout.steps.step import Timed
 from onebaton.views import StepRow
 
 
@@ -28,10 +33,10 @@ def world(size: int, *, down: int = 0, last_cutover: CutoverRecord | None = PRIO
 def follow(*seen: tuple[float, World]) -> CutReport:
     """A rollout that observed these, each at its moment."""
     clock = VirtualClock()
-    report = CutReport(clock, ListReporter(), seen[0][1])
+    report = CutReport(clock, seen[0][1])
     for at, what in seen:
         clock.sleep(at - clock.now())
-        report.seen(what)
+        report.on(Observed(what))
     return report
 
 
@@ -71,17 +76,16 @@ def test_time_without_redundancy_ends_with_the_join_of_the_third_server():
 
 def test_only_the_timings_of_the_cut_are_kept():
     said = ListReporter()
-    report = CutReport(VirtualClock(), said, world(3, last_cutover=None))
-    report.seen(world(3, last_cutover=None))
-    report.before(Seed("z-a2", ("z-b1",)))
-    report.note("seeded")
-    report.seen(world(3, last_cutover=None))
-    report.before(CutOver("z-b1", "stand-by"))
-    report.warn("vm 7 is in flight")
-    report.progress("cutting over: old servers stopped")
-    report.note("old servers stopped: 0.61 s")
-    report.seen(world(1))
-    report.note("joined")
+    report = CutReport(VirtualClock(), world(3, last_cutover=None))
+    events = EventStream([report], Journal(MemoryStore(), VirtualClock(), "run"), said)
+    events.emit(StepBegun(Seed("z-a2", ("z-b1",))))
+    events.warn("a record was skipped")
+    events.note("seeded")
+    events.emit(StepBegun(CutOver("z-b1", "stand-by")))
+    events.warn("vm 7 is in flight")
+    events.emit(Timed("old servers stopped", 0.61))
+    events.emit(Observed(world(1)))
+    events.note("joined")
     assert [note for note in report.notes() if note.startswith("in the cut")] == [
         "in the cut: warning: vm 7 is in flight",
         "in the cut: old servers stopped: 0.61 s",
