@@ -12,7 +12,7 @@ from onebaton.model import SshTarget
 
 K = TypeVar("K")
 T = TypeVar("T")
-#: A call that :func:`meanwhile` has started.
+#: A call that :func:`in_background` has started.
 Running = Future
 
 
@@ -64,7 +64,7 @@ def map_limited(work: Callable[[K], T], items: Sequence[K], *, at_once: int) -> 
 
 
 @contextmanager
-def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
+def in_background(call: Callable[[], T]) -> Iterator[Future[T]]:
     """Run a call in the background. The block's end waits for it, even if the block fails."""
     with ThreadPoolExecutor(max_workers=1) as pool:
         yield pool.submit(call)

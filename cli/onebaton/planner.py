@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
-from onebaton.cutover.cut import CutOver
 from onebaton.cutover.rules import CUT_GATES, duration
+from onebaton.cutover.step import CutOver
 from onebaton.model import CutoverPhase, World, is_table
 from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_gates, same_schema_only
 from onebaton.rollout.plan import (

@@ -344,7 +344,7 @@ def test_a_batch_that_was_interrupted_is_made_again(road, monkeypatch):
         raise KeyboardInterrupt
 
     for place, name in (
-        (Premigration, "bring"),
+        (Premigration, "apply_batch"),
         (NewNodes, "upgrade"),
         (Premigration, "_put_changed"),
         (SshCopies, "_require_in_sync"),

@@ -81,7 +81,7 @@ def test_a_table_comes_and_goes_as_the_migrator_has_it(socket: Path, *, had_rows
         copy.verify_empty_batch()
         for has_rows in (not had_rows, had_rows):
             copy.session.change(row if has_rows else "DELETE FROM vm_import", what="writing")
-            assert copy.bring()[0] == {"vm_import": 1}
+            assert copy.apply_batch()[0] == {"vm_import": 1}
             tables = copy.session.rows(f"SHOW TABLES IN `{NAMES.migrated}`", what="looking")
             assert (("vm_import",) in tables) is not has_rows
 
@@ -90,7 +90,7 @@ def test_a_table_that_is_derived_from_a_small_one_is_kept_current(socket: Path):
     with migrated_ahead(socket, user_and_vms(SMALL_ROWS), LIST_VMS) as copy:
         copy.verify_empty_batch()
         copy.session.change("UPDATE user_pool SET gid = 1", what="writing")
-        copy.bring()
+        copy.apply_batch()
         user = copy.session.rows("SELECT gid, body FROM one.user_pool", what="looking")
         assert user == [("1", str(SMALL_ROWS))]
 
@@ -107,7 +107,7 @@ def test_a_batch_holds_only_new_documents_though_there_were_none_at_first(socket
         for first in (1, 101, 201):
             write = f"INSERT INTO document_pool (oid) SELECT seq FROM seq_{first}_to_{first + 99}"
             copy.session.change(write, what="writing")
-            copy.bring()
+            copy.apply_batch()
             copy.make_ready()
         counts = copy.session.rows(
             f"SELECT COUNT(*) FROM `{NAMES.batch}`.document_pool;"

@@ -21,9 +21,9 @@ rules of a roll.
 
 from collections.abc import Collection, Iterator
 
-from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
+from onebaton.cutover.step import CutOver
 from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, describe_bound, version_key
 from onebaton.rollout.gates import (
     Finding,

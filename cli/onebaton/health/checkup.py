@@ -16,7 +16,7 @@ from onebaton.model import (
     World,
 )
 from onebaton.model.survey import CloudSurvey
-from onebaton.parallel import meanwhile, on_each
+from onebaton.parallel import in_background, on_each
 from onebaton.ports import Clock, ZoneApi
 
 #: Maximum number of active VMs, and of images, that are checked.
@@ -82,10 +82,10 @@ def collect_checkup(
     began = world.read_at if world.read_at is not None else clock.monotonic()
     hosts = tuple(dict.fromkeys(member.host for member in world.members))
     with (
-        meanwhile(compare) as comparing,
-        meanwhile(take_inventory) as taking,
-        meanwhile(survey_cloud) as surveying,
-        meanwhile(lambda: _transients(api, world)) as listing,
+        in_background(compare) as comparing,
+        in_background(take_inventory) as taking,
+        in_background(survey_cloud) as surveying,
+        in_background(lambda: _transients(api, world)) as listing,
     ):
         examinations = examine(hosts)
         transients, changes, undecided = listing.result(), comparing.result(), taking.result()

@@ -6,7 +6,7 @@ from functools import partial
 from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
 from onebaton.node.ssh import Ssh
-from onebaton.parallel import meanwhile
+from onebaton.parallel import in_background
 from onebaton.process import Pipe
 
 LIMIT_BYTES = 64 * 1024 * 1024
@@ -28,7 +28,7 @@ def read_archive(
     timeout_s *= ssh.deadline_factor
     with (
         ssh.pipe(source, script, stdin=True, timeout_s=timeout_s) as pipe,
-        meanwhile(partial(_feed, pipe, stdin)),
+        in_background(partial(_feed, pipe, stdin)),
     ):
         while part := os.read(pipe.stdout.fileno(), 1 << 20):
             packed += part

@@ -231,7 +231,7 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
     raise SqlError(f"{what} failed", details=[shown], line=line)
 
 
-def harmless(stderr: str) -> list[str]:
+def redact(stderr: str) -> list[str]:
     """The output of a failed script without messages of MariaDB's client, which may quote data."""
     found = _ERROR.search(stderr)
     if found is None:

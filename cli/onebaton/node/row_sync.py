@@ -15,7 +15,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.node.mariadb import Client, Session, identifiers
 from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.node.tables import Table, read_tables
-from onebaton.parallel import meanwhile
+from onebaton.parallel import in_background
 
 #: Rows in one transfer.
 CHUNK_ROWS = 200
@@ -153,7 +153,7 @@ def sync(
 def _sync_table(
     original: MariaDbReader, copy: MariaDbReader, table: Table, *, is_stopped: bool
 ) -> int:
-    with meanwhile(partial(copy.entries, table)) as reading:
+    with in_background(partial(copy.entries, table)) as reading:
         surplus = Counter(original.entries(table))
         total = surplus.total()
         surplus.subtract(reading.result())

@@ -15,7 +15,7 @@ from typing import Literal, Protocol
 from onebaton import shell
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model import CORRUPTION_REMEDY, SshTarget
-from onebaton.node.mariadb import CORRUPT, harmless
+from onebaton.node.mariadb import CORRUPT, redact
 from onebaton.node.raft_log import POSITION_SQL
 from onebaton.node.ssh import ONED_RUNS, Ssh
 from onebaton.parallel import on_all
@@ -128,7 +128,7 @@ def reason(error: ProgramError) -> str:
     if status == TRANSFER_FAILED:
         words = [line for line in stderr.splitlines() if "curl: " in line]
         return f"the request to the object store failed: {(words or ['no output'])[-1]}"
-    return _REASONS.get(status) or "; ".join(harmless(stderr)) or f"status {status}"
+    return _REASONS.get(status) or "; ".join(redact(stderr)) or f"status {status}"
 
 
 def wait_for_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 
-from onebaton.cutover.cut import CutOver
+from onebaton.cutover.step import CutOver
 from onebaton.health.check import Diagnosis, Verdict
 from onebaton.model import NodeSpec, Preview, Quorum, Schema, StateIdentity, World
 from onebaton.planner import describe_roll

@@ -17,7 +17,7 @@ from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
 from onebaton.model import Preview, Secret, StateIdentity, World
 from onebaton.options import Options
-from onebaton.parallel import meanwhile
+from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll
 from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, PlanOptions
@@ -199,7 +199,7 @@ def _compose(context: Context, world: World) -> tuple[Decision, Artefact]:
     desired, platform, options = Target(context).desired, context.platform, context.options
     plan = _plan_steps(context, desired, world)
     nodes = first_nodes(world, plan)
-    with meanwhile(ask_platform) as asking:
+    with in_background(ask_platform) as asking:
         examined = _ask_doctor(context, desired, world, plan)
         state, preview = asking.result()
     situation, now = Situation(desired, world), context.clock.now()

@@ -5,7 +5,9 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
-from onebaton.cutover import rollback
+from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
+from onebaton.cutover.losses import changed_machines, lost_writes
+from onebaton.cutover.rollback import RollBack, choose_rollback, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
@@ -26,7 +28,7 @@ def roll_back(context: Context) -> ReportView:
         # The last step forgets the cut-over: after it nothing is left to do.
         if world.last_cutover is None:
             return Plan()
-        return rollback.plan_rollback(world, lost_in_the_end.append)
+        return plan_rollback(world, lost_in_the_end.append)
 
     context.platform.check()
     if Records(context.store).is_rolling_back and context.notes.cutover.load() is None:
@@ -67,12 +69,12 @@ def _restore_drivers(change: Change, lost: Sequence[str]) -> Sequence[str]:
     return run.notes
 
 
-def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
+def _assess(context: Context) -> tuple[RollBack, tuple[str, ...]]:
     """The step that rolls back, and what would be lost, a sentence each."""
     world = observe(context, for_rollback=True)
-    step = rollback.choose_rollback(world)
-    machines = rollback.changed_machines(world, context.databases)
-    lost = (*rollback.lost_writes(world, context.databases), *machines)
+    step = choose_rollback(world)
+    machines = changed_machines(world, context.databases)
+    lost = (*lost_writes(world, context.databases), *machines)
     if machines and "vm_pool" not in context.options.accepted:
         raise RefusedError(
             "the old generation is out of date about virtual machines: one could run twice",
@@ -85,13 +87,13 @@ def _assess(context: Context) -> tuple[rollback.RollBack, tuple[str, ...]]:
 
 def finalize(context: Context) -> ReportView:
     def decide(world: World) -> Plan:
-        return rollback.plan_finalize(world, context.config.zone.size)
+        return plan_finalize(world, context.config.zone.size)
 
     context.platform.check()
     world, zone = observe(context), context.config.zone.name
     steps, hosts = decide(world).steps, _check_old_front_ends(context, world)
     if steps:
-        for line in rollback.describe_foreign_machines(world):
+        for line in describe_foreign_machines(world):
             context.reporter.note(line)
         nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
         context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
@@ -106,7 +108,7 @@ def finalize(context: Context) -> ReportView:
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
         change.verify_cloud()
         change.take_steps(decide)
-        notes = rollback.describe_foreign_machines(world)
+        notes = describe_foreign_machines(world)
         if hosts:
             run = HostRun(change)
             run.upgrade(leader_of(world).version, hosts, notes=notes)

@@ -11,9 +11,9 @@ from tests.fakes.danger import insist
 from tests.fakes.desired import STEERED_MS
 from tests.fakes.planned.machine import Machine
 
-from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.rollback import RollBack
+from onebaton.cutover.step import CutOver
 from onebaton.model import CutoverPhase, CutoverRecord, PremigrationStage, Server, Zone
 
 if TYPE_CHECKING:

@@ -23,9 +23,10 @@ from tests.fakes.desired import (
 from tests.fakes.planned import cutover
 from tests.fakes.planned.machine import Machine
 
-from onebaton.cutover.cut import CutOver
+from onebaton.cutover.finalize import Finalize
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.rollback import Finalize, RollBack
+from onebaton.cutover.rollback import RollBack
+from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import (
     CutoverPhase,

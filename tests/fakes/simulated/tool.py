@@ -33,6 +33,8 @@ from onebaton.image.catalogue import Catalogue
 from onebaton.model import Image, Secret, World
 from onebaton.options import HostRequest, Options
 from onebaton.report import kept
+from onebaton.rollout import signals
+from onebaton.rollout.events import StepBegun
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.usecases import change, observation
@@ -136,7 +138,7 @@ class Tool:
     def _run(self, use_case: Callable[..., ReportView], *arguments: object) -> list[str]:
         with (
             mock.patch.object(
-                change, "stop_on_signals", return_value=contextlib.nullcontext(self.stop)
+                signals, "stop_on_signals", return_value=contextlib.nullcontext(self.stop)
             ),
             mock.patch.object(kept, "FORMATS", ("json",)),  # the others take long to render
         ):
@@ -192,7 +194,12 @@ class Tool:
     @contextlib.contextmanager
     def _open_probe(self, **_: object) -> Iterator[object]:
         """The simulated cluster has its own clients."""
-        yield SimpleNamespace(seen=lambda _world: None, before=self.before, gaps=tuple)
+
+        def on(event: object) -> None:
+            if isinstance(event, StepBegun):
+                self.before(event.step)
+
+        yield SimpleNamespace(on=on, gaps=tuple)
 
 
 def running_zone(

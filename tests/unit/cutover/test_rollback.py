@@ -7,13 +7,9 @@ from tests.fakes.desired import desired
 from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
 
-from onebaton.cutover.rollback import (
-    NOTHING,
-    changed_machines,
-    choose_rollback,
-    describe_foreign_machines,
-    lost_writes,
-)
+from onebaton.cutover.finalize import describe_foreign_machines
+from onebaton.cutover.losses import NOTHING, changed_machines, lost_writes
+from onebaton.cutover.rollback import choose_rollback
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import CutoverPhase, SshTarget, VirtualMachine, World, WritesSinceCut
 

@@ -6,7 +6,8 @@ import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.rollback import Finalize, RollBack, plan_finalize, plan_rollback
+from onebaton.cutover.finalize import Finalize, plan_finalize
+from onebaton.cutover.rollback import RollBack, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.model import CutoverPhase, NodeState, Schema
 from onebaton.planner import plan_roll

@@ -9,8 +9,9 @@ from tests.fakes.desired import SCHEMA, desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.cut import CutOver
-from onebaton.cutover.rollback import plan_finalize, plan_rollback
+from onebaton.cutover.finalize import plan_finalize
+from onebaton.cutover.rollback import plan_rollback
+from onebaton.cutover.step import CutOver
 from onebaton.errors import RefusedError
 from onebaton.model import CutoverPhase, NodeState, PremigrationStage
 from onebaton.planner import plan_roll

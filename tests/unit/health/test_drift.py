@@ -10,7 +10,7 @@ from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.cluster import SimulatedCluster, quiet_zone
 
-from onebaton.cutover.cut import CutOver
+from onebaton.cutover.step import CutOver
 from onebaton.errors import RefusedError
 from onebaton.health.drift import Drift, DriftInputs, collect_drift_inputs, drift_view
 from onebaton.model import (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.node.mariadb import harmless, literal, sql
+from onebaton.node.mariadb import literal, redact, sql
 from onebaton.process import Completed, ProgramError
 
 FAILED = """\
@@ -17,14 +17,14 @@ ERROR {number} (HY000) at line 189: {words} 'secret'
 
 
 def test_the_statement_that_failed_is_not_shown():
-    shown = harmless(FAILED.format(number=1146, words="no such table"))
+    shown = redact(FAILED.format(number=1146, words="no such table"))
     assert shown == ["some warning", "ERROR 1146 (HY000) at line 189"]
 
 
 def test_a_full_disk_is_named():
-    by_number = harmless(FAILED.format(number=1114, words="The table is full"))
-    by_words = harmless(FAILED.format(number=1005, words='(errno: 28 "No space left on device")'))
-    by_innodb = harmless(FAILED.format(number=1005, words='(errno: 135 "No more room in record")'))
+    by_number = redact(FAILED.format(number=1114, words="The table is full"))
+    by_words = redact(FAILED.format(number=1005, words='(errno: 28 "No space left on device")'))
+    by_innodb = redact(FAILED.format(number=1005, words='(errno: 135 "No more room in record")'))
     assert by_number == ["some warning", "ERROR 1114 (HY000) at line 189", "its disk is full"]
     assert by_words == ["some warning", "ERROR 1005 (HY000) at line 189", "its disk is full"]
     assert by_innodb == by_words
@@ -32,8 +32,8 @@ def test_a_full_disk_is_named():
 
 def test_a_statement_without_an_error_behind_it_is_not_shown_either():
     cut_short = FAILED.partition("ERROR")[0]
-    assert harmless(cut_short) == ["some warning"]
-    assert harmless("zstd: unexpected end of file\n") == ["zstd: unexpected end of file"]
+    assert redact(cut_short) == ["some warning"]
+    assert redact("zstd: unexpected end of file\n") == ["zstd: unexpected end of file"]
 
 
 def test_no_failed_program_shows_a_statement():

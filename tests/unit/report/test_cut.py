@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from oned.journal import Journal
 from tests.fakes.clock import VirtualClock
 from tests.fakes.desired import desired
 from tests.fakes.planned.seen import PRIOR
@@ -11,12 +10,13 @@ from tests.fakes.planned.zone import zone
 from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
-from onebaton.cutover.cut import CutOver
+from onebaton.cutover.step import CutOver
 from onebaton.model import CutoverPhase, CutoverRecord, Health, World
 from onebaton.report.cut import CutReport
 from onebaton.rollout.events import EventStream, Observed, StepBegun
 from onebaton.rollout.steps.provision import Seed
 from onebaton.rollout.steps.step import Timed
+from onebaton.state.journal import Journal
 from onebaton.views import StepRow
 
 

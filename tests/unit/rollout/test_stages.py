@@ -7,8 +7,8 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import zone
 
 from onebaton.config.schema import Stage
-from onebaton.cutover.cut import CutOver
 from onebaton.cutover.prepare import Hold, Prepare
+from onebaton.cutover.step import CutOver
 from onebaton.model import (
     CutoverPhase,
     CutoverRecord,

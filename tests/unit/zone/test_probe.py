@@ -12,7 +12,7 @@ from tests.fakes.simulated.cluster import quiet_zone
 from tests.fakes.simulated.raft import endpoint, refusal
 
 from onebaton.context import SystemClock
-from onebaton.cutover.cut import CutOver
+from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import Health, Member, RaftState, Server, World, Zone
 from onebaton.rollout.probing import ServerProbe

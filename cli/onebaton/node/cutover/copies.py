@@ -59,7 +59,7 @@ class SshCopies:
         with self._both(source, host, timeout_s) as (session, copy):
             records = self._update_warm(source, session, copy, up_to)
             self.reporter.progress(f"migrating {plural(records, 'change')} on {host.name}")
-            rows, migrator_s = copy.bring(self._migrators.pop(host, None))
+            rows, migrator_s = copy.apply_batch(self._migrators.pop(host, None))
             reached = raft_log.position(copy.session)
             self._require_in_sync(host, copy.session, reached)
             if up_to is None:

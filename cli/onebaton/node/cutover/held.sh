@@ -50,10 +50,10 @@ pause_list() {
   } </dev/null 2>/dev/null | sql "$1" &>/dev/null &
 }
 
-# loosen SERVER: undo all that holds the running oned, except for its server list and lock file.
+# unfence SERVER: undo all that holds the running oned, except for its server list and lock file.
 # SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Exits with 88 if no oned
 # runs, and with 89 if it is not the one that was held. Units are reloaded only once, as it is slow.
-loosen() {
+unfence() {
   runs || exit 88
   # Without the drop-in it was loosened before, and systemd may have restarted it since.
   if [ -e "$drop_in" ] && [ "$(instance)" != "$(cat "$held-instance" 2>/dev/null || true)" ]; then

@@ -15,7 +15,7 @@ from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import OnedbRun, SshTarget
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.mariadb import Session
-from onebaton.parallel import Running, has_ended, meanwhile
+from onebaton.parallel import Running, has_ended, in_background
 
 POLL_S = 0.05
 _BLOCKED_SQL = """SELECT id FROM information_schema.processlist
@@ -69,4 +69,4 @@ def start_migrator(
     # The connection is closed first: until then the migrator cannot end.
     with ExitStack() as running, connect(timeout_s=timeout_s) as lock:
         lock.rows("LOCK TABLES db_versioning WRITE", what="blocking onedb")
-        yield Migrator(lock, running.enter_context(meanwhile(upgrade)))
+        yield Migrator(lock, running.enter_context(in_background(upgrade)))

@@ -279,7 +279,7 @@ class Premigration:
         self._use_batch()
         return start_migrator(self.nodes, self.host, self.names.batch, timeout_s=self.left_s)
 
-    def bring(self, started: Migrator | None = None) -> tuple[dict[str, int], float]:
+    def apply_batch(self, started: Migrator | None = None) -> tuple[dict[str, int], float]:
         """Transfer all rows with open notes, with the migrator ``started`` if there is one.
 
         :returns: number of rows by table, including deleted ones, and the migrator's seconds.

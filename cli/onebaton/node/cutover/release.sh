@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Let the held oned win its next election, even if onebaton dies meanwhile. Standard input is the
-# SQL that writes the real server list. Exits with 88 and 89 as loosen does, and with 86 if the old
+# SQL that writes the real server list. Exits with 88 and 89 as unfence does, and with 86 if the old
 # servers may restart.
 : "${server:?}" "${database:?}" "${vips:?}"
 source held.sh
@@ -10,7 +10,7 @@ source decision.sh
 statement=$(cat)
 # The input is truncated if onebaton dies while sending it.
 [[ "$statement" == "UPDATE zone_pool "*" WHERE oid = "[0-9]* ]] || exit 1
-if [ -e "$drop_in" ] || is_fenced; then loosen "$server"; fi
+if [ -e "$drop_in" ] || is_fenced; then unfence "$server"; fi
 runs || exit 88
 decide_released
 if [ -e /var/lock/one/one.onebaton-held ]; then

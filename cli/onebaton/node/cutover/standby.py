@@ -109,7 +109,7 @@ class SshStandBy:
         own = self.nodes.own(host)
         self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
-        text = shell.script("node/cutover/loosen.sh", server=server.known_as, database=own.name)
+        text = shell.script("node/cutover/unfence.sh", server=server.known_as, database=own.name)
         self.nodes.run(host, text, "removing the fence")
 
     def release(self, host: SshTarget, *, server: Server) -> None:

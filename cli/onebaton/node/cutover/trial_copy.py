@@ -257,7 +257,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 self._sample(copy, copy.tables(), limit=limit, offset=0)
                 copy.make_ready()
                 begin = time.monotonic()
-                rows.update(copy.bring()[0])
+                rows.update(copy.apply_batch()[0])
                 seconds = time.monotonic() - begin
             # The samples may have missed the rows concerned.
             derived = [f"{name}: {DERIVED}" for name in copy.find_derived()]

@@ -4,4 +4,4 @@
 source held.sh
 
 pause_list "$database"
-loosen "$server"
+unfence "$server"

@@ -1,0 +1,187 @@
+"""Finalize a cut-over.
+
+That needs a complete and healthy new zone with its virtual IP. First the record is marked
+final; then each old node is destroyed, if it is stopped and masked and no member runs on it.
+Machines that onebaton did not create are left unchanged.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from onebaton.cutover.new_leader import stop_and_mask_all
+from onebaton.cutover.rollback import name_servers
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.model import (
+    CutoverPhase,
+    CutoverRecord,
+    Health,
+    Node,
+    NodeState,
+    Server,
+    World,
+    machine_of,
+    node_at,
+)
+from onebaton.parallel import on_each
+from onebaton.plural import plural
+from onebaton.rollout.gates import Finding, local_images_finding, refuse_if_any
+from onebaton.rollout.plan import Plan, Transition
+from onebaton.rollout.steps.proof import write_once
+from onebaton.rollout.steps.provision import Destroy
+from onebaton.rollout.steps.step import Step, StepContext
+
+
+def plan_finalize(world: World, size: int) -> Plan:
+    """Plan to destroy the old generation once the new zone has ``size`` healthy servers."""
+    last_cutover = world.last_cutover
+    if last_cutover is None:
+        return Plan()
+    if last_cutover.phase is CutoverPhase.CUTTING:
+        raise RefusedError(
+            "a cut-over is in progress: it cannot be finalized yet",
+            details=[f"to {last_cutover.node}, which has not served yet"],
+            resolution="Resume it (`onebaton rollout`), or roll it back (`onebaton rollback`).",
+        )
+    old = _old_nodes(world, last_cutover)
+    found = [*_not_stopped_and_masked(world, old)]
+    steps: list[tuple[Step, str]] = []
+    if last_cutover.phase is CutoverPhase.SERVED:
+        seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
+        found += _incomplete(world, last_cutover, size)
+        # The cut-over has copied the images of a single server.
+        found += [
+            local_images_finding(name, facts.local_places)
+            for name, facts in seen.items()
+            if facts and facts.local_datastores and len(last_cutover.zone.servers) > 1
+        ]
+        why = "the new zone is complete and healthy; after this no rollback is possible"
+        steps.append((Finalize(last_cutover.zone.servers), why))
+    if old:
+        names = tuple(node.spec.name for node in old)
+        steps.append((Destroy(names), "of the discarded generation, stopped and masked"))
+    refuse_if_any(world.zone.name, found, again="onebaton finalize")
+    now = world.quorum
+    return Plan(tuple(Transition(step, why, now, now, now) for step, why in steps))
+
+
+@dataclass(frozen=True, slots=True)
+class Finalize(Step):
+    """Make a cut-over final: the old generation cannot be restored afterwards."""
+
+    servers: tuple[Server, ...]
+
+    @property
+    def id(self) -> str:
+        return "give-up:" + ",".join(str(server.id) for server in self.servers)
+
+    def __str__(self) -> str:
+        return f"discard the old generation: {name_servers(self.servers)}"
+
+    def check(self, ctx: StepContext, world: World) -> bool:
+        record = ctx.cutover_note.load()
+        if record is None:
+            raise RefusedError("there was no cut-over")
+        if record.phase is CutoverPhase.CUTTING:
+            raise RefusedError("the cut-over is not complete: finish it, or roll it back")
+        return record.phase is not CutoverPhase.FINAL
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        old = [machine_of(server, world.nodes) for server in self.servers]
+        write_once(ctx, ctx.vip_endpoint)
+        answers = on_each(old, ctx.frontends.facts)
+        silent = [h.name for h, answer in answers.items() if isinstance(answer, OnebatonError)]
+        stop_and_mask_all(ctx, [host for host in old if host.name not in silent])
+        for name in silent:
+            ctx.reporter.warn(
+                f"{name} cannot be reached: if it comes back, opennebula.service must stay "
+                "masked there"
+            )
+        new = [member.host for member in world.members if member.host not in old]
+        for host, answer in on_each(new, ctx.copies.settle).items():
+            if isinstance(answer, OnebatonError):
+                ctx.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")
+        record = ctx.cutover_note.load()
+        if record is None:
+            raise RefusedError(
+                "the record of the cut-over is gone",
+                resolution="Restore cutover.json under `state` from a copy.",
+            )
+        ctx.cutover_note.save(replace(record, phase=CutoverPhase.FINAL))
+
+
+def describe_foreign_machines(world: World) -> tuple[str, ...]:
+    """Describe the old servers on machines that onebaton did not create."""
+    silent = "and does not answer: opennebula.service must stay stopped and masked there"
+    return tuple(
+        f"{server.name} ({server.address}) is not a node of this cluster: it stays as it is, "
+        + (silent if server.name in world.unseen else "stopped and masked")
+        for server in (world.last_cutover.zone.servers if world.last_cutover is not None else ())
+        if node_at(server.address, world.nodes) is None
+    )
+
+
+def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterator[Finding]:
+    down = [m for m in world.members if m.health is not Health.HEALTHY]
+    if world.leader is None:
+        yield Finding(
+            "the new zone has no leader",
+            f"{plural(len(world.members), 'server')} listed",
+            "Make it healthy first: `onebaton status`, `onebaton rollout`.",
+        )
+    for member in down:
+        yield Finding(
+            f"server {member.server.id} ({member.server.name}) is {member.health.value}",
+            member.problem or "it was not seen healthy",
+            "Repair it first: a rollback is possible only while the old generation is kept.",
+        )
+    if len(world.members) < size:
+        yield Finding(
+            "the new zone is not complete",
+            f"{len(world.members)} of {size} servers",
+            "Let the rollout finish: `onebaton rollout`.",
+        )
+    leader = world.leader
+    if leader is not None and world.vip_holders != (leader.host.name,):
+        yield Finding(
+            "the virtual IP is not on the leader's machine alone",
+            f"{', '.join(world.vip_holders) or 'no machine'} holds it, {leader.host.name} leads",
+            "Check the Raft hooks in oned.conf on these machines.",
+        )
+    again = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
+    if again:
+        yield Finding(
+            "servers of the old generation are in the zone",
+            ", ".join(again),
+            "Retire them first: `onebaton rollout`.",
+        )
+
+
+def _not_stopped_and_masked(world: World, old: tuple[Node, ...]) -> Iterator[Finding]:
+    for node in old:
+        facts = world.node_facts.get(node.spec.name)
+        if node.state is not NodeState.RUNNING:
+            continue
+        if facts is None or facts.oned_active or not facts.oned_masked:
+            seen = "runs" if facts is not None and facts.oned_active else "is not seen masked"
+            yield Finding(
+                f"the old node {node.spec.name} is not seen stopped and masked",
+                world.why_uninspected(node.host) if facts is None else f"oned {seen}",
+                f"Stop and mask opennebula.service on {node.spec.name}.",
+            )
+
+
+def _old_nodes(world: World, last_cutover: CutoverRecord) -> tuple[Node, ...]:
+    """The platform's nodes at the old servers' addresses, by name, without members.
+
+    After finalizing, later nodes may reuse these addresses: their schema distinguishes them.
+    """
+    places = last_cutover.addresses - {member.server.address for member in world.members}
+    there = []
+    for node in sorted(world.nodes, key=lambda node: node.spec.name):
+        facts = world.node_facts.get(node.spec.name)
+        is_later = facts is not None and facts.schema != last_cutover.schema
+        if node.spec.address in places and not (
+            last_cutover.phase is CutoverPhase.FINAL and is_later
+        ):
+            there.append(node)
+    return tuple(there)

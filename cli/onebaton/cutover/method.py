@@ -1,0 +1,91 @@
+"""What the two methods of a cut have in common."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from functools import partial
+
+from onebaton.cutover.downtime import Downtime
+from onebaton.cutover.new_leader import NewLeader, forget
+from onebaton.cutover.old_generation import OldGeneration
+from onebaton.cutover.single import ImageCopy, prepare_solo
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import FrontEndFacts, SshTarget
+from onebaton.parallel import on_each
+from onebaton.rollout.steps.step import StepContext, require_leads
+
+
+@dataclass(frozen=True)
+class CutMethod(ABC):
+    """How the new leader gets the zone's data in its own schema.
+
+    :param others: new nodes whose copies are also migrated ahead.
+    :param images: ``None`` unless the old generation is a single server.
+    """
+
+    ctx: StepContext
+    old: OldGeneration
+    new: NewLeader
+    downtime: Downtime
+    others: tuple[SshTarget, ...]
+    images: ImageCopy | None
+
+    def require_ready(self) -> None:
+        require_leads(self.ctx, self.old.leader)
+        if problem := self._explain_unready(self.new.read_facts()):
+            raise RefusedError(problem, resolution="Run the same command again to make a new plan.")
+
+    def prepare(self) -> None:
+        """Do all slow work while the old generation still serves."""
+        if self.old.leader.is_solo:
+            prepare_solo(self.ctx, self.old.source)
+        if self.images is not None:
+            self.images.catch_up(self.downtime.limit_s)
+        self._catch_up()
+        self.require_ready()
+
+    def with_migrators_started(self) -> AbstractContextManager[None]:
+        return nullcontext()
+
+    @abstractmethod
+    def finish_migration(self, index: int) -> None:
+        """Transfer and migrate everything up to the stopped zone's last record."""
+
+    @abstractmethod
+    def release(self) -> None:
+        """Let the new server win an election, even if this run dies."""
+
+    def complete_others(self) -> None:  # noqa: B027 - an offline migration has no other copies
+        """After the downtime."""
+
+    def discard(self) -> None:
+        on_each(self.others, partial(self.ctx.frontends.cut_off_leader, drain_s=0.0))
+        forget(self.ctx, [self.new.host])
+
+    @abstractmethod
+    def _explain_unready(self, facts: FrontEndFacts) -> str | None: ...
+
+    @abstractmethod
+    def _catch_up(self) -> None: ...
+
+    def _make_equal(self, compare: Callable[[StepContext, SshTarget, SshTarget], object]) -> None:
+        # Without a log, tables can only be compared once their server has stopped.
+        if not self.old.leader.is_solo:
+            compare(self.ctx, self.old.source, self.new.host)
+        # Passwords may have changed since the new nodes were seeded, and the other servers reject a
+        # leader that uses an old one.
+        self.ctx.frontends.copy_secrets(self.old.source, [self.new.host, *self.others])
+
+    def _copy_last_images(self) -> None:
+        if self.images is not None:
+            with self.downtime.timed("last images copied"):
+                self.images.copy(is_last=True, timeout_s=self.downtime.require_time())
+
+
+def require_reached(host: SshTarget, reached: int, index: int | None) -> None:
+    if reached != index:
+        raise StepFailedError(
+            f"{host.name} is at log index {reached} and should be at {index}",
+            resolution="Run the same command again.",
+        )

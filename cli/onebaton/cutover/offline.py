@@ -1,0 +1,41 @@
+"""The cut by offline migration: the whole database is migrated during the downtime."""
+
+from onebaton.cutover.method import CutMethod, require_reached
+from onebaton.model import FrontEndFacts
+from onebaton.parallel import in_background
+from onebaton.rollout.steps.proof import require_parity_before_start, ship_until_caught_up
+
+
+class OfflineCut(CutMethod):
+    def _explain_unready(self, facts: FrontEndFacts) -> str | None:
+        if facts.database is None or facts.schema != self.downtime.record.schema:
+            return f"{self.new.host.name} holds no copy of the zone's database"
+        return f"oned is already running on {self.new.host.name}" if facts.oned_active else None
+
+    def _catch_up(self) -> None:
+        new = self.new
+        # This creates the database's user: the migrator needs it, and a seed lacks it.
+        self.ctx.configure(new.host, new.server.id, (new.server,), steered=True)
+        ship_until_caught_up(self.ctx, self.old.source, new.host)
+        self._make_equal(require_parity_before_start)
+
+    def finish_migration(self, index: int) -> None:
+        with in_background(self._copy_last_images) as copied:
+            self._migrate(index)
+            copied.result()
+
+    def release(self) -> None:
+        self.new.start()
+
+    def _migrate(self, index: int) -> None:
+        ctx = self.ctx
+        # A killed run may have migrated it.
+        if self.new.read_facts().schema == self.downtime.record.schema:
+            with self.downtime.timed("last records shipped"):
+                ctx.frontends.ship_log(self.old.source, self.new.host, up_to=index)
+                reached = ctx.frontends.log_position(self.new.host).last_applied
+                require_reached(self.new.host, reached, index)
+            ctx.databases.list_alone(self.new.host, server=self.new.server)
+        with self.downtime.timed("database migrated"):
+            left_s = self.downtime.require_time()
+            ctx.databases.upgrade(self.new.host, source=self.old.source, timeout_s=left_s)

@@ -1,0 +1,169 @@
+"""The old servers in a cut-over: stopping them, and restoring them in a rollback."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Self
+
+from onebaton.cutover.downtime import Downtime, wait_first_write
+from onebaton.cutover.single import route_vips_back
+from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.model import CutoverRecord, RaftStatus, Server, SshTarget, World, majority
+from onebaton.parallel import on_all, on_each
+from onebaton.rollout.steps.hand_over import DRAIN_S
+from onebaton.rollout.steps.proof import wait_one_vip_holder
+from onebaton.rollout.steps.step import StepContext, host_of
+from onebaton.waiting import Pending
+
+OldServers = Mapping[Server, SshTarget]
+POLL_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class OldGeneration:
+    ctx: StepContext
+    servers: OldServers
+    leader: Server
+
+    @classmethod
+    def of(cls, ctx: StepContext, record: CutoverRecord, world: World) -> Self:
+        servers = {server: host_of(world, server) for server in record.zone.servers}
+        return cls(ctx, servers, next(s for s in servers if s.id == record.leader_id))
+
+    @property
+    def hosts(self) -> list[SshTarget]:
+        return [*self.servers.values()]
+
+    @property
+    def source(self) -> SshTarget:
+        """The leader's machine, whose database holds every acknowledged write."""
+        return self.servers[self.leader]
+
+    def stop_and_mask(self, downtime: Downtime) -> None:
+        """From here on no write is acknowledged."""
+        others = tuple(host for host in self.hosts if host != self.source)
+        with downtime.timed("old servers stopped and masked"):
+            self.ctx.frontends.freeze(self.source, others, drain_s=DRAIN_S)
+
+    def record_last_index(self, downtime: Downtime) -> int:
+        with downtime.timed("last record known"):
+            index = self._last_index()
+            downtime.save(replace(downtime.record, cut_index=index))
+        return index
+
+    def _last_index(self) -> int:
+        """Index of the old leader's last applied record, which covers all acknowledged writes."""
+        found = on_all(self.hosts, self.ctx.frontends.log_position)
+        ours = found[self.source]
+        ahead = [
+            f"{host.name}: index {theirs.last_applied} applied, term {theirs.term}"
+            for host, theirs in found.items()
+            if theirs.last_applied > ours.last_applied or theirs.term > ours.term
+        ]
+        if ahead:
+            name = self.source.name
+            raise StepFailedError(
+                f"{name} was the leader, but other databases hold records that it lacks",
+                details=[f"{name}: index {ours.last_applied} applied, term {ours.term}", *ahead],
+                resolution="Run the same command again to make a new plan.",
+            )
+        return ours.last_applied
+
+    def arm_auto_restart(self, new: SshTarget, *, after_s: float) -> None:
+        """Make them restart by themselves if this run dies before a new one may lead."""
+        ctx, old = self.ctx, self.hosts
+        on_all(old, ctx.auto_restart.cancel_auto_restart)
+        host_keys = ctx.auto_restart.open_decision(new)
+
+        def prepare(host: SshTarget) -> bool:
+            return ctx.auto_restart.arm_auto_restart(
+                host, new, host_keys=host_keys, after_s=after_s
+            )
+
+        for host, answer in on_each(old, prepare).items():
+            if answer is not True:
+                why = answer.message if answer else f"it cannot ask {new.name} over ssh as oneadmin"
+                ctx.reporter.warn(
+                    f"if this run dies in the cut-over, {host.name} stays down until the same "
+                    f"command is run again: {why}"
+                )
+
+    def restore(self) -> None:
+        """Start the old generation on its unchanged databases, and wait until it serves."""
+        ctx, old = self.ctx, self.servers
+        started = _start(ctx, old)
+        route_vips_back(ctx, old)
+        _end_warm_up(ctx, list(started), self.leader.id)
+        leader = ctx.wait_for(
+            "the old generation to elect a leader",
+            lambda: _find_leader(ctx, list(old)),
+            timeout_s=ctx.timeouts.election_s,
+            interval_s=POLL_S,
+        )
+        wait_first_write(ctx)
+        on_each(list(started.values()), ctx.auto_restart.cancel_auto_restart)
+        if leader in started:
+            wait_one_vip_holder(ctx, old[leader])
+        else:
+            # Its machine could not be reached to stop or start it: it has never stopped.
+            ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be inspected")
+
+
+def _start(ctx: StepContext, old: OldServers) -> OldServers:
+    answers = on_each(
+        list(old.values()),
+        lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
+    )
+    problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
+    started = {server: host for server, host in old.items() if host not in problems}
+    if len(started) < majority(len(old)):
+        raise StepFailedError(
+            f"the old generation cannot be restored: {len(started)} of {len(old)} of its servers "
+            "run, and the zone is down",
+            details=[f"{host.name}: {message}" for host, message in problems.items()],
+            resolution="Their databases are untouched. Start opennebula.service on these "
+            "machines (systemctl unmask opennebula && systemctl start opennebula), or run the same "
+            "command again.",
+        )
+    for host, message in problems.items():
+        ctx.reporter.warn(f"{host.name} could not be started: {message}")
+    return started
+
+
+def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
+    """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
+
+    It becomes a candidate one election timeout later, before the others (docs/opennebula.md,
+    "Elections").
+    """
+    statuses = _raft_statuses(ctx, started)
+    if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
+        return
+    newest = max(
+        statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
+    )
+    highest = max(status.term for status in statuses.values())
+    try:
+        ctx.api.heartbeat(newest.endpoint, highest + 1)
+    except OnebatonError as error:
+        ctx.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
+
+
+def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
+    seen = _raft_statuses(ctx, servers)
+    leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
+    if len(leaders) == 1:
+        return leaders[0]
+    states = (
+        f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
+        for server in servers
+    )
+    return Pending(", ".join(states))
+
+
+def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
+    statuses = {}
+    for server in servers:
+        with suppress(UnavailableError):
+            statuses[server] = ctx.api.raft_status(server.endpoint)
+    return statuses

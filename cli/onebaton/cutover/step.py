@@ -1,0 +1,168 @@
+"""The cut as a step of a plan."""
+
+from dataclasses import dataclass, field, replace
+
+from onebaton.cutover.cut import Cut
+from onebaton.cutover.downtime import Downtime
+from onebaton.cutover.method import CutMethod
+from onebaton.cutover.new_leader import NewLeader
+from onebaton.cutover.offline import OfflineCut
+from onebaton.cutover.old_generation import OldGeneration
+from onebaton.cutover.prepare import future_server
+from onebaton.cutover.single import ImageCopy
+from onebaton.cutover.standby import StandbyCut
+from onebaton.errors import RefusedError
+from onebaton.model import CutoverPhase, CutoverRecord, LogPosition, Quorum, Server, World
+from onebaton.rollout.situation import CutWay, Situation, allowed_outage_s
+from onebaton.rollout.steps.proof import wait_one_vip_holder
+from onebaton.rollout.steps.step import (
+    SOME_TIME,
+    Step,
+    StepContext,
+    booted,
+    host_named,
+    leading_alone,
+    predict_server_ids,
+    spec_named,
+    stopped,
+    with_facts,
+)
+
+#: Placeholder for the digest of the secrets on an unreachable machine.
+UNKNOWN_DIGEST = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class CutOver(Step):
+    """Stop the old generation permanently, transfer the last records, and let the new one lead.
+
+    The new zone then has one server; the other new nodes join it next.
+
+    :param way: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
+    :param others: new nodes whose copies are also migrated ahead, and completed afterwards.
+    :param size: of the new zone when it is complete.
+    """
+
+    stage = "cut"
+    restarts_zone = True
+    node: str
+    way: CutWay
+    others: tuple[str, ...] = field(compare=False, default=())
+    size: int = field(compare=False, default=1)
+
+    @property
+    def id(self) -> str:
+        return f"cut-over:{self.node}"
+
+    def __str__(self) -> str:
+        if self.way == "stand-by":
+            return f"cut over to {self.node}, which is held"
+        return f"cut over to {self.node} by offline migration: migrate during the downtime"
+
+    def quorum_during(self, situation: Situation) -> Quorum:
+        return Quorum(1, 1)
+
+    def world_after(self, situation: Situation) -> World:
+        """The new zone has one server; the old ones are stopped, masked, and not in it."""
+        world, last_cutover = situation.world, _served(situation, self)
+        index = last_cutover.cut_index or 0
+        old = {
+            member.host.name: stopped(member.facts)
+            for member in world.members
+            if member.facts is not None and member.server in last_cutover.zone.servers
+        }
+        world = replace(world, node_facts=world.node_facts | old)
+        if self.way == "stand-by":
+            last = LogPosition(index, index, 1)
+            world = with_facts(
+                world, self.others, lambda facts: replace(facts, database=last, ahead=None)
+            )
+        spec = spec_named(situation, self.node)
+        alone = Server(-1, spec.name, situation.desired.endpoint(spec.address))
+        (server,) = predict_server_ids(last_cutover.zone.servers, (alone,))
+        # If an earlier run nearly finished the cut-over, the new server is a member already.
+        there = situation.member_of(spec)
+        # Its machine may have failed after a run was killed in the cut-over; the step handles that.
+        unseen = replace(booted(situation), secret_digest=UNKNOWN_DIGEST)
+        first = leading_alone(
+            situation,
+            there.server if there is not None else server,
+            situation.facts_of(spec) or unseen,
+            index=index,
+            steered=True,
+        )
+        return replace(
+            world,
+            zone=replace(last_cutover.zone, enabled=True, servers=(first.server,)),
+            members=(first,),
+            node_facts={name: f for name, f in world.node_facts.items() if name != self.node},
+            last_cutover=last_cutover,
+        )
+
+    def check(self, ctx: StepContext, world: World) -> bool:
+        """An interrupted cut-over is always needed: it is finished or rolled back."""
+        record = ctx.cutover_note.load()
+        if record is not None and record.phase is CutoverPhase.SERVED:
+            return False
+        if record is not None and record.phase is CutoverPhase.CUTTING:
+            if record.served_at is not None:
+                raise RefusedError(
+                    "the last cut-over is being rolled back: run `onebaton rollback` to resume"
+                )
+            return True
+        self._choose_method(ctx, world).require_ready()
+        return True
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        Cut(self._choose_method(ctx, world)).run()
+
+    def verify(self, ctx: StepContext, world: World) -> str:
+        wait_one_vip_holder(ctx, host_named(world, self.node))
+        return "every record brought over"  # otherwise it would have been rolled back
+
+    def _choose_method(self, ctx: StepContext, world: World) -> CutMethod:
+        host, record = host_named(world, self.node), record_cutover(world, self)
+        limit_s = allowed_outage_s(ctx.max_outage_s, self.way, ctx.deadline_factor)
+        old, downtime = OldGeneration.of(ctx, record, world), Downtime(ctx, record, limit_s)
+        new = NewLeader(ctx, host, future_server(ctx, host, record.zone, world), downtime)
+        others, images = tuple(host_named(world, name) for name in self.others), None
+        if len(old.servers) == 1:
+            # Another node if possible: the stand-by's fence blocks its network file systems.
+            images = ImageCopy(ctx, old.source, (*others, host)[0], is_shared=self.size > 1)
+        method = StandbyCut if self.way == "stand-by" else OfflineCut
+        return method(ctx, old, new, downtime, others, images)
+
+
+def record_cutover(world: World, step: CutOver) -> CutoverRecord:
+    """The old generation's record. An existing one is updated if an old server leads again."""
+    record, leader = world.last_cutover, world.leader
+    if record is not None and record.phase is CutoverPhase.CUTTING:
+        if leader is None or leader.server not in record.zone.servers:
+            return record
+        return replace(record, zone=world.zone, leader_id=leader.server.id)
+    if leader is None or leader.facts is None or leader.facts.schema is None:
+        raise RefusedError(
+            "the zone has no leader, or the leader's database schema is unknown",
+            resolution="Check the zone with `onebaton status`.",
+        )
+    node = next((n for n in world.nodes if n.spec.name == step.node), None)
+    if node is None:
+        raise RefusedError(f"there is no node called {step.node}")
+    return CutoverRecord(
+        zone=world.zone,
+        leader_id=leader.server.id,
+        node=step.node,
+        schema=leader.facts.schema,
+        version=leader.version,
+        image_digest=node.spec.image_digest,
+        way=step.way,
+        phase=CutoverPhase.CUTTING,
+        began_at=0.0,
+    )
+
+
+def _served(situation: Situation, step: CutOver) -> CutoverRecord:
+    last_cutover, leader = record_cutover(situation.world, step), situation.leader
+    if last_cutover.cut_index is None and leader is not None and leader.raft is not None:
+        last_cutover = replace(last_cutover, cut_index=leader.raft.log_index)
+    return replace(last_cutover, phase=CutoverPhase.SERVED, served_at=SOME_TIME)
