@@ -15,7 +15,9 @@ from onebaton import process, shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import LogPosition
 from onebaton.node import raft_log, row_sync
-from onebaton.node.mariadb import CORRUPT, Session, SqlError, sql
+from onebaton.node.mariadb import Session, SqlError, sql
+from onebaton.node.script_errors import CORRUPT, read_error
+from onebaton.process import Completed
 
 pytestmark = pytest.mark.integration
 
@@ -196,7 +198,7 @@ def test_a_corrupt_file_is_refused(sqlite: Pair, file: Path):
     file.write_bytes(content[:-8192] + b"\xff" * 8192)
     for mode in ("check", "dump"):
         done = subprocess.run(client(file, mode), capture_output=True, check=False, timeout=60)
-        assert done.returncode == CORRUPT
+        assert read_error(Completed((), done.returncode, "", done.stderr.decode())).id == CORRUPT
         assert b"Dump completed" not in done.stdout
     with pytest.raises(RefusedError, match="corrupt"):
         sqlite.sync()

@@ -17,7 +17,6 @@ from onebaton.adoption.solo import Solo, survey_solo
 from onebaton.cutover.rules import too_old
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model import (
-    CORRUPTION_REMEDY,
     OLDEST_RELEASE,
     SOLO_ID,
     FrontEndFacts,
@@ -30,8 +29,8 @@ from onebaton.model import (
     version_key,
 )
 from onebaton.node.facts import facts_script, parse_facts, query_each
-from onebaton.node.mariadb import CORRUPT
 from onebaton.node.references import find_references
+from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 from onebaton.ports import Reporter, ZoneApi
@@ -183,10 +182,8 @@ def _read_facts(
     )
     answers = on_all(hosts, run)
     for host, done in answers.items():
-        if done.status == CORRUPT:
-            raise RefusedError(
-                f"the SQLite file of {host.name} is corrupt", resolution=CORRUPTION_REMEDY
-            )
+        if read_error(done).id == CORRUPT:
+            raise explain_failure(done, host, "inspecting it")
     return {
         host.name: parse_facts(done.stdout) for host, done in answers.items() if not done.status
     }

@@ -1,10 +1,13 @@
 # shellcheck shell=bash
-# Let other servers call a waiting server. Exits with 99 unless it is ready, or already admitted.
+# Let other servers call a waiting server.
 # Servers that it learned of in advance count as foreseen in the leader's term.
 : "${term:?}"
 source waiting.sh
 
-case $(waiting_state) in ready | admitted) ;; *) exit 99;; esac
+[[ $(waiting_state) =~ ^(ready|admitted)$ ]] ||
+  fail not-admissible "oned on {host} is not ready to be admitted to the zone" \
+    "Read /var/log/one/oned.log on {host}, then run the same command again: it starts the server again." \
+    "it was started as a waiting server, and has ended or been stopped since"
 if [ -e $waiting/outside ]; then
   sed -i -E "s/#[0-9]+/#$term/g" /var/lib/onebaton/known-servers.next
 fi

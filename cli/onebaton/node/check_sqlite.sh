@@ -5,5 +5,5 @@
 source sqlite.sh
 
 status=0
-{ sqlite check 2>&1 || status=$?; [ $status = 0 ] || [ $status = 90 ]; } |
-  sed -n -e 's/^ERROR 11 (SQLite): /corrupt\t/p' -e "1,$limit { /^misfit/ p }" -e '/^ERROR/ w /dev/stderr'
+{ sqlite check 2>&1 || status=$?; [ $status = 0 ] || [ $status = 80 ]; } |
+  sed -n -e 's/^onebaton-error.*\t/corrupt\t/p' -e "1,$limit { /^misfit/ p }" -e '/^ERROR/ w /dev/stderr'

@@ -3,8 +3,6 @@
 #
 # `onedb backup` would lock tables for the whole dump. A single transaction does not, and reads all
 # tables at the same moment. Everything runs with low priority, because this machine serves clients.
-#
-# Exit status: 90 an SQLite file is corrupt, 93 a request of curl failed, 95 no target is left to take the dump.
 : "${database:?}" "${packer:?}"
 : "${part_bytes:?}"  # 0: on standard output
 : "${pause_s:?}"     # after each 256 KiB, before they are packed; 0: as fast as it goes

@@ -1,8 +1,5 @@
 # shellcheck shell=bash
 # Load a dump into a new database, and note where it came from. If that fails, no database is left.
-#
-# Exit status: 91 not a dump of an OpenNebula database, 92 an earlier seed is still running, 93 curl
-# failed, 94 a part is damaged, 95 the dump is incomplete, 97 oned runs here.
 : "${via:?}"     # pipe or parts: a packed dump; file: a plain one, character set unknown
 : "${packer:?}"  # zstd or gzip
 : "${database:?}" "${charset:?}" "${collation:?}" "${size_mib:?}"
@@ -11,7 +8,7 @@ source sql.sh
 source unit.sh
 source parts.sh
 
-oned_runs && exit 97
+require_no_oned
 # Until the database is complete, nothing may start oned on it, not even a boot. Every start by
 # onebaton enables the unit again. (It is not masked, because that marks a retired server.)
 if [ "$(systemctl is-enabled "$unit" 2>/dev/null || true)" = enabled ]; then
@@ -21,15 +18,12 @@ fi
 # The lock is held while any process of this script runs. Without it, a script whose run was killed
 # could drop the database of this one when it ends.
 exec 9> /run/onebaton-seed.lock
-flock -w 120 9 || exit 92
+flock -w 120 9 || fail_seed seed-busy "an earlier seed still runs there after 120 s"
 work=$(mktemp -d)
 accepted=yes
 leave() {
   [ "$accepted" = yes ] || sql -e "DROP DATABASE IF EXISTS $database" || true
-  local why=
-  [ ! -e "$work/why" ] || why=$(cat "$work/why")
   rm -rf "$work"
-  [ -z "$why" ] || exit "$why"
 }
 trap leave EXIT
 [ "$via" != parts ] || open_channels
@@ -72,13 +66,13 @@ tail -n 1 < "$work/copy" > "$work/last" &
 plain_dump | tee "$work/copy" | sql "$database" 2>&1 >/dev/null |
   sed -unE 's/^((ERROR|mariadb|mysql|bash)[: ].{0,500}).*/\1/p' >&2
 wait $!
-grep -q '^-- Dump completed' "$work/last" || exit 95
+grep -q '^-- Dump completed' "$work/last" || fail_truncated
 if [ "$via" = file ]; then
   # A dump does not name the database's character set; oned requires the one of the tables.
   like=$(sql -e "SELECT CONCAT(character_set_name, ' COLLATE ', collation_name)
     FROM information_schema.columns WHERE table_schema = '$database'
     AND table_name = 'zone_pool' AND column_name = 'body'")
-  [ -n "$like" ] || exit 91
+  [ -n "$like" ] || fail_seed not-a-dump "it is not a dump of an OpenNebula database"
   sql -e "ALTER DATABASE $database CHARACTER SET $like"
 fi
 read -r last applied term _ < <(sql "$database" -e "$position")

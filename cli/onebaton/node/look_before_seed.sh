@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Before a seed: print missing tools as "no NAME", and on the source its database's character
-# set, collation and size. On a target, exit with 97 if oned runs.
+# set, collation and size. On a target, refuse if oned runs.
 : "${source_database?}"  # empty on a target
 source unit.sh
 source sqlite.sh
@@ -16,6 +16,6 @@ elif [ -n "$source_database" ]; then
     (SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables
      WHERE table_schema = '$source_database')
     FROM schemata WHERE schema_name = '$source_database'"
-elif oned_runs; then
-  exit 97
+else
+  require_no_oned
 fi

@@ -17,14 +17,13 @@ from typing import NoReturn, Protocol
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import CORRUPTION_REMEDY, SshTarget
-from onebaton.node.ssh import ONED_RUNS, Ssh, explain_status
+from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
+from onebaton.node.ssh import Ssh
 from onebaton.process import Completed, Pipe, ProgramError
 
 _SQL = shell.script("node/sql.sh")
 #: The same, but on a front-end with SQLite it reads that.
 _READER = shell.script("node/sqlite.sh")
-#: Exit status of ``sqlite.rb`` for a corrupt file.
-CORRUPT = 90
 
 #: What the client escapes in ``--batch`` output.
 _ESCAPES = {"0": "\0", "t": "\t", "n": "\n", "\\": "\\"}
@@ -158,7 +157,7 @@ class NodeDatabase(Database):
         return self._run(script, statements, what, timeout_s, private=False)
 
     def change(self, statements: str, *, what: str, timeout_s: float) -> Rows:
-        refuse = f"{shell.script('node/unit.sh')}oned_runs && exit {ONED_RUNS}"
+        refuse = f"{shell.script('node/unit.sh')}require_no_oned"
         script = f"{_SQL}{refuse}\nsql {self.name}"
         return self._run(script, statements, what, timeout_s, private=True)
 
@@ -176,9 +175,9 @@ class NodeDatabase(Database):
             try:
                 yield Session(pipe, self.place)
             except ClientEndedError as error:
-                if error.completed.status == ONED_RUNS:
+                if read_error(error.completed).id:
                     what = "changing the database"
-                    raise explain_status(error.completed, self._host, what) from None
+                    raise explain_failure(error.completed, self._host, what) from None
                 raise
 
     def administer(self, statements: str, *, what: str) -> Rows:
@@ -191,8 +190,8 @@ class NodeDatabase(Database):
         done = self._ssh.run(
             self._host, script, stdin=statements, timeout_s=timeout_s, what=what, check=False
         )
-        if done.status == ONED_RUNS:
-            raise explain_status(done, self._host, what)
+        if read_error(done).id:
+            raise explain_failure(done, self._host, what)
         return read_rows(done, what=f"{what} on {self.place}", private=private)
 
 
@@ -213,7 +212,7 @@ def read_rows(done: Completed, *, what: str, private: bool) -> Rows:
             tuple(_unescape(field) for field in line.split("\t"))
             for line in done.stdout.split("\n")[:-1]
         ]
-    if done.status == CORRUPT:
+    if read_error(done).id == CORRUPT:
         raise RefusedError(f"{what}: the SQLite file is corrupt", resolution=CORRUPTION_REMEDY)
     found = _ERROR.search(done.stderr)
     if found is None:

@@ -4,6 +4,13 @@
 # The source and the targets first read the key from standard input. Then, for each part, they print
 # a line to the machine that seeds, which answers with the request to make. curl reads that from its
 # own standard input, so that neither key nor link is in any argument.
+source errors.sh
+
+# The error of the whole seed has the remedy.
+fail_seed() { fail "$1" "$2" ""; }
+fail_transfer() { fail_seed transfer-failed "the request to the object store failed"; }
+fail_damaged() { fail_seed part-damaged "a part is not the one that was sent (SHA-256 differs): it was not used"; }
+fail_truncated() { fail_seed dump-truncated "the dump is truncated: its end mark ('-- Dump completed') is missing"; }
 
 open_channels() {
   IFS= read -r key
@@ -39,19 +46,16 @@ send() {
     sum=$(sha256sum < "$work/part")
     printf 'part %s %s %s\n' "$number" "$size" "${sum%% *}" >&3
     request=$(read_request)
-    [ -n "$request" ] || exit 95
+    [ -n "$request" ] || fail_truncated
     code=$(printf '%s\n' "$request" | transfer --upload-file "$work/part" --output /dev/null \
-      --write-out '%{http_code}') || exit 93
+      --write-out '%{http_code}') || fail_transfer
     case "$code" in
       2??) ;;
-      *) echo "curl: the answer has HTTP status $code" >&2; exit 93;;
+      *) echo "curl: the answer has HTTP status $code" >&2; fail_transfer;;
     esac
     printf 'sent %s\n' "$number" >&3
   done
 }
-
-# give_up STATUS: end the whole script with it.
-give_up() { echo "$1" > "$work/why"; exit 1; }
 
 # Print all parts as one stream. curl's status 63: the object is larger than the one that was sent.
 receive() {
@@ -62,12 +66,12 @@ receive() {
     failed=0
     printf '%s\n' "$request" |
       transfer --max-filesize "$size" --output "$work/part" || failed=$?
-    [ "$failed" != 63 ] || give_up 94
-    [ "$failed" = 0 ] || give_up 93
+    [ "$failed" != 63 ] || fail_damaged
+    [ "$failed" = 0 ] || fail_transfer
     got=$(sha256sum < "$work/part")
-    [ "${got%% *}" = "$sum" ] || give_up 94
+    [ "${got%% *}" = "$sum" ] || fail_damaged
     cat "$work/part"
     printf 'taken %s\n' "$number" >&3
   done
-  give_up 95
+  fail_truncated
 }

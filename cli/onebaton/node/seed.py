@@ -14,23 +14,13 @@ from typing import Literal, Protocol
 
 from onebaton import shell
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model import CORRUPTION_REMEDY, SshTarget
-from onebaton.node.mariadb import CORRUPT, redact
+from onebaton.model import SshTarget
+from onebaton.node.mariadb import redact
 from onebaton.node.raft_log import POSITION_SQL
-from onebaton.node.ssh import ONED_RUNS, Ssh
+from onebaton.node.script_errors import read_error
+from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 from onebaton.process import Pipe, ProgramError
-
-#: Exit statuses of ``node/dump.sh`` and ``node/load.sh``.
-NOT_A_DUMP, BUSY, TRANSFER_FAILED, DAMAGED, TRUNCATED = 91, 92, 93, 94, 95
-_REASONS = {
-    CORRUPT: f"its SQLite file is corrupt. {CORRUPTION_REMEDY}",
-    NOT_A_DUMP: "it is not a dump of an OpenNebula database",
-    BUSY: "an earlier seed still runs there after 120 s",
-    DAMAGED: "a part is not the one that was sent (SHA-256 differs): it was not used",
-    TRUNCATED: "the dump is truncated: its end mark ('-- Dump completed') is missing",
-    ONED_RUNS: "an oned runs there",
-}
 
 PROGRESS_S = 0.5
 
@@ -124,11 +114,15 @@ def load_script(
 
 def reason(error: ProgramError) -> str:
     """Why a script failed, without the messages of MariaDB and its client, which may quote data."""
-    status, stderr = error.completed.status, error.completed.stderr
-    if status == TRANSFER_FAILED:
-        words = [line for line in stderr.splitlines() if "curl: " in line]
-        return f"the request to the object store failed: {(words or ['no output'])[-1]}"
-    return _REASONS.get(status) or "; ".join(redact(stderr)) or f"status {status}"
+    done, reported = error.completed, read_error(error.completed)
+    if reported.id == "transfer-failed":
+        words = [line for line in done.stderr.splitlines() if "curl: " in line]
+        return f"{reported.problem}: {(words or ['no output'])[-1]}"
+    if reported.id:
+        return f"{reported.problem}. {reported.remedy}".removesuffix(". ").replace(
+            "{host}", "that machine"
+        )
+    return "; ".join(redact(done.stderr)) or f"status {done.status}"
 
 
 def wait_for_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
@@ -136,7 +130,7 @@ def wait_for_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
     try:
         dump.finish(timeout_s=timeout_s, what=f"dumping the database of {name}")
     except ProgramError as error:
-        if error.completed.status != TRUNCATED:
+        if read_error(error.completed).id != "dump-truncated":
             return [f"{name}: {reason(error)}"]
     except DeadlineError:
         pass

@@ -27,8 +27,6 @@ SIGKILL_RESERVE_S = 30.0
 DRAIN_S = 0.2
 #: Seconds after a leader's drain in which its followers still confirm records.
 AFTER_DRAIN_S = 0.15
-#: Exit statuses of scripts: ``oned`` timed out; it exited during startup.
-START_TIMED_OUT, ENDED = 91, 92
 
 
 @dataclass(frozen=True, slots=True)

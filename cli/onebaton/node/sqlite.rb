@@ -174,8 +174,9 @@ begin
   db.execute('PRAGMA query_only = ON')
   send(mode, db)
 rescue SQLite3::CorruptException, SQLite3::NotADatabaseException => e
-  warn "ERROR 11 (SQLite): #{e.message}"
-  exit 90
+  # As errors.sh does.
+  warn ['onebaton-error', 'refused', 'sqlite-corrupt', 'the SQLite file of {host} is corrupt', '', e.message].join("\t")
+  exit 80
 rescue SQLite3::Exception => e
   abort "ERROR 1 (SQLite): #{e.message}"
 end

@@ -13,7 +13,7 @@ uses_sqlite() {
   [[ ! ${settings,,} =~ backend\ ?=\ ?\"?(mysql|postgresql) ]]
 }
 
-# sqlite MODE [SECONDS]: run sqlite.rb. Exits with 90 if the file is corrupt.
+# sqlite MODE [SECONDS]: run sqlite.rb.
 sqlite() {
   local program
   read -r -d '' program <<'RUBY' || true

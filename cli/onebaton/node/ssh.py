@@ -30,16 +30,14 @@ from onebaton.errors import (
     DeadlineError,
     OnebatonError,
     RefusedError,
-    StepFailedError,
     UnavailableError,
 )
 from onebaton.model import SshTarget
-from onebaton.process import Completed, Pipe, ProgramError
+from onebaton.node.script_errors import explain_failure
+from onebaton.process import Completed, Pipe
 
 #: ``ssh`` itself ends with this status when there is no connection (ssh(1), EXIT STATUS).
 NO_CONNECTION = 255
-#: Exit status of scripts that refuse to work because ``oned`` runs.
-ONED_RUNS = 97
 #: Idle timeout of a master connection, which also ends those of a killed run.
 PERSIST_S = 120
 #: Each run has a directory of control sockets here, with this prefix.
@@ -112,7 +110,7 @@ class Ssh:
         :param scale: multiply ``timeout_s`` by the factor; not for a limit, such as the downtime's.
         :raises UnavailableError: if there is no connection.
         :raises RefusedError: if the machine presents a changed host key.
-        :raises OnebatonError: from :func:`explain_status`, if ``check`` and the script fails.
+        :raises OnebatonError: from :func:`explain_failure`, if ``check`` and the script fails.
         :raises DeadlineError: if it runs for more than ``timeout_s`` seconds.
         """
         if scale:
@@ -133,7 +131,7 @@ class Ssh:
         if done.status == NO_CONNECTION:
             raise self._unreachable(host, done.stderr)
         if check and done.status != 0:
-            raise explain_status(done, host, what)
+            raise explain_failure(done, host, what)
         return done
 
     @contextlib.contextmanager
@@ -265,50 +263,6 @@ class Ssh:
     def _socket(self, host: SshTarget) -> Path:
         named = f"{host.name}|{host.identity}|{host.address}".encode()
         return self._sockets / hashlib.sha256(named).hexdigest()[:12]
-
-
-def explain_status(done: Completed, host: SshTarget, what: str) -> OnebatonError:  # noqa: PLR0911
-    match done.status:
-        case 94:  # of write_conf.sh
-            return StepFailedError(
-                f"{host.name} could not take the virtual IP if its server led",
-                details=done.stderr.strip().splitlines()[-1:],
-                resolution="Correct `interface` in zone.vip and zone.more_vips, or add the hook "
-                "to the image with a script in image.scripts and bake again.",
-            )
-        case 95:  # of start_waiting.sh
-            return StepFailedError(
-                f"{host.name} lacks the tool nft, so oned was not started there",
-                details=["firewall rules keep a starting server from forcing an election"],
-                resolution=f"Install the package nftables on {host.name}, then run the same "
-                "command again.",
-            )
-        case 96:  # of start.sh
-            return StepFailedError(
-                f"opennebula.service is not installed on {host.name}",
-                resolution="Bake the image with the package opennebula.",
-            )
-        case 97:  # ONED_RUNS
-            return RefusedError(
-                f"oned runs on {host.name}: its database is not touched",
-                details=[f"wanted: {what}"],
-                resolution=f"Stop opennebula.service on {host.name} first.",
-            )
-        case 98:  # of require_gone in unit.sh
-            return StepFailedError(
-                f"{what} on {host.name} did not complete",
-                details=done.stderr.strip().splitlines()[-2:],
-                resolution=f"Log in to {host.name}, stop oned, remove the virtual IP, "
-                "then run the same command again.",
-            )
-        case 99:  # of admit.sh
-            return StepFailedError(
-                f"oned on {host.name} is not ready to be admitted to the zone",
-                details=["it was started as a waiting server, and has ended or been stopped since"],
-                resolution=f"Read /var/log/one/oned.log on {host.name}, then run the same command "
-                "again: it starts the server again.",
-            )
-    return ProgramError(done, what=f"{what} on {host.name}")
 
 
 def _end_master(socket: Path) -> None:

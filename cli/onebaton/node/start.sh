@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Unmask, enable and start opennebula.service, without waiting. Exits with 96 if there is none.
+# Unmask, enable and start opennebula.service, without waiting.
 : "${address:?}"
 source unit.sh
 
 # A new server that the leader does not reach within seconds starts an election, so neighbours that
 # still send to the previous holder of this address are notified first.
 announce "$address"
-[ "$(systemctl show -p LoadState --value "$unit")" != not-found ] || exit 96
+require_unit
 unmask_unit
 systemctl enable --quiet "$unit"
 if ! oned_runs; then

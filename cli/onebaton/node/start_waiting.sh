@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Start oned as a waiting server (keep_waiting.sh), without waiting for its API. An oned that runs
-# already is ended first. Exits with 95 without nftables, and with 96 without the unit.
+# already is ended first.
 #
 # For a server that the zone does not list, standard input holds two statements, a line each. The
 # first writes the zone's future server list, which oned reads. The second replaces it afterwards by
@@ -10,8 +10,11 @@
 : "${term:?}"
 source unit.sh
 
-command -v nft >/dev/null || exit 95
-[ "$(systemctl show -p LoadState --value "$unit")" != not-found ] || exit 96
+command -v nft >/dev/null ||
+  fail nft-missing "{host} lacks the tool nft, so oned was not started there" \
+    "Install the package nftables on {host}, then run the same command again." \
+    "firewall rules keep a starting server from forcing an election"
+require_unit
 future_list='' harmless_list=''
 { read -r future_list && read -r harmless_list; } || [ -z "$future_list" ]
 if [ -d $waiting ] || oned_runs; then

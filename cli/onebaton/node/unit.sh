@@ -1,8 +1,5 @@
 # shellcheck shell=bash
 # Idempotent functions for opennebula.service on a front-end.
-#
-# They may exit with a status that node/service.py and node/ssh.py know: 91 oned timed out, 92 it
-# exited during startup, 98 oned or the virtual IP is still there.
 source waiting.sh
 
 unit=opennebula.service
@@ -10,6 +7,20 @@ own=/etc/systemd/system/$unit
 retirement=$own.d/90-onebaton-retired.conf
 retired() { [ -e "$retirement" ]; }
 state() { systemctl show -p ActiveState --value "$unit"; }
+
+require_no_oned() {
+  ! oned_runs || refuse oned-runs "oned runs on {host}: its database is not touched" \
+    "Stop $unit on {host} first." "wanted: {what}"
+}
+require_unit() {
+  [ "$(systemctl show -p LoadState --value "$unit")" != not-found ] ||
+    fail unit-missing "$unit is not installed on {host}" "Bake the image with the package opennebula."
+}
+fail_to_stop() {
+  fail not-stopped "{what} on {host} did not complete" \
+    "Log in to {host}, stop oned, remove the virtual IP, then run the same command again." "$1"
+}
+fail_to_start() { fail "start-$1" "oned did not start on {host}" "Read /var/log/one/oned.log there."; }
 
 # `systemctl mask` fails if an administrator has written a unit file in /etc, and `mask --runtime`
 # has no effect on that (systemd.unit(5)). Such a unit gets a condition that is never true and no
@@ -114,14 +125,14 @@ stop_leader_services() {
 }
 
 require_gone() {
-  if oned_runs; then echo "oned still runs" >&2; exit 98; fi
+  if oned_runs; then fail_to_stop "oned still runs"; fi
   require_no_vip
 }
 
 require_no_vip() {
   local left
   left=$(held_vips)
-  if [ -n "$left" ]; then echo "the virtual IP ${left#* } is still there" >&2; exit 98; fi
+  if [ -n "$left" ]; then fail_to_stop "the virtual IP ${left#* } is still there"; fi
 }
 
 # Kill oned and clean up. The unit has to be masked, or systemd would start it again.
@@ -140,7 +151,7 @@ end_in_outage() {
   for try in $(seq 200); do
     send_sigkill
     if [ -z "$(oned_processes)" ]; then break; fi
-    [ "$try" != 200 ] || { echo "oned still runs" >&2; exit 98; }
+    [ "$try" != 200 ] || { fail_to_stop "oned still runs"; }
   done
   # This also ends a start that has not reached oned yet.
   systemctl stop --no-block "$unit"
@@ -214,12 +225,12 @@ start_and_wait() {
     now=$(date +%s%N)
     seen=$(systemctl show -p ActiveState -p SubState -p Job "$unit")
     case $seen in
-      *failed*|*auto-restart*|*deactivating*|*stop-sig*) exit 92;;
+      *failed*|*auto-restart*|*deactivating*|*stop-sig*) fail_to_start ended;;
       # While it waits for the units before it, it is inactive and has a job.
-      *inactive*) [[ $seen == *Job=[1-9]* ]] || exit 92;;
+      *inactive*) [[ $seen == *Job=[1-9]* ]] || fail_to_start ended;;
     esac
-    [ $(( (now - begin) / 1000000 )) -lt "$2" ] || exit 91
-    if has_given_up; then exit 92; fi
+    [ $(( (now - begin) / 1000000 )) -lt "$2" ] || fail_to_start timed-out
+    if has_given_up; then fail_to_start ended; fi
   done
   echo "ms=$(( ($(date +%s%N) - begin) / 1000000 ))"
 }

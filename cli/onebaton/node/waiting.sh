@@ -6,6 +6,7 @@
 # keep_waiting.sh), outside (the zone does not list the server), lock (held while records are
 # shipped into the database), lock-wait (MariaDB's former innodb_lock_wait_timeout), failures (of
 # drivers, in earlier attempts), and one (oned's lock file, while onedb needs it out of the way).
+source errors.sh
 source sql.sh
 
 waiting=/run/onebaton-waiting

@@ -1,15 +1,17 @@
 # shellcheck shell=bash
 # Read oned.conf, monitord.conf, the database password, the zone's servers for the next start of
 # oned, and the cluster's name, each as a line of base64, and replace each file atomically.
-#
-# Exits with 94 if this machine cannot run Raft's hook, by which the leader takes the virtual IPs.
 : "${hook:?}" "${interfaces:?}"
+source errors.sh
+fail_hook() {
+  fail hook-unusable "{host} could not take the virtual IP if its server led" \
+    'Correct `interface` in zone.vip and zone.more_vips, or add the hook to the image with a script in image.scripts and bake again.' "$1"
+}
 umask 077
-if [ ! -e "$hook" ]; then echo "there is no $hook" >&2; exit 94; fi
+if [ ! -e "$hook" ]; then fail_hook "there is no $hook"; fi
 for interface in $interfaces; do
   if [ ! -e "/sys/class/net/$interface" ]; then
-    echo "there is no interface $interface, but $(echo /sys/class/net/* | sed 's,/sys/class/net/,,g')" >&2
-    exit 94
+    fail_hook "there is no interface $interface, but $(echo /sys/class/net/* | sed 's,/sys/class/net/,,g')"
   fi
 done
 mkdir -p /var/lib/onebaton

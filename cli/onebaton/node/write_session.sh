@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A client that may change the database. Exits with 97 if oned runs, unless that is a waiting server
+# A client that may change the database. Refused if oned runs, unless that is a waiting server
 # that is not admitted; it cannot be admitted before the client has ended.
 : "${database:?}"
 source unit.sh
@@ -7,6 +7,6 @@ source unit.sh
 if { exec 9< $waiting/lock; } 2>/dev/null; then flock --shared 9; fi
 case $(waiting_state) in
   starting | ready) ;;
-  *) if oned_runs; then exit 97; fi;;
+  *) require_no_oned;;
 esac
 sql --unbuffered "$database"

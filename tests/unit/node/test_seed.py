@@ -8,13 +8,13 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
+from onebaton import process, shell
 from onebaton.config.schema import S3Config
 from onebaton.model import Secret
 from onebaton.node import seed
 from onebaton.node.seed import SeedFacts
 from onebaton.node.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
-from onebaton.process import Completed, ProgramError
+from onebaton.process import ProgramError
 from onebaton.state.aws_session import S3Service
 
 LOOKED = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": ()})
@@ -119,22 +119,23 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
 
 
 @pytest.mark.parametrize(
-    ("status", "said", "expected"),
+    ("ending", "said", "expected"),
     [
-        (seed.DAMAGED, "zstd: /*stdin*\\: unexpected end", "SHA-256 differs"),
-        (seed.TRUNCATED, "", "truncated"),
-        (seed.BUSY, "", "an earlier seed"),
+        ("fail_damaged | false", "zstd: /*stdin*\\: unexpected end", "SHA-256 differs"),
+        ("fail_truncated", "", "truncated"),
         (
-            seed.TRANSFER_FAILED,
+            "fail_transfer",
             "curl: (22) The requested URL returned error: 403\nerror reading input file\nzstd: x\n",
             "failed: curl: (22) The requested URL returned error: 403",
         ),
-        (1, "a\nERROR 1050 (42S01) at line 3: Table 'secret' already exists\n", "ERROR 1050"),
-        (7, "", "status 7"),
+        ("false", "a\nERROR 1050 (42S01) at line 3: Table 'secret' already exists\n", "ERROR 1050"),
+        ("exit 7", "", "status 7"),
     ],
 )
-def test_a_scripts_exit_status_is_explained(status, said, expected):
-    found = seed.reason(ProgramError(Completed(("ssh",), status, "", said)))
+def test_a_scripts_failure_is_explained(ending, said, expected):
+    script = f"{shell.script('node/parts.sh')}cat >&2; {ending}"
+    done = process.run(["bash", "-c", script], stdin=said, timeout_s=10, check=False)
+    found = seed.reason(ProgramError(done))
     assert expected in found
     assert "secret" not in found
 

@@ -4,12 +4,11 @@
 : "${cidrs:?}"  # ADDRESS/PREFIX of each, separated by blanks
 : "${is_routed:?}"  # 1 if the platform has checked that they are free, and routes them here
 source ../unit.sh
-source refuse.sh
 
 device_of() { ip -o -4 route show "$@" | sed -n -E '1 s/.* dev ([^ ]+).*/\1/p'; }
 
 ip=$(command -v ip)
-arping=$(command -v arping) || refuse "arping is not installed" "Install iputils-arping or iputils."
+arping=$(command -v arping) || refuse arping-missing "arping is not installed" "Install iputils-arping or iputils."
 commands='' services='' missing=()
 for cidr in $cidrs; do
   address=${cidr%/*}
@@ -22,10 +21,10 @@ for cidr in $cidrs; do
       # An Elastic IP is in no local network. A VPC answers ARP itself, so a probe proves nothing.
       device=${device:-$(device_of default)}
     fi
-    [ -n "$device" ] || refuse "no interface is in the network of the virtual IP $address" \
+    [ -n "$device" ] || refuse vip-without-interface "no interface is in the network of the virtual IP $address" \
       "Choose an address in this machine's subnet for zone.vip."
     [ "$is_routed" = 1 ] || "$arping" -q -D -c 2 -w 3 -I "$device" "$address" ||
-      refuse "another machine has the virtual IP $address" "Choose a free address for zone.vip."
+      refuse vip-in-use "another machine has the virtual IP $address" "Choose a free address for zone.vip."
     missing+=("$cidr dev $device")
   fi
   commands+="ExecStart=$ip address replace $cidr dev $device"$'\n'

@@ -7,7 +7,7 @@
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
 source ../datastores.sh
 source ask_new_node.sh
-source refuse.sh
+source ../errors.sh
 source ../sqlite.sh
 
 # Marks a directory as a copy of this machine's, in which files may be deleted.
@@ -21,14 +21,14 @@ prepare() {
   [ -e "$nearest" ] || nearest=${directory%/*}
   if [ "$is_shared" = yes ] && [ "$(stat -L -c %m "$nearest/.")" = "$(stat -c %m /var/lib/one/.)" ]
   then
-    refuse "$directory would be on the own disk of $new, where the other servers lack it" \
+    refuse images-not-shared "$directory would be on the own disk of $new, where the other servers lack it" \
       "Declare shared storage there (inventory.declared.mounts or links), or set zone.size to 1."
   fi
   mkdir -p "$directory" 2>/dev/null && [ -w "$directory" ] ||
-    refuse "oneadmin on $new cannot write to $directory" "Give oneadmin that directory."
+    refuse images-unwritable "oneadmin on $new cannot write to $directory" "Give oneadmin that directory."
   if [ "$(cat "$directory/$mark" 2>/dev/null || true)" != "$origin" ]; then
     [ -z "$(find -H "$directory" -mindepth 1 -name '.*' -prune -o -type f -print -quit 2>/dev/null)" ] ||
-      refuse "$directory on $new holds files that are not a copy of the old front-end's" \
+      refuse images-foreign "$directory on $new holds files that are not a copy of the old front-end's" \
         "Move them away, or declare an empty directory."
     echo "$origin" > "$directory/$mark"
   fi
@@ -42,7 +42,7 @@ mapfile -t directories < <(local_datastores)
 [ ${#directories[@]} != 0 ] || exit 0
 # The copy of a killed run may still be running.
 exec 9> /run/onebaton-images.lock
-flock -w 150 9 || refuse "an earlier copy of the images is still running" "Wait until it ends."
+flock -w 150 9 || refuse images-busy "an earlier copy of the images is still running" "Wait until it ends."
 host_keys=$(mktemp)
 trap 'rm -f "$host_keys"' EXIT
 sed 's/^/new-node /' > "$host_keys"
@@ -51,16 +51,16 @@ cd /
 
 if [ "$is_last" = no ]; then
   path=$(find_unreadable)
-  [ -z "$path" ] || refuse "oneadmin cannot read $path" "Give oneadmin permission to read it."
+  [ -z "$path" ] || refuse images-unreadable "oneadmin cannot read $path" "Give oneadmin permission to read it."
   ask <<< true ||
-    refuse "oneadmin cannot log in to $new" \
+    refuse images-no-login "oneadmin cannot log in to $new" \
       "Add oneadmin's public key to its own ~/.ssh/authorized_keys on the old front-end."
 fi
 needed=0
 for directory in "${directories[@]}"; do
   sizes=$({
     declare -p directory new is_shared is_last mark origin
-    declare -f refuse prepare
+    declare -f end_with refuse prepare
     echo prepare
   } | ask_s=$((300 * ${DEADLINE_FACTOR:-1})) ask) || exit
   [ "$is_last" = no ] || continue
@@ -68,7 +68,7 @@ for directory in "${directories[@]}"; do
   needed=$((needed + $(find_local "$directory" -type f -printf '%k\n' |
     awk '{ sum += $1 } END { printf "%.0f", sum }') - there))
   [ "$needed" -le "$free" ] ||
-    refuse "the images need $((needed >> 10)) MiB more on $new, and $((free >> 10)) MiB are free" \
+    refuse images-too-large "the images need $((needed >> 10)) MiB more on $new, and $((free >> 10)) MiB are free" \
       "Enlarge the storage of $directory there."
 done
 excluded=(--exclude "/$mark" --exclude /lost+found)

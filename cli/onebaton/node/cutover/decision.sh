@@ -9,6 +9,7 @@
 #
 # The old servers ask over ssh as oneadmin, because front-ends share that user's keys. The directory
 # therefore belongs to oneadmin, while only root can use /var/lib/onebaton.
+source ../errors.sh
 
 # On the new node: delete an earlier decision, and print the ssh host keys.
 open_decision() {
@@ -32,10 +33,12 @@ decide() {
   cat /var/lib/onebaton-cut/decision
 }
 
-# On the new node: its server may lead. Exits with 86 if the old ones may restart.
+# On the new node: its server may lead.
 decide_released() {
   mkdir -p /var/lib/onebaton-cut
-  [ "$(decide released)" = released ] || exit 86
+  [ "$(decide released)" = released ] ||
+    refuse cut-abandoned "the cut-over to {host} was aborted: the old servers restart" \
+      "Run the same command again to resume." "the write downtime exceeded its limit"
 }
 
 # On the new node: its server will not lead, even if it was released before.

@@ -5,10 +5,11 @@
 # what a machine needs to keep its address (DHCP, neighbour discovery) and time (NTP): a fence may
 # stay for days, and a clock that jumps by seconds afterwards would start an election.
 #
-# A second run replaces the rules atomically. Prints addresses still reachable, and exits with 93.
+# A second run replaces the rules atomically.
 : "${table:?}" "${port:?}" "${ssh_port:?}"
 # Addresses with an API, to test the fence with.
 : "${outside?}"
+source ../errors.sh
 
 nft -f - <<RULES
 table inet $table
@@ -42,4 +43,8 @@ reached=$(
   done
   wait
 )
-if [ -n "$reached" ]; then echo "$reached"; exit 93; fi
+if [ -n "$reached" ]; then
+  reached=$(xargs -n 1 <<< "$reached" | sort | xargs)
+  fail fence-leaks "the fence around {host} does not hold: ${reached// /, } was reached through it" \
+    'Check nftables on the node (`nft list ruleset`). No oned was started there.'
+fi

@@ -50,14 +50,21 @@ pause_list() {
   } </dev/null 2>/dev/null | sql "$1" &>/dev/null &
 }
 
+require_running() {
+  runs || fail standby-exited "oned is not running on {host}" \
+    "Read /var/log/one/oned.log there. Run the same command again to resume." \
+    "it was held, or released, and has exited since"
+}
+
 # unfence SERVER: undo all that holds the running oned, except for its server list and lock file.
-# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Exits with 88 if no oned
-# runs, and with 89 if it is not the one that was held. Units are reloaded only once, as it is slow.
+# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Units are reloaded only
+# once, as it is slow.
 unfence() {
-  runs || exit 88
-  # Without the drop-in it was loosened before, and systemd may have restarted it since.
+  require_running
+  # Without the drop-in it was unfenced before, and systemd may have restarted it since.
   if [ -e "$drop_in" ] && [ "$(instance)" != "$(cat "$held-instance" 2>/dev/null || true)" ]; then
-    exit 89
+    fail standby-restarted "oned on {host} was restarted while it was held" \
+      "Run the same command again to resume." "it keeps its fence and its list"
   fi
   local known=/var/lib/onebaton/known-servers
   echo "$1" > $known.new

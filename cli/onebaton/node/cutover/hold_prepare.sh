@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # Kill a running oned, and disarm the unit and Raft's hooks before the next start. A candidate
-# ignores SIGTERM (docs/opennebula.md, "Elections"), and a held oned has nothing to lose. Exits with
-# 90 and names a hook that is still executable.
+# ignores SIGTERM (docs/opennebula.md, "Elections"), and a held oned has nothing to lose.
 : "${vips:?}"
 # One word that identifies what is held.
 : "${token:?}"
@@ -34,6 +33,8 @@ mv -f "$held-hooks.new" "$held-hooks"
 for path in "${paths[@]}"; do
   [ -e "$path" ] || continue
   chmod a-x "$path"
-  if [ -n "$(find -L "$path" -perm /111)" ]; then echo "$path" >&2; exit 90; fi
+  [ -z "$(find -L "$path" -perm /111)" ] ||
+    fail hook-executable "a Raft hook on {host} is still executable: $path" \
+      'Check what prevents changing its permissions (`lsattr`).' "oned was not started"
 done
 sync -f "$held"

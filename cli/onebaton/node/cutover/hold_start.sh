@@ -8,7 +8,7 @@ safe=no
 leave() { [ "$safe" = yes ] || kill_oned; }
 trap leave EXIT
 start_and_wait "$port" "$timeout_ms"
-if [ -n "$(held_vips)" ]; then echo "a virtual IP is there: $(held_vips)" >&2; exit 98; fi
+if [ -n "$(held_vips)" ]; then fail_to_stop "a virtual IP is there: $(held_vips)"; fi
 [ ! -e /var/lock/one/one ] || mv -f /var/lock/one/one /var/lock/one/one.onebaton-held
 instance > "$held-instance.new"
 mv -f "$held-instance.new" "$held-instance"

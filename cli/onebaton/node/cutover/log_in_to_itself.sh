@@ -2,7 +2,7 @@
 # Check that oneadmin can log in to this machine at its address, as the drivers will. Its host keys
 # are added to oneadmin's known_hosts first, which new nodes get a copy of.
 : "${address:?}"
-source refuse.sh
+source ../errors.sh
 
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@"; }
 cd /
@@ -12,5 +12,5 @@ if ! as_oneadmin ssh-keygen -q -F "$address" -f $known &>/dev/null; then
     as_oneadmin tee -a $known >/dev/null
 fi
 as_oneadmin ssh -n -o BatchMode=yes -o ControlPath=none -o ConnectTimeout=10 -- "$address" true ||
-  refuse "oneadmin cannot log in to this machine at $address" \
+  refuse no-login-to-itself "oneadmin cannot log in to this machine at $address" \
     "Let sshd accept oneadmin from the front-ends' subnet, with the key in its authorized_keys."

@@ -4,18 +4,19 @@ Scripts run as root over ssh and may be repeated. They contain no secrets: the d
 is read from a file on the node.
 """
 
+import math
 import time
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
+from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import OnedbRun, Server, SshTarget
-from onebaton.node import object_xml, service
+from onebaton.node import object_xml
 from onebaton.node.mariadb import NodeDatabase
-from onebaton.node.ssh import Ssh, explain_status
+from onebaton.node.script_errors import explain_failure, read_error
+from onebaton.node.ssh import Ssh
 from onebaton.node.start_failure import explain_start
-from onebaton.process import Completed
 from onebaton.shell import script
 
 SHORT_TIMEOUT_S = 30.0
@@ -65,11 +66,8 @@ class NewNodes:
             stdin=stdin,
             timeout_s=timeout_s or SHORT_TIMEOUT_S,
             what=what,
-            check=False,
             scale=timeout_s is None,
         )
-        if done.status != 0:
-            raise explain_failure(done, host, what)
         return done.stdout
 
     def own(self, host: SshTarget) -> NodeDatabase:
@@ -105,6 +103,7 @@ class NewNodes:
             port=self.port,
             way=way,
             time=int(self.began_at),
+            limit_s=math.ceil(timeout_s) + 1,
         )
         return read_onedb(
             self.run(host, text, f"onedb {command.partition(' ')[0]}", timeout_s=timeout_s)
@@ -123,7 +122,6 @@ class NewNodes:
 
     def fence(self, host: SshTarget, table: str, *, outside: Sequence[str]) -> None:
         """Allow only ssh into and out of the node, and test that with the addresses ``outside``."""
-        what = "setting up the fence"
         text = script(
             "node/cutover/fence.sh",
             table=table,
@@ -131,16 +129,7 @@ class NewNodes:
             ssh_port=self.ssh_port,
             outside=" ".join(outside),
         )
-        done = self.ssh.run(host, text, timeout_s=SHORT_TIMEOUT_S, what=what, check=False)
-        if done.status == 93:
-            reached = ", ".join(sorted(done.stdout.split()))
-            raise StepFailedError(
-                f"the fence around {host.name} does not hold: {reached} was reached through it",
-                resolution="Check nftables on the node (`nft list ruleset`). No oned was started "
-                "there.",
-            )
-        if done.status != 0:
-            raise explain_failure(done, host, what)
+        self.run(host, text, "setting up the fence")
 
     def start_fenced(
         self, host: SshTarget, text: str, *, stdin: bytes | None = None, timeout_s: float
@@ -151,7 +140,7 @@ class NewNodes:
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, check=False)
         if done.status == 0:
             return done.stdout
-        if done.status not in (service.ENDED, service.START_TIMED_OUT):
+        if (reported := read_error(done).id) not in ("start-ended", "start-timed-out"):
             raise explain_failure(done, host, what)
         log = self.run(host, script("node/start_log.sh"), "reading oned.log")
         remedy = (
@@ -159,7 +148,7 @@ class NewNodes:
             "next release does not start on the migrated copy. Production is unchanged."
         )
         where = f"on the migrated copy on {host.name}"
-        if done.status == service.START_TIMED_OUT:
+        if reported == "start-timed-out":
             message = f"oned did not answer within {timeout_s:g} s {where}"
             raise explain_start(host, log, DeadlineError, message, remedy)
         message = f"oned exited during startup {where}"
@@ -190,52 +179,3 @@ def read_onedb(output: str) -> OnedbRun:
         peak_rss_bytes=int(peak_kib or 0) * 1024,
         lines=tuple(line.rstrip() for line in lines if line.strip()),
     )
-
-
-def explain_failure(done: Completed, host: SshTarget, what: str) -> OnebatonError:
-    name, stderr = host.name, done.stderr.strip()
-    if done.status == 80:  # the script names the problem, then its remedy
-        *_, problem, remedy = ["", "", *stderr.splitlines()]
-        return RefusedError(f"{what} on {name} is refused: {problem}", resolution=remedy)
-    known: dict[int, OnebatonError] = {
-        83: RefusedError(
-            f"{name} holds no complete seed to set aside",
-            resolution="Run the same command again to reseed the node.",
-        ),
-        84: RefusedError(
-            f"{name} was given its server list and may have accepted writes: its database is not "
-            "re-created",
-            resolution="See `onebaton status`; to roll back, run `onebaton rollback`.",
-        ),
-        85: RefusedError(
-            f"an earlier migration of the database on {name} did not complete",
-            details=["a second run on the half-migrated database would lose rows"],
-            resolution=f"Drop the database on {name}, then run the same command again to reseed "
-            "the node.",
-        ),
-        86: RefusedError(
-            f"the cut-over to {name} was aborted: the old servers restart",
-            details=["the write downtime exceeded its limit"],
-            resolution=RESUME,
-        ),
-        87: RefusedError(
-            f"oned is held on {name}: its safeguards are not removed while it runs",
-            resolution=RESUME,
-        ),
-        88: StepFailedError(
-            f"oned is not running on {name}",
-            details=["it was held, or released, and has exited since"],
-            resolution=f"Read /var/log/one/oned.log there. {RESUME}",
-        ),
-        89: StepFailedError(
-            f"oned on {name} was restarted while it was held",
-            details=["it keeps its fence and its list"],
-            resolution=RESUME,
-        ),
-        90: StepFailedError(
-            f"a Raft hook on {name} is still executable: {stderr}",
-            details=["oned was not started"],
-            resolution="Check what prevents changing its permissions (`lsattr`).",
-        ),
-    }
-    return known.get(done.status) or explain_status(done, host, what)

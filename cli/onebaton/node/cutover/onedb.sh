@@ -5,12 +5,13 @@
 # onedb refuses to run while oned's lock file exists, or while an API answers at ONE_XMLRPC, which a
 # node may set to the virtual IP (docs/opennebula.md, "Schema").
 : "${command:?}" "${database:?}" "${user:?}" "${port:?}"
-# alone: exits with 97 if an oned runs here. once: the same, and exits with 85 if a migration of
+# alone: refused if an oned runs here. once: the same, and refused if a migration of
 # this seed failed before: migrators rename old tables, and drop those that an earlier run renamed,
 # so a second run would lose rows. beside: an oned may run on another database. scratch: the same, on a
 # server of the zone, for a copy that is discarded afterwards.
 : "${way:?}"
 : "${time:?}"  # what migrators take for the current time
+: "${limit_s:?}"  # onedb has its own process group, which the end of this script does not reach
 source ../unit.sh
 source databases.sh
 
@@ -25,13 +26,16 @@ if [ "$way" = beside ]; then
 elif [ "$way" = scratch ]; then
   endpoint=http://127.0.0.1:1/RPC2
 else
-  if oned_runs; then exit 97; fi
+  require_no_oned
   rm -f /var/lock/one/one
   endpoint=http://localhost:$port/RPC2
 fi
 if [ "$way" = once ]; then
   seed=$(sha256sum /var/lib/onebaton/seed.json 2>/dev/null | cut -d ' ' -f 1)
-  [ "$(cat $half 2>/dev/null || echo none)" != "$seed" ] || exit 85
+  [ "$(cat $half 2>/dev/null || echo none)" != "$seed" ] ||
+    refuse half-migrated "an earlier migration of the database on {host} did not complete" \
+      "Drop the database on {host}, then run the same command again to reseed the node." \
+      "a second run on the half-migrated database would lose rows"
   put $half <<< "$seed"
 fi
 
@@ -47,7 +51,8 @@ begin=$(date +%s%N)
 set -m
 # $command consists of several words.
 # shellcheck disable=SC2086
-runuser -u oneadmin -- env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" \
+timeout -s KILL "$limit_s" runuser -u oneadmin -- \
+  env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" \
   "ONEBATON_WAY=$way" onedb $command -S localhost -u "$user" -d "$database" </dev/null >"$out" 2>&1 &
 job=$!
 set +m

@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # Let the held oned win its next election, even if onebaton dies meanwhile. Standard input is the
-# SQL that writes the real server list. Exits with 88 and 89 as unfence does, and with 86 if the old
-# servers may restart.
+# SQL that writes the real server list.
 : "${server:?}" "${database:?}" "${vips:?}"
 source held.sh
 source databases.sh
@@ -11,7 +10,7 @@ statement=$(cat)
 # The input is truncated if onebaton dies while sending it.
 [[ "$statement" == "UPDATE zone_pool "*" WHERE oid = "[0-9]* ]] || exit 1
 if [ -e "$drop_in" ] || is_fenced; then unfence "$server"; fi
-runs || exit 88
+require_running
 decide_released
 if [ -e /var/lock/one/one.onebaton-held ]; then
   mv -f /var/lock/one/one.onebaton-held /var/lock/one/one

@@ -1,9 +1,6 @@
 # shellcheck shell=bash
 # Move the seeded tables into the warm database, once for each seed; idempotent. Without a stage
 # file the configured database holds (the rest of) the seed; with one it holds the migrated copy.
-#
-# Exits with 83 if there is no complete seed, with 84 if the node was released and may hold its own
-# writes, and with 97 if oned runs.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source ../unit.sh
 source databases.sh
@@ -12,9 +9,14 @@ stage=/var/lib/onebaton/ahead
 # Digest of the seed.json whose seed was moved; after another seed, everything starts over.
 aside=/var/lib/onebaton/ahead.seed
 
-if oned_runs; then exit 97; fi
-[ "$(cat $stage 2>/dev/null || true)" != released ] || exit 84
-[ -s /var/lib/onebaton/seed.json ] || exit 83
+refuse_unseeded() {
+  refuse unseeded "{host} holds no complete seed to set aside" "Run the same command again to reseed the node."
+}
+require_no_oned
+[ "$(cat $stage 2>/dev/null || true)" != released ] ||
+  refuse released "{host} was given its server list and may have accepted writes: its database is not re-created" \
+    'See `onebaton status`; to roll back, run `onebaton rollback`.'
+[ -s /var/lib/onebaton/seed.json ] || refuse_unseeded
 end_work "$warm" "$database" "$notes" "$batch"
 seed=$(sha256sum < /var/lib/onebaton/seed.json | cut -d ' ' -f 1)
 if [ "$(cat $aside 2>/dev/null || true)" != "$seed" ]; then
@@ -25,7 +27,7 @@ if [ "$(cat $aside 2>/dev/null || true)" != "$seed" ]; then
 fi
 if [ ! -e $stage ]; then
   read -r charset collation < <(sql -e "SELECT default_character_set_name, default_collation_name
-    FROM information_schema.schemata WHERE schema_name = '$database'") || exit 83
+    FROM information_schema.schemata WHERE schema_name = '$database'") || refuse_unseeded
   sql -e "CREATE DATABASE IF NOT EXISTS \`$warm\` CHARACTER SET $charset COLLATE $collation"
   drop_triggers "$database"
   move=$(sql -e "SELECT CONCAT('RENAME TABLE ', GROUP_CONCAT(CONCAT('\`$database\`.\`',
@@ -35,6 +37,6 @@ if [ ! -e $stage ]; then
   [ "$move" = NULL ] || sql -e "$move"
   tables=$(sql -e "SELECT COUNT(*) FROM information_schema.tables
     WHERE table_schema = '$warm' AND table_name IN ('logdb', 'db_versioning')")
-  [ "$tables" = 2 ] || exit 83
+  [ "$tables" = 2 ] || refuse_unseeded
 fi
 put $stage <<< warm

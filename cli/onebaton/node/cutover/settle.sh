@@ -1,11 +1,13 @@
 # shellcheck shell=bash
-# Remove what only the cut-over needed; a released oned keeps running. Exits with 87, unchanged, if
-# oned is still held.
+# Remove what only the cut-over needed; a released oned keeps running.
 : "${user:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source held.sh
 source databases.sh
 
-if [ -e "$drop_in" ] || is_fenced; then exit 87; fi
+if [ -e "$drop_in" ] || is_fenced; then
+  refuse still-held "oned is held on {host}: its safeguards are not removed while it runs" \
+    "Run the same command again to resume."
+fi
 forget_held
 # These files exist as long as the databases do.
 if [ ! -e /var/lib/onebaton/ahead.seed ] && [ ! -e /var/lib/onebaton/ahead ]; then exit 0; fi

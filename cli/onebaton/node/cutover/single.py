@@ -9,8 +9,9 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.model import Secret, SshTarget, Vip
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes, explain_failure
+from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import SshRpcTransport
+from onebaton.node.script_errors import explain_failure
 from onebaton.process import ProgramError
 from onebaton.zone.api import OneZone
 

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Note that a rehearsal runs on this node, before it changes anything. Exits with 97 if oned runs.
+# Note that a rehearsal runs on this node, before it changes anything.
 : "${copy:?}"
 source ../unit.sh
 
-if oned_runs; then exit 97; fi
+require_no_oned
 mkdir -p /var/lib/onebaton
 echo "$copy" > /var/lib/onebaton/rehearsal

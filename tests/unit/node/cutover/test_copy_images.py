@@ -6,6 +6,8 @@ import subprocess
 import pytest
 
 from onebaton import shell
+from onebaton.node.script_errors import read_error
+from onebaton.process import Completed
 
 #: Root reads every file, unless it gives up these capabilities.
 AS_USER = "setpriv --bounding-set=-dac_override,-dac_read_search" if os.getuid() == 0 else ""
@@ -66,8 +68,7 @@ class Machines:
         done = self.copy(**parameters)
         assert done.returncode == 80, done.stderr
         assert not (self.root / "copies").exists()
-        problem, _remedy = done.stderr.splitlines()
-        return problem
+        return read_error(Completed((), done.returncode, "", done.stderr)).problem
 
 
 @pytest.fixture

@@ -73,6 +73,7 @@ def test_a_run_that_was_over_before_the_first_poll_has_no_peak():
 def test_no_script_names_a_password():
     script = shell.script(
         "node/cutover/onedb.sh",
+        limit_s=60,
         command="upgrade -v",
         database="x",
         user="u",
@@ -81,7 +82,7 @@ def test_no_script_names_a_password():
         time=1,
     )
     assert "export ONE_DB_PASSWORD" in script
-    command = next(line for line in script.splitlines() if line.startswith("runuser"))
+    command = script[script.index('timeout -s KILL "$limit_s" runuser') : script.index("job=$!")]
     assert "PASSWORD" not in command
     assert " -p" not in command
     assert "endpoint=http://localhost:$port/RPC2" in script
