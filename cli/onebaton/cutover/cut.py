@@ -57,6 +57,7 @@ class Cut:
             Phase.NEW_LEADS: self.finish,
             Phase.ABANDONED: give_up,
             Phase.BOTH_MAY_LEAD: give_up,
+            Phase.BOTH_HAVE_LED: partial(self._refuse_to_choose, reason),
             Phase.NEW_MASKED: give_up,
             Phase.COPY_LOST: give_up,
             Phase.STANDBY_LOST: give_up,
@@ -112,6 +113,15 @@ class Cut:
         new_leads = is_released(record, new) and self.new.is_leading()
         old_leads = leads(self.ctx, self.old.leader)
         return phase_of(record, CutFacts(new, is_abandoned, old_leads, new_leads))
+
+    def _refuse_to_choose(self, reason: str) -> NoReturn:
+        raise RefusedError(
+            f"{reason}: nothing was changed",
+            details=["each generation may hold writes that the other lacks"],
+            resolution="Stop and mask opennebula.service on the old servers now, and check what "
+            "was written there. Then run the same command again to keep the new generation, or "
+            "`onebaton rollback` to keep the old one.",
+        )
 
     def _give_up(self, error: OnebatonError) -> NoReturn:
         self._roll_back(error, never_released=self.downtime.record.cut_index is None)

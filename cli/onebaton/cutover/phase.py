@@ -16,6 +16,7 @@ class Phase(Enum):
     NEW_LEADS = "{new} leads"
     ABANDONED = "its run died, and the old servers restarted"
     BOTH_MAY_LEAD = "{old} leads again, and {new} may lead too"
+    BOTH_HAVE_LED = "{old} leads again, and {new} has accepted writes of its own"
     NEW_MASKED = "{new} was stopped and masked"
     COPY_LOST = "{new} has no database"
     STANDBY_LOST = "no stand-by is held on {new}"
@@ -36,7 +37,7 @@ def phase_of(record: CutoverRecord, facts: CutFacts) -> Phase:
     if not has_led and (failure := _find_failure(record, facts)):
         return failure
     if facts.old_leads:
-        return Phase.OLD_SERVES
+        return Phase.BOTH_HAVE_LED if has_led else Phase.OLD_SERVES
     # After an offline migration, a server that has led may be down: it counts as released.
     if has_led or (record.cut_index is not None and is_released(record, facts.new)):
         return Phase.NEW_LEADS if facts.new_leads else Phase.RELEASED
