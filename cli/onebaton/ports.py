@@ -114,11 +114,13 @@ class Platform(Protocol):
     def recorded(self) -> StateIdentity | None:
         """The version of Terraform's state; ``None`` before the first node."""
 
-    def apply(self, desired: Sequence[NodeSpec]) -> None:
+    def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
         """Make the cluster's nodes exactly ``desired``.
 
         Missing nodes are created, surplus ones destroyed, and vanished or changed ones replaced.
         The old machine is destroyed first, because the new one takes its address.
+
+        :param recreate: names of further nodes to replace.
         """
 
     def host_key(self, machine: str) -> str:

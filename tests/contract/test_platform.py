@@ -237,3 +237,14 @@ def test_a_trial_is_no_node_and_goes(lab: Lab):
         assert trial.run("exit 0", timeout_s=20) == (0, "")
         assert lab.platform.nodes() == ()
     assert lab.leftovers() == []
+
+
+@pytest.mark.long
+def test_the_only_node_is_recreated_in_one_change(lab: Lab):
+    spec = lab.spec(1)
+    lab.platform.apply([spec])
+    before = instances(lab)[spec]
+    lab.stop(spec.name)
+    lab.platform.apply([spec], {spec.name})
+    assert states(lab) == {spec: NodeState.RUNNING}
+    assert instances(lab)[spec] != before

@@ -2,7 +2,7 @@
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
@@ -97,8 +97,8 @@ class FakePlatform:
     def recorded(self) -> StateIdentity | None:
         return StateIdentity("fake", self.written) if self.written else None
 
-    def apply(self, desired: Sequence[NodeSpec]) -> None:
-        create, leave = self._difference(desired)
+    def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
+        create, leave = self._difference(desired, recreate)
         self.written += bool(create or leave)
         for node in leave:
             self.before_change("destroy", node.spec)
@@ -149,14 +149,18 @@ class FakePlatform:
         """It is switched on again."""
         self._nodes[name] = replace(self._nodes[name], state=NodeState.RUNNING)
 
-    def _difference(self, desired: Sequence[NodeSpec]) -> tuple[list[NodeSpec], list[Node]]:
+    def _difference(
+        self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()
+    ) -> tuple[list[NodeSpec], list[Node]]:
         """What to create, and what goes before that; refuses what cannot be."""
         if len({spec.address for spec in desired}) != len(desired):
             raise ConfigError("two nodes have the same address")
         kept = {
             node.spec
             for node in self._nodes.values()
-            if node.spec in desired and node.state is not NodeState.VANISHED
+            if node.spec in desired
+            and node.state is not NodeState.VANISHED
+            and node.spec.name not in recreate
         }
         create = [spec for spec in desired if spec not in kept]
         for spec in create:

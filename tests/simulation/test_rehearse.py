@@ -280,7 +280,7 @@ def test_a_disk_too_small_is_refused_before_anything_is_copied():
     there = stage()
     appeared = there.cluster.platform.apply
 
-    def small(desired):
+    def small(desired, *_):
         appeared(desired)
         for name, machine in there.cluster.machines.items():
             if name.startswith("z-b"):

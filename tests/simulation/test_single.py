@@ -1,6 +1,7 @@
 """A single front-end is replaced by a cut-over, with or without Raft, for any schema."""
 
 from dataclasses import replace
+from unittest import mock
 
 import pytest
 from tests.fakes.simulated.cluster import SOLO, TRAFFIC, SimulatedCluster, let_die, let_happen
@@ -175,3 +176,13 @@ def test_a_front_end_that_is_a_hypervisor_is_registered_by_its_address_first() -
     assert steps[0] == f"keep-hypervisor:{SOLO}"
     assert cluster.machines[SOLO].bound_objects == ()
     SOLO_TO_THREE.assert_served_by_the_new(cluster)
+
+
+def test_the_network_is_kept_if_all_nodes_are_off() -> None:
+    cluster = SOLO_TO_THREE.build()
+    assert let_die(cluster, Tool(cluster, SOLO_TO_THREE.goal).roll, "before prime")
+    for node in cluster.platform.nodes():
+        cluster.switch_off(node.spec.name)
+    with mock.patch.object(cluster.platform, "apply", wraps=cluster.platform.apply) as apply:
+        Tool(cluster, SOLO_TO_THREE.goal).roll()
+    assert [len(call.args[0]) for call in apply.call_args_list] == [3]

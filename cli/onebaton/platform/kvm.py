@@ -9,7 +9,7 @@ import hashlib
 import shlex
 import threading
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -181,8 +181,10 @@ class KvmPlatform(ModulePlatform):
                 "Correct `interface` in zone.vip and zone.more_vips, or add platform.interfaces.",
             )
 
-    def _difference(self, desired: Sequence[NodeSpec]) -> tuple[Inventory, Difference]:
-        inventory, todo = super()._difference(desired)
+    def _difference(
+        self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()
+    ) -> tuple[Inventory, Difference]:
+        inventory, todo = super()._difference(desired, recreate)
         new = [spec for spec in desired if spec.name in todo.made]
         placement, self._new_machines = self._place(inventory, desired, new)
         if blockers := [problem for problem in placement.problems if problem.blocks]:

@@ -7,7 +7,7 @@ node's name as its ``for_each`` key, and a changed specification replaces the no
 import json
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
@@ -192,7 +192,10 @@ class Difference:
 
 
 def difference(
-    inventory: Inventory, desired: Sequence[NodeSpec], subnets: Mapping[str, str]
+    inventory: Inventory,
+    desired: Sequence[NodeSpec],
+    subnets: Mapping[str, str],
+    recreate: Collection[str] = (),
 ) -> Difference:
     """Compare existing and desired nodes. ``subnets`` is by address, or empty if there is one."""
     recorded = {node_of(address) for address in inventory.recorded} - {""}
@@ -209,6 +212,8 @@ def difference(
             replace[spec.name] = "its specification changed"
         elif machine.subnet != subnets.get(spec.address, ""):
             replace[spec.name] = "its subnet changed"
+        elif spec.name in recreate:
+            replace[spec.name] = f"it is {machine.node.state.value}"
     return Difference(
         create=tuple(create),
         replace=replace,
@@ -407,8 +412,8 @@ class TerraformPlatform(ABC):
     def recorded(self) -> StateIdentity | None:
         return self._terraform.recorded()
 
-    def apply(self, desired: Sequence[NodeSpec]) -> None:
-        """Converge on exactly ``desired``. Stopped nodes stay stopped.
+    def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
+        """Converge on exactly ``desired``. Stopped nodes stay stopped, unless re-created.
 
         If ``desired`` is empty, shared resources such as the network are removed too.
 
@@ -419,13 +424,13 @@ class TerraformPlatform(ABC):
         """
         self.check()
         self._wait_for_terminations()
-        inventory, todo = self._difference(desired)
+        inventory, todo = self._difference(desired, recreate)
         lines = todo.lines()
         if not lines:
             return
         if todo.adopt:
             self._adopt(inventory, todo)
-            inventory, todo = self._difference(desired)
+            inventory, todo = self._difference(desired, recreate)
         if todo.lines():
             with self._planned(inventory, desired, todo) as plan:
                 self._require_as_announced(plan, inventory, todo)
@@ -446,11 +451,13 @@ class TerraformPlatform(ABC):
     def label_image(self, image: Image) -> None:  # noqa: B027 - not all platforms can
         """See ``Platform.label_image``."""
 
-    def _difference(self, desired: Sequence[NodeSpec]) -> tuple[Inventory, Difference]:
+    def _difference(
+        self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()
+    ) -> tuple[Inventory, Difference]:
         """Compute the changes, and check that they are possible."""
         subnets = self._subnets(desired)
         inventory = self._inventory()
-        todo = difference(inventory, desired, subnets)
+        todo = difference(inventory, desired, subnets, recreate)
         self._require_no_conflicts(inventory, desired, todo)
         new = [spec for spec in desired if spec.name in todo.made]
         for name, digest in sorted({(spec.image, spec.image_digest) for spec in new}):

@@ -53,12 +53,11 @@ class Provision(Step):
         return not running.issuperset(self.nodes)
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Destroy stopped nodes first: the platform replaces only nodes that vanished."""
+        """In one change: without any node, the platform would remove the network too."""
         nodes = ctx.platform.nodes()
         stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
-        if off := stopped & {spec.name for spec in self.nodes}:
-            ctx.platform.apply(desired_nodes(nodes, made=self.nodes, gone=off))
-        ctx.platform.apply(desired_nodes(nodes, made=self.nodes))
+        recreate = stopped & {spec.name for spec in self.nodes}
+        ctx.platform.apply(desired_nodes(nodes, made=self.nodes), recreate)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         names = {spec.name for spec in self.nodes}
