@@ -1,11 +1,12 @@
 """The phase of an interrupted cut, from its record and the nodes."""
 
+from dataclasses import replace
+
 import pytest
 from tests.fakes.desired import desired
 from tests.fakes.planned.seen import PRIOR
 from tests.fakes.planned.zone import zone
 
-from onebaton.commands.servers import replace
 from onebaton.cutover.phase import CutFacts, Phase, phase_of
 from onebaton.model import LogPosition, PremigratedCopy, PremigrationStage, Schema
 
