@@ -18,9 +18,10 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import LogPosition, PremigrationStage, Server, SshTarget, VirtualMachine
 from onebaton.node import object_xml, raft_log
+from onebaton.node.cutover.change_log import USED
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.cutover.premigration import DERIVED, USED, VERSIONS, Premigration
+from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.node.mariadb import NodeDatabase, literal
 from onebaton.node.raft_log import Contents, contents_of

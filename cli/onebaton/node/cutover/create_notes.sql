@@ -1,4 +1,4 @@
--- Re-create the database of notes. premigration.py adds a table for each of the zone's tables.
+-- Re-create the database of notes. change_log.py adds a table for each of the zone's tables.
 DROP DATABASE IF EXISTS `:notes`;
 CREATE DATABASE `:notes` CHARACTER SET utf8mb4;
 -- Changed tables that have no key.

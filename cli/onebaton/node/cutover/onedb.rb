@@ -19,3 +19,61 @@ if ENV['ONEBATON_WAY'] == 'scratch'
     end)
   end
 end
+
+# In a batch, the migrator to 7.0 reads the labelled objects from the index of labels.py. Equal
+# documents are parsed and searched once.
+module LabelIndex
+  require 'delegate'
+
+  class Body < String
+    attr_accessor :document
+
+    def at_xpath(path)
+      (@found ||= {}).fetch(path) { @found[path] = document.at_xpath(path) }
+    end
+  end
+
+  class Database < SimpleDelegator
+    def [](table)
+      return super if table == :user_pool
+
+      rows = super(:onebaton_labels).where(pool: table.to_s).order(:oid).select(:oid, :body)
+      bodies = Hash.new { |known, text| known[text] = Body.new(text) }
+      SimpleDelegator.new(super).tap do |pool|
+        pool.define_singleton_method(:each) do |&visit|
+          rows.each { |row| visit.call({ oid: row[:oid], body: bodies[row[:body]] }) }
+        end
+      end
+    end
+  end
+
+  def feature_6648
+    whole = @db
+    @db = Database.new(whole) if whole.table_exists?(:onebaton_labels)
+    super
+  ensure
+    @db = whole
+  end
+
+  def nokogiri_doc(body, *)
+    body.is_a?(Body) ? body.tap { body.document ||= super } : super
+  end
+end
+
+# onedb asks the server for a table's character set once for each row, which takes longer than
+# migrating the row. A table gets another one only when it is created again.
+module KnownEncodings
+  def get_table_enconding(table)
+    (@known_encodings ||= {}).fetch(table) { @known_encodings[table] = super }
+  end
+
+  def create_table(*)
+    @known_encodings = nil
+    super
+  end
+end
+
+# A rehearsal compares the copy that is migrated ahead with one that has neither shortcut.
+module Migrator
+  prepend LabelIndex, KnownEncodings if ENV['ONEBATON_WAY'] == 'beside'
+end

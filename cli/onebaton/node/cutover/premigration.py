@@ -16,7 +16,6 @@ compared with the zone's.
 """
 # ruff: noqa: S608 - names are the server's own, of tables and columns, or the configuration's
 
-import hashlib
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -27,6 +26,17 @@ from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, SshTarget
 from onebaton.model.cutover import SETTINGS
 from onebaton.node import object_xml
+from onebaton.node.cutover import labels
+from onebaton.node.cutover.change_log import (
+    LOCAL_COLUMNS,
+    READY,
+    TABLES,
+    USED,
+    WHOLE_NOTES,
+    digest_sql,
+    exchange_sql,
+    notes_sql,
+)
 from onebaton.node.cutover.migrator import Migrator, start_migrator
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.mariadb import Names, Session, identifiers, literal, sql
@@ -35,21 +45,13 @@ from onebaton.node.row_sync import MariaDbReader
 from onebaton.node.tables import Table, Tables, read_tables
 from onebaton.zone.api import DOCUMENT_TYPE
 
-#: A table with at most this many rows goes through the migrator whole.
-SMALL_ROWS = 1000
 #: The migrator's own tables: never transferred, and whole in each batch.
 VERSIONS = ("db_versioning", "local_db_versioning")
-#: These grow with use, and would lengthen each batch. Migrators treat each row by itself.
-NEVER_WHOLE = frozenset({"logdb", "document_pool", "history"})
 #: Why a table that :meth:`Premigration.find_derived` names cannot be kept current in batches.
 DERIVED = "derived from tables too large for a batch"
 
-#: Further tables beside the notes, described in ``create_notes.sql``.
-WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
 #: The row of ``onebaton_ready`` that is there while the next batch's database exists.
 BATCH_EXISTS = 1
-#: Column of a note: 0 open, 1 used by the last batch.
-USED = "onebaton_used"
 
 #: The settings that a dump uses, so that rows are copied unchanged.
 _DUMP_SETTINGS = (
@@ -59,118 +61,6 @@ ZONES = "zone_pool"
 _DOCUMENTS = "document_pool"
 #: Keys in one statement of a comparison.
 _CHUNK = 1000
-#: Columns that differ between healthy servers.
-_LOCAL_COLUMNS = {"logdb": frozenset({"timestamp", "applied"})}
-
-
-# Statements
-#
-# Joins read the few notes first (STRAIGHT_JOIN). The server would read the large table first,
-# because its statistics still show the other one as empty.
-
-
-def notes_sql(names: Names, tables: Sequence[Table]) -> str:
-    """Re-create the database of notes, and the triggers that record changed rows there."""
-    notes = names.notes
-    statements = [sql("node/cutover/create_notes.sql", notes=notes)]
-    for table in tables:
-        if table.key:
-            key = identifiers(table.key)
-            # The SELECT gives the columns the key's types, character sets and collations.
-            statements.append(
-                f"CREATE TABLE `{notes}`.`{table.name}` ({USED} TINYINT NOT NULL DEFAULT 0, "
-                f"PRIMARY KEY ({key})) ENGINE=InnoDB "
-                f"SELECT {key} FROM `{names.warm}`.`{table.name}` LIMIT 0"
-            )
-        statements += _triggers(names, table)
-        limit = SMALL_ROWS if table.name not in NEVER_WHOLE else -1
-        statements.append(
-            f"INSERT INTO `{notes}`.{TABLES} SELECT '{table.name}', COUNT(*) <= {limit} "
-            f"FROM (SELECT 1 FROM `{names.warm}`.`{table.name}` LIMIT {SMALL_ROWS + 1}) AS some"
-        )
-    return ";\n".join(statements)
-
-
-def _triggers(names: Names, table: Table) -> Iterator[str]:
-    # An update may change the key: then the old and the new row have changed.
-    rows = {"insert": ("NEW",), "update": ("OLD", "NEW"), "delete": ("OLD",)}
-    for event, sides in rows.items():
-        if table.key:
-            values = ", ".join(
-                f"({', '.join(f'{side}.`{column}`' for column in table.key)}, 0)" for side in sides
-            )
-            target = f"`{table.name}` ({identifiers(table.key)}, {USED})"
-        else:
-            target, values = f"{WHOLE_NOTES} (name, {USED})", f"('{table.name}', 0)"
-        yield (
-            f"CREATE OR REPLACE TRIGGER `{names.warm}`.{trigger_name(table.name, event)} "
-            f"AFTER {event.upper()} ON `{names.warm}`.`{table.name}` FOR EACH ROW "
-            f"INSERT INTO `{names.notes}`.{target} VALUES {values} "
-            f"ON DUPLICATE KEY UPDATE {USED} = 0"
-        )
-
-
-def trigger_name(table: str, event: str) -> str:
-    """A short trigger name; ``databases.sh`` finds triggers by its prefix."""
-    return f"onebaton_{hashlib.sha256(table.encode()).hexdigest()[:16]}_{event}"
-
-
-def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str) -> list[str]:
-    """Replace the rows with open notes in the target by those of the source.
-
-    All are deleted before any is inserted, because a unique value may have moved between rows.
-    """
-    statements = [delete_sql(names, table, target) for table in tables]
-    for table in tables:
-        columns = ", ".join(f"s.`{column}`" for column in table.names)
-        into = f"INSERT INTO `{target}`.`{table.name}` ({identifiers(table.names)}) SELECT"
-        if not table.key:
-            statements.append(f"{into} {columns} FROM `{source}`.`{table.name}` AS s")
-            continue
-        statements.append(
-            f"{into} {columns} FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
-            f"`{source}`.`{table.name}` AS s ON {_on(table, 's')} WHERE c.{USED} = 0"
-            f"{_except_own(table, 's')}"
-        )
-    return statements
-
-
-def delete_sql(names: Names, table: Table, target: str) -> str:
-    """Delete the rows with open notes from the target; all rows of a table without a key."""
-    if not table.key:
-        return f"DELETE FROM `{target}`.`{table.name}`"
-    return (
-        f"DELETE t FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
-        f"`{target}`.`{table.name}` AS t ON {_on(table, 't')} WHERE c.{USED} = 0"
-        f"{_except_own(table, 't')}"
-    )
-
-
-def digest_sql(table: Table, chosen: str, *, database: str = "") -> str:
-    """Select the row count and an order-independent digest of the rows that match ``chosen``.
-
-    Each value is hashed separately: large ones together would be too long for the server.
-    """
-    left_out = _LOCAL_COLUMNS.get(table.name, frozenset())
-    parts = ", ".join(
-        f"COALESCE(MD5(CAST(`{column.name}` AS BINARY)), '-')"
-        for column in table.columns
-        if column.name not in left_out
-    )
-    halves = ", ".join(
-        f"BIT_XOR(CONV({side}(MD5(CONCAT({parts})), 16), 16, 10))" for side in ("LEFT", "RIGHT")
-    )
-    place = f"`{database}`.`{table.name}`" if database else f"`{table.name}`"
-    return f"SELECT COUNT(*), {halves} FROM {place} WHERE {chosen}"
-
-
-def _on(table: Table, side: str) -> str:
-    return " AND ".join(f"c.`{column}` = {side}.`{column}`" for column in table.key)
-
-
-def _except_own(table: Table, side: str) -> str:
-    """Leave out the row with a server's own term and vote: it is never replaced."""
-    return f" AND {side}.`name` <> '{OWN_ATTRIBUTE}'" if table.name == SETTINGS else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,12 +131,14 @@ class Premigration:
         """Small and new tables that the last batch's migrator left unequal to the migrated copy's.
 
         The batch held the small tables whole, so these depend on rows of large ones that it lacked.
-        An example is a user's list of labelled VMs (docs/opennebula.md, "Migrators").
         """
         names, (_, whole) = self.names, self._progress()
         warm, migrated, batch = read_tables(self.session, names.warm, names.migrated, names.batch)
         in_both = [name for name in batch if name in migrated]
-        return self._differing([name for name in in_both if name in whole or name not in warm])
+        found = self._differing([name for name in in_both if name in whole or name not in warm])
+        for statement in labels.compare_lists_sql(names, {*in_both} - whole):
+            found += (name for (name,) in self.session.rows(statement, what="comparing labels"))
+        return found
 
     # Called for each batch
 
@@ -264,11 +156,11 @@ class Premigration:
         ]
         for name, table in tables.items():
             statements.append(f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.warm}`.`{name}`")
-            if name in whole or name in VERSIONS:
+            if chosen := "TRUE" if name in whole or name in VERSIONS else labels.LISTING.get(name):
                 columns = identifiers(table.names)
                 statements.append(
                     f"INSERT INTO `{names.batch}`.`{name}` ({columns}) "
-                    f"SELECT {columns} FROM `{names.warm}`.`{name}`"
+                    f"SELECT {columns} FROM `{names.warm}`.`{name}` WHERE {chosen}"
                 )
         statements.append(f"REPLACE INTO `{names.notes}`.{READY} VALUES ({BATCH_EXISTS})")
         self.session.rows(";\n".join(statements), what=what)
@@ -294,7 +186,8 @@ class Premigration:
         what = "transferring changed rows"
         self.session.rows(_DUMP_SETTINGS, what=what)
         with nullcontext(started) if started else self.start_migrator() as migrator:
-            self._commit(exchange_sql(names, changed, names.warm, names.batch), what)
+            fill = exchange_sql(names, changed, names.warm, names.batch)
+            self._commit([*fill, *labels.update_index_sql(names, changed)], what)
             with self._keeping_rows(names.batch):
                 seconds = migrator.finish(timeout_s=self.left_s).seconds
         (result,) = read_tables(self.session, names.batch)
@@ -303,6 +196,7 @@ class Premigration:
             # CREATE and DROP commit implicitly; a repeated run skips what is done.
             self.session.rows(";\n".join(statements), what=what)
         put = [*self._put_changed(changed, result), *self._put_new(warm, result)]
+        put += labels.put_lists_sql(names, result)
         self._commit([*put, *self._use_notes(tables, opened, used)], what)
         return {table.name: opened[table.name] for table in changed}, seconds
 
@@ -317,7 +211,7 @@ class Premigration:
             table.name
             for table in tables
             if table.name in used
-            and (table.name not in LOCAL_TABLES or table.name in _LOCAL_COLUMNS)
+            and (table.name not in LOCAL_TABLES or table.name in LOCAL_COLUMNS)
             and self._differs(table, theirs)
         )
 
@@ -463,7 +357,9 @@ class Premigration:
 
     def _use_batch(self) -> None:
         """Mark the batch's database as used: it is migrated only once, then re-created."""
-        self.session.rows(self._not_ready_sql, what="using the batch's database")
+        index = labels.create_index_sql(self.names, self.tables())
+        statements = ";\n".join([_DUMP_SETTINGS, *index, self._not_ready_sql])
+        self.session.rows(statements, what="using the batch's database")
 
     def _commit(self, statements: Sequence[str], what: str) -> None:
         text = ";\n".join(["START TRANSACTION", *statements, "COMMIT"])

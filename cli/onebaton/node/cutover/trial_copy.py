@@ -17,8 +17,9 @@ from onebaton import shell
 from onebaton.errors import StepFailedError
 from onebaton.model import OnedbRun, Secret, SshTarget
 from onebaton.node import oned_conf
+from onebaton.node.cutover.change_log import delete_sql
 from onebaton.node.cutover.new_nodes import NewNodes, read_onedb
-from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration, delete_sql
+from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration
 from onebaton.node.cutover.rpc import response_body
 from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of

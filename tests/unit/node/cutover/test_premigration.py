@@ -5,7 +5,7 @@ import pytest
 from onebaton.model import Server
 from onebaton.node import object_xml
 from onebaton.node.cutover import trial_copy
-from onebaton.node.cutover.premigration import digest_sql, exchange_sql, trigger_name
+from onebaton.node.cutover.change_log import digest_sql, exchange_sql, trigger_name
 from onebaton.node.mariadb import rehearsal_names, standby_names
 from onebaton.node.raft_log import OWN_ATTRIBUTE, Contents
 from onebaton.node.tables import Column, Table, parse_tables
