@@ -569,6 +569,9 @@ class SingleFrontEnd(Protocol):
         :raises RefusedError: if oneadmin cannot log in at that address; nothing is changed then.
         """
 
+    def track_changes(self, old: SshTarget, *, is_on: bool) -> None:
+        """Add or remove triggers that log changed rows in SQLite; another database gets none."""
+
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         """Make its hypervisors report to the zone's address; returns those on which that failed."""
 

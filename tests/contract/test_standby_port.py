@@ -66,6 +66,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "start": lambda port, host: port.start(host),
     "assign_vips": lambda port, host: port.assign_vips(host, [ANY_VIP]),
     "keep_hypervisor": lambda port, host: port.keep_hypervisor(host, ("host:0",)),
+    "track_changes": lambda port, host: port.track_changes(host, is_on=False),
     "move_monitoring": lambda port, host: port.move_monitoring(host),
     "copy_images": lambda port, host: port.copy_images(
         host, host, is_shared=False, is_last=False, progress=print, timeout_s=TIMEOUT_S

@@ -26,7 +26,7 @@ pytestmark = [
 
 NAMES = standby_names("one")
 IMPORTS = "CREATE TABLE vm_import (deploy_id VARCHAR(128) PRIMARY KEY, vmid INTEGER)"
-#: What the real migrator to 7.0 does to ``user_pool``, for VMs with labels.
+#: A migrator that derives one table from all rows of another.
 LIST_VMS = "UPDATE user_pool SET body = (SELECT COUNT(*) FROM vm_pool)"
 
 
@@ -116,3 +116,45 @@ def test_a_batch_holds_only_new_documents_though_there_were_none_at_first(socket
             what="counting",
         )
         assert counts == [("0",), ("300",)]
+
+
+def labelled(labels: str) -> str:
+    return f"'<VM><USER_TEMPLATE><LABELS><![CDATA[{labels}]]></LABELS></USER_TEMPLATE></VM>'"
+
+
+#: As the real migrator to 7.0 with ``onedb.rb``: it reads the index if there is one.
+LIST_LABELLED = """
+SELECT IF(COUNT(*), 'onebaton_labels WHERE pool = "vm_pool" AND', 'vm_pool WHERE') INTO @source
+FROM information_schema.views WHERE table_schema = DATABASE();
+EXECUTE IMMEDIATE CONCAT('UPDATE user_pool SET body = (SELECT GROUP_CONCAT(oid ORDER BY oid) FROM ',
+  @source, ' EXTRACTVALUE(body, "//LABELS") = "web") WHERE body LIKE "%<LABELS%"')"""
+
+
+@pytest.mark.parametrize("rows", [10, SMALL_ROWS + 1])
+def test_a_users_list_follows_the_labels_of_vms(socket: Path, rows: int):
+    contents = f"""{user_and_vms(rows)}; ALTER TABLE vm_pool ADD body MEDIUMTEXT;
+        UPDATE user_pool SET body = {labelled("web")};
+        INSERT INTO user_pool (oid) SELECT seq FROM seq_1_to_{rows};
+        UPDATE vm_pool SET body = {labelled("web")} WHERE oid <= 3"""
+    with migrated_ahead(socket, contents, LIST_LABELLED) as copy:
+        copy.verify_empty_batch()
+        for change, listed in (
+            (f"UPDATE vm_pool SET body = {labelled('web')} WHERE oid = 7", "1,2,3,7"),
+            (f"UPDATE vm_pool SET body = {labelled('db')} WHERE oid = 1", "2,3,7"),
+            ("DELETE FROM vm_pool WHERE oid = 2", "3,7"),
+            ("UPDATE user_pool SET gid = 1 WHERE oid = 0", "3,7"),
+        ):
+            copy.session.change(change, what="writing")
+            copy.apply_batch()
+            user = copy.session.rows("SELECT body FROM one.user_pool WHERE oid = 0", what="")
+            assert user == [(listed,)]
+
+
+def test_a_list_is_refused_if_its_migrator_does_not_read_the_index(socket: Path):
+    contents = f"""{user_and_vms(SMALL_ROWS + 1)}; UPDATE user_pool SET body = {labelled("web")};
+        INSERT INTO user_pool (oid) SELECT seq FROM seq_1_to_{SMALL_ROWS}"""
+    with (
+        migrated_ahead(socket, contents, f"{LIST_VMS} WHERE oid = 0") as copy,
+        pytest.raises(StepFailedError, match="conflicts with the copy"),
+    ):
+        copy.verify_empty_batch()

@@ -5,7 +5,7 @@ import sqlite3
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
@@ -52,10 +52,11 @@ class Pair:
     write: Callable[[str], object]
     source: Callable[[], AbstractContextManager[Session]]
     copy: LocalDatabase
+    bookmark: row_sync.Bookmark = field(default_factory=row_sync.Bookmark)
 
     def sync(self, *, is_stopped: bool = True) -> int:
         with self.source() as source, self.copy.session(timeout_s=60) as target:
-            return row_sync.sync(source, target, is_stopped=is_stopped)
+            return row_sync.sync(source, target, is_stopped=is_stopped, bookmark=self.bookmark)
 
     def rows(self, statement: str) -> list[tuple[str, ...]]:
         return self.copy.rows(statement, what="reading", timeout_s=60)
@@ -95,15 +96,27 @@ def sqlite(create, file: Path) -> Pair:
         with process.pipe(client(file, "query"), stdin=True) as pipe:
             yield Session(pipe, "old")
 
-    dump = subprocess.run(client(file, "dump"), capture_output=True, check=True, timeout=60).stdout
+    dump = run_client(file, "dump")
     assert dump.endswith(b"-- Dump completed\n")
     return Pair(write, source, create(dump))
 
 
-@pytest.fixture(params=["sqlite", "mariadb"])
+def run_client(file: Path, mode: str) -> bytes:
+    return subprocess.run(client(file, mode), capture_output=True, check=True, timeout=60).stdout
+
+
+@pytest.fixture
+def tracked(sqlite: Pair, file: Path) -> Pair:
+    """With a change log, after the round that reads all rows."""
+    run_client(file, "track")
+    sqlite.sync()
+    return sqlite
+
+
+@pytest.fixture(params=["sqlite", "tracked", "mariadb"])
 def pair(request: pytest.FixtureRequest, create) -> Pair:
-    if request.param == "sqlite":
-        return request.getfixturevalue("sqlite")
+    if request.param != "mariadb":
+        return request.getfixturevalue(request.param)
     source = create(CONTENT)
     return Pair(
         lambda statements: source.change(f"{NO_ESCAPES}{statements}", what="writing", timeout_s=60),
@@ -209,3 +222,63 @@ def test_names_that_differ_in_a_trailing_blank_both_arrive(sqlite: Pair):
     assert sqlite.sync() == 2
     assert sqlite.rows("SELECT oid FROM user_pool WHERE name LIKE 'debian%'") == [("7",), ("8",)]
     assert f"\\t{COLLATION}\\t" in shell.text_of("node/look_before_seed.sh")
+
+
+def test_with_a_change_log_only_changed_rows_are_read(tracked: Pair):
+    tracked.rows("UPDATE document_pool SET name = 'unread' WHERE oid = 5")
+    tracked.write(
+        """UPDATE document_pool SET oid = 5000 WHERE oid = 6; DELETE FROM history;
+        REPLACE INTO document_pool (oid, name) VALUES (7, 'replaced');"""
+    )
+    assert tracked.sync() == 6
+    found = tracked.rows("SELECT name FROM document_pool WHERE oid IN (5, 6, 7, 5000)")
+    assert found == [("unread",), ("replaced",), ("d",)]
+
+
+def test_a_row_that_is_evicted_by_its_name_is_deleted(tracked: Pair):
+    tracked.write(
+        """REPLACE INTO user_pool (oid, name) VALUES (9, 'web');
+        UPDATE user_pool SET name = 'renamed' WHERE oid = 9;"""
+    )
+    tracked.sync()
+    assert tracked.rows("SELECT oid FROM user_pool ORDER BY oid") == [("0",), ("2",), ("9",)]
+
+
+def test_transferred_rows_are_compared_again(tracked: Pair):
+    tracked.write("UPDATE document_pool SET name = 'new' WHERE oid = 5")
+    tracked.sync(is_stopped=False)
+    tracked.rows("UPDATE document_pool SET name = 'damaged' WHERE oid = 5")
+    assert tracked.sync() == 1
+
+
+def test_a_write_while_the_triggers_were_gone_is_found(tracked: Pair, file: Path):
+    run_client(file, "untrack")
+    tracked.write("DELETE FROM document_pool WHERE oid = 5")
+    run_client(file, "track")
+    assert tracked.sync() == 1
+
+
+def test_a_table_that_lacks_a_trigger_is_read_whole(tracked: Pair):
+    tracked.write("DROP TRIGGER onebaton_changes_history_DELETE")
+    tracked.sync()
+    tracked.write("DELETE FROM history")
+    assert tracked.sync() == 3
+
+
+def test_a_write_that_a_full_change_log_has_dropped_is_found(tracked: Pair):
+    tracked.write("DELETE FROM history;" + "UPDATE document_pool SET name = name;" * 90)
+    assert tracked.sync() == 3
+    with tracked.source() as source:
+        assert source.rows("SELECT COUNT(*) FROM onebaton_changes", what="") == [("100000",)]
+
+
+def test_the_change_log_is_in_no_seed_and_leaves_no_trace(tracked: Pair, file: Path):
+    assert b"onebaton" not in run_client(file, "dump")
+    tracked.write("ALTER TABLE history RENAME TO old_history")
+    run_client(file, "untrack")
+    tracked.write("DELETE FROM old_history")
+    with closing(sqlite3.connect(file)) as database:
+        assert "onebaton" not in "".join(database.iterdump())
+    before = file.read_bytes()
+    run_client(file, "untrack")
+    assert file.read_bytes() == before

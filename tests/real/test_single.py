@@ -3,6 +3,7 @@
 Each test starts from the result of the previous one.
 """
 
+import shlex
 import signal
 
 import pytest
@@ -12,6 +13,8 @@ from tests.real.estate import HAND_BUILT
 from tests.real.hand_built import build_single
 from tests.real.packages import LATEST
 from tests.real.zone import Zone
+
+from onebaton import shell
 
 #: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
 KILLED_AT = ("seed acceptance", "start the next release", "old servers stopped and masked: ")
@@ -26,6 +29,14 @@ def unfolded(text: str) -> str:
     return " ".join(text.split())
 
 
+def count_triggers(zone: Zone) -> int:
+    count = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'trigger'"
+    script = f"{shell.script('node/sqlite.sh')}sql -e {shlex.quote(count)}"
+    return int(
+        zone.estate.sh(zone.estate.addresses(HAND_BUILT)[0], f"bash -c {shlex.quote(script)}")
+    )
+
+
 def test_adopt(zone: Zone, administrator: Administrator):
     estate = zone.estate
     zone.cloud.require_working()
@@ -35,6 +46,7 @@ def test_adopt(zone: Zone, administrator: Administrator):
     with administrator.edit() as settings:
         assert settings["zone"]["single_server"] == estate.own_address
         assert settings["zone"]["size"] == 3
+        settings["rollout"] = {"track_changes": True}
     administrator.complete_single()
     administrator.onebaton("config", "check")
     administrator.onebaton("bake")
@@ -65,6 +77,7 @@ def test_cut_over(zone: Zone, administrator: Administrator):
         administrator.onebaton("rollout")
     # This boots a VM from the copied image, and checks that the others have kept running.
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    assert count_triggers(zone) == 0
     zone.last_on_old_schema = zone.leaderships[0]
     assert zone.last_on_old_schema.last_seen < zone.leaderships[1].first_seen
     for address in estate.addresses("a"):
@@ -90,9 +103,11 @@ def test_killed_three_times_it_becomes_a_zone_of_one(zone: Zone, administrator: 
                 command.wait_for_line(line)
                 command.signal(signal.SIGKILL)
                 command.finish()
+        assert count_triggers(zone) > 0
         administrator.onebaton("rollout")
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     administrator.onebaton("finalize", "--yes")
+    assert count_triggers(zone) == 0
 
 
 def test_a_zone_of_one_is_upgraded_to_the_same_schema(zone: Zone, administrator: Administrator):

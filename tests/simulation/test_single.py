@@ -186,3 +186,28 @@ def test_the_network_is_kept_if_all_nodes_are_off() -> None:
     with mock.patch.object(cluster.platform, "apply", wraps=cluster.platform.apply) as apply:
         Tool(cluster, SOLO_TO_THREE.goal).roll()
     assert [len(call.args[0]) for call in apply.call_args_list] == [3]
+
+
+@pytest.mark.parametrize(
+    ("killed", "commands"),
+    [
+        ("before prime", "abort"),
+        ("before prime", "roll"),
+        (f"after freeze {SOLO}", "roll"),
+        (f"after freeze {SOLO}", "rollback"),
+        ("before mark complete", "roll finalize"),
+    ],
+)
+def test_the_change_log_is_removed_even_without_its_setting(killed: str, commands: str) -> None:
+    cluster = SOLO_TO_THREE.build()
+    assert let_die(cluster, Tool(cluster, SOLO_TO_THREE.goal, tracks_changes=True).roll, killed)
+    assert cluster.standby.has_change_log
+    for command in commands.split():
+        getattr(Tool(cluster, SOLO_TO_THREE.goal), command)()
+    assert not cluster.standby.has_change_log
+
+
+def test_there_is_no_change_log_without_its_setting() -> None:
+    cluster = SOLO_TO_THREE.build()
+    assert let_die(cluster, Tool(cluster, SOLO_TO_THREE.goal).roll, "before prime")
+    assert not cluster.standby.has_change_log

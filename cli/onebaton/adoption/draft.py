@@ -35,6 +35,8 @@ _PLATFORMS: Mapping[str, str] = {
     "podman": "podman",
     **dict.fromkeys(("docker", "lxc", "lxc-libvirt", "openvz", "systemd-nspawn"), "module"),
 }
+#: Reading more than this would add a second to the downtime.
+LARGE_SQLITE_BYTES = 64 << 20
 
 
 def describe(found: ForeignZone, platform: str, base: Path, target: Target | None = None) -> Draft:
@@ -69,6 +71,14 @@ def describe(found: ForeignZone, platform: str, base: Path, target: Target | Non
     broadcast_ms = draft.settings["oned"].get("broadcast_timeout_ms", 0)
     if isinstance(broadcast_ms, int) and broadcast_ms > 500:
         draft.settings["rollout"] = {"steered_election_timeout_ms": 2 * broadcast_ms}
+    is_sqlite = machine.settings.get("DB/BACKEND", "sqlite").lower() == "sqlite"
+    if is_sqlite and found.facts is not None and found.facts.database_bytes > LARGE_SQLITE_BYTES:
+        draft.settings.setdefault("rollout", {})["track_changes"] = True
+        draft.guess(
+            "rollout.track_changes",
+            "the database is large. This shortens the downtime by temporary triggers in the old "
+            "front-end's database (docs/single.md). Remove it if that must only be read.",
+        )
     draft.settings["hypervisors"], draft.remarks["hypervisors"] = {"upgrade": True}, HYPERVISORS
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += _losses(found)

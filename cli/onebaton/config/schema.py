@@ -340,6 +340,9 @@ class RolloutConfig(Section):
     max_outage_s: Seconds = 900.0
     """Maximum write downtime of a cut-over, in seconds. A longer estimate is refused. A cut-over
     that takes longer is rolled back, by the old servers themselves if onebaton died."""
+    track_changes: bool = False
+    """For a single front-end with SQLite: add triggers to its database shortly before the cut, so
+    that the downtime does not include reading all rows. They are removed afterwards."""
     rehearsal_max_age_days: float = Field(default=7.0, gt=0, le=365)
     """Maximum age of the rehearsal that a cut-over relies on, in days."""
     timeouts: Timeouts = Timeouts()

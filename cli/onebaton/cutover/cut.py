@@ -21,6 +21,7 @@ from typing import NoReturn
 
 from onebaton.cutover.method import CutMethod
 from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
+from onebaton.cutover.single import remove_change_log
 from onebaton.errors import (
     OnebatonError,
     RefusedError,
@@ -98,6 +99,7 @@ class Cut:
             partial(on_each, self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
         ):
             self.method.complete_others()
+        remove_change_log(self.ctx, self.old.servers)
 
     def _observe_phase(self) -> Phase:
         record = self.ctx.cutover_note.load()

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.rollback import name_servers
+from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model import (
     CutoverPhase,
@@ -91,6 +92,7 @@ class Finalize(Step):
         answers = on_each(old, ctx.frontends.facts)
         silent = [h.name for h, answer in answers.items() if isinstance(answer, OnebatonError)]
         stop_and_mask_all(ctx, [host for host in old if host.name not in silent])
+        remove_change_log(ctx, dict(zip(self.servers, old, strict=True)))
         for name in silent:
             ctx.reporter.warn(
                 f"{name} cannot be reached: if it comes back, opennebula.service must stay "

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from onebaton.cutover.downtime import Downtime, wait_first_write
-from onebaton.cutover.single import route_vips_back
+from onebaton.cutover.single import remove_change_log, route_vips_back
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model import CutoverRecord, RaftStatus, Server, SshTarget, World, majority
 from onebaton.parallel import on_all, on_each
@@ -102,6 +102,7 @@ class OldGeneration:
         )
         wait_first_write(ctx)
         on_each(list(started.values()), ctx.auto_restart.cancel_auto_restart)
+        remove_change_log(ctx, old)
         if leader in started:
             wait_one_vip_holder(ctx, old[leader])
         else:

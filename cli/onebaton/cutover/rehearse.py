@@ -408,6 +408,9 @@ class Rehearsal:
             batch_s=proof.seconds,
             steered_s=self.desired.steered_timeout_ms / 1000,
         )
+        if self.ctx.tracks_changes:
+            note = "the estimate includes reading all rows, which rollout.track_changes avoids"
+            view = replace(view, notes=(*view.notes, note))
         return replace(
             view,
             batch_s=round(proof.seconds, 2),

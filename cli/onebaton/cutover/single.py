@@ -6,7 +6,7 @@ Several servers have both already: a Raft hook moves their address, and they sha
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from onebaton.errors import RefusedError, StepFailedError
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Server, SshTarget, World, describe_bound
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
@@ -110,6 +110,16 @@ def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
             resolution=f"Check that oneadmin on {old.name} can log in there, or take these hosts "
             "offline (`onehost offline`). Then run the same command again.",
         )
+
+
+def remove_change_log(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None:
+    """Whatever the setting is now. The log does no harm, so a failure is only a warning."""
+    for host in (host for server, host in old.items() if server.is_solo):
+        try:
+            ctx.single.track_changes(host, is_on=False)
+        except OnebatonError as error:
+            left = "may keep the triggers of rollout.track_changes (docs/single.md)"
+            ctx.reporter.warn(f"{host.name} {left}: {error.message}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,11 @@ class StandbyCut(CutMethod):
         self._make_equal(require_warm_parity)
         start_followers(ctx, new.server, others)
         on_all(others, partial(ctx.frontends.wait_admissible, timeout_s=ctx.timeouts.start_s))
+        if ctx.tracks_changes and old.leader.is_solo:
+            ctx.single.track_changes(old.source, is_on=True)
+            # The last round that reads all rows. The rounds below take what was written meanwhile.
+            follow = partial(ctx.copies.follow, old.source, timeout_s=ctx.timeouts.catch_up_s)
+            on_all((new.host, *others), follow)
         hold(ctx, old.source, new.host, new.server, production=[*old.servers], others=others)
 
     @contextmanager

@@ -1,14 +1,15 @@
 """Keeps a copy of a database current by comparison, if its server writes no log (no Raft).
 
 Each machine computes a digest of every row, and only rows whose digests differ are transferred.
-Nothing is remembered between two rounds, so each one repairs whatever an earlier one left, and a
-round after the source has stopped makes the copy equal to it. The source may use SQLite.
+Each round repairs whatever an earlier one left, and a round after the source has stopped makes the
+copy equal to it. The source may use SQLite; if that has a change log (``sqlite.rb``), only the
+first round reads all rows of the tables that it covers.
 """
 # ruff: noqa: S608 - names are the servers' own, of tables and columns; values are numbers or hex
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton.errors import RefusedError, StepFailedError
@@ -21,8 +22,25 @@ from onebaton.parallel import in_background
 CHUNK_ROWS = 200
 #: Rows that one statement reads from SQLite, where a reader blocks ``oned``'s writes.
 PAGE_ROWS = 500
+CHANGE_LOG = "onebaton_changes"
 _NULL = "-"
 _WHAT = "comparing rows"
+
+
+#: Keys of rows, by table.
+Keys = dict[str, set[str]]
+
+
+@dataclass(slots=True)
+class Bookmark:
+    """How far one copy has followed the change log. It is not stored: each run begins anew.
+
+    :ivar position: SQLite's schema version, which changes with any trigger, and the last entry.
+    :ivar transferred: in the last round; the next one compares these rows again.
+    """
+
+    position: tuple[int, int] | None = None
+    transferred: Keys = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +53,11 @@ class MariaDbReader:
         return self.client.rows(statement, what=_WHAT, timeout_s=3600)
 
     def list_tables(self) -> set[str]:
-        return {name for (name,) in self.query(self._tables_sql())}
+        return {name for (name,) in self.query(self._tables_sql())} - {CHANGE_LOG}
+
+    def read_changes(self, _since: Bookmark, /) -> tuple[tuple[int, int] | None, Keys]:
+        """The change log's position, and the rows to compare in each table that it covers."""
+        return None, {}
 
     def count(self, name: str, condition: str = "1") -> int:
         return int(self.query(f"SELECT COUNT(*) FROM `{name}` WHERE {condition}")[0][0])
@@ -90,6 +112,25 @@ class MariaDbReader:
 class SqliteReader(MariaDbReader):
     """The same through ``sqlite.rb``."""
 
+    def read_changes(self, since: Bookmark, /) -> tuple[tuple[int, int] | None, Keys]:
+        (version,), *tracked = self.query(
+            "PRAGMA schema_version; SELECT tbl_name FROM sqlite_master WHERE type = 'trigger' AND "
+            f"name GLOB '{CHANGE_LOG}_' || tbl_name || '_*' GROUP BY 1 HAVING COUNT(*) = 3"
+        )
+        if not tracked:
+            return None, {}
+        known_version, known = since.position or (None, 0)
+        (last,), *entries, (is_complete,) = self.query(
+            f"SELECT MAX(id) FROM {CHANGE_LOG}; "
+            f"SELECT DISTINCT name, row_key FROM {CHANGE_LOG} WHERE id > {known}; "
+            f"SELECT COUNT(*) FROM {CHANGE_LOG} WHERE id = {known}"
+        )
+        is_usable = known_version == int(version) and is_complete == "1"
+        keys = {name: {*since.transferred.get(name, ())} for (name,) in tracked if is_usable}
+        for name, key in entries:
+            keys.get(name, set()).add(key)
+        return (int(version), int(last)), keys
+
     def entries(self, table: Table, keys: Sequence[str] | None = None) -> Iterator[str]:
         if keys is not None:
             yield from super().entries(table, keys)
@@ -126,6 +167,7 @@ def sync(
     target: Session,
     *,
     is_stopped: bool,
+    bookmark: Bookmark | None = None,
     progress: Callable[[str], None] = lambda _text: None,
 ) -> int:
     """Transfer the rows that differ, and return their number. The source is only read.
@@ -143,22 +185,36 @@ def sync(
             resolution="Run `onebaton abort`, then the same command again to copy the database.",
         )
     compared = [table for name, table in tables.items() if name not in LOCAL_TABLES]
-    rows = 0
+    bookmark, transferred = bookmark or Bookmark(), {}
+    position, changed = original.read_changes(bookmark)
     for number, table in enumerate(compared, start=1):
         progress(f"transferring changed rows to {target.place}: table {number} of {len(compared)}")
-        rows += _sync_table(original, copy, table, is_stopped=is_stopped)
-    return rows
+        among = changed.get(table.name)
+        transferred[table.name] = _sync_table(original, copy, table, among, is_stopped=is_stopped)
+    bookmark.position, bookmark.transferred = position, transferred
+    return sum(map(len, transferred.values()))
 
 
 def _sync_table(
-    original: MariaDbReader, copy: MariaDbReader, table: Table, *, is_stopped: bool
-) -> int:
-    with in_background(partial(copy.entries, table)) as reading:
-        surplus = Counter(original.entries(table))
+    original: MariaDbReader,
+    copy: MariaDbReader,
+    table: Table,
+    among: set[str] | None,
+    *,
+    is_stopped: bool,
+) -> set[str]:
+    """Compare all rows, or those ``among`` these keys; returns the keys of the transferred ones."""
+
+    def read(side: MariaDbReader) -> Counter[str]:
+        parts = [None] if among is None else _in_chunks([*among])
+        return Counter(entry for part in parts for entry in side.entries(table, part))
+
+    with in_background(partial(read, copy)) as reading:
+        surplus = read(original)
         total = surplus.total()
         surplus.subtract(reading.result())
     keys = [*dict.fromkeys(entry.partition(":")[0] for entry, count in surplus.items() if count)]
-    chunks = [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
+    chunks = _in_chunks(keys)
     for chunk in chunks:
         # REPLACE, because a unique value may have moved here from a row of a later chunk.
         into = f"REPLACE INTO `{table.name}` ({identifiers(table.names)}) VALUES"
@@ -171,7 +227,9 @@ def _sync_table(
         what = f"transferring rows of {table.name}"
         copy.client.change(";\n".join(statements), what=what, timeout_s=3600)
     if is_stopped and keys:
-        is_equal = copy.count(table.name, _replicated(table)) == total and all(
+        # In a table with a change log, no REPLACE can evict another row.
+        is_whole = among is not None or copy.count(table.name, _replicated(table)) == total
+        is_equal = is_whole and all(
             sorted(original.entries(table, chunk)) == sorted(copy.entries(table, chunk))
             for chunk in chunks
         )
@@ -182,7 +240,11 @@ def _sync_table(
                 resolution="Run `onebaton doctor`, which names values that MariaDB cannot store. "
                 "To copy the database again: `onebaton abort`, then the same command.",
             )
-    return len(keys)
+    return {*keys}
+
+
+def _in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
+    return [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
 
 
 def _replicated(table: Table) -> str:

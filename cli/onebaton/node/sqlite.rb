@@ -1,10 +1,11 @@
-# A read-only client for OpenNebula's SQLite file. It is in Ruby because onedb is, so every
+# A client for OpenNebula's SQLite file. It is in Ruby because onedb is, so every
 # front-end with SQLite can run it. Arguments: the file, and one of these modes:
 #
 #   query  run the statements on standard input, and print rows as `mariadb --batch` does
 #   dump   print the whole database as statements for MariaDB
 #   check  read every row, and print each value that MariaDB cannot store unchanged and distinct
 #   copy   copy the database to the file that standard input names
+#   track, untrack  add or remove the change log of row_sync.py; no other mode writes
 #
 # A reader blocks oned's writes, and oned gives up after 2.5 s. So nothing is printed while a
 # statement runs, and tables are read in pages. A dump is therefore no snapshot: a comparison
@@ -13,6 +14,9 @@ require 'digest'
 require 'sqlite3'
 
 PAGE_ROWS = 500
+LOG = 'onebaton_changes'.freeze
+# Older entries are deleted, so a log that a killed run has left does not grow.
+LOG_ROWS = 100_000
 # oned writes this number for "no index". SQLite can only keep it as a float.
 NO_INDEX = 2**64 - 1
 NUMBERS = {
@@ -69,7 +73,7 @@ end
 
 def definitions(db, type)
   db.execute("SELECT name, sql FROM sqlite_master
-    WHERE type = '#{type}' AND sql IS NOT NULL AND name NOT LIKE 'sqlite%'")
+    WHERE type = '#{type}' AND sql IS NOT NULL AND name NOT LIKE 'sqlite%' AND name <> '#{LOG}'")
 end
 
 def each_page(db, table)
@@ -163,6 +167,55 @@ def check(db)
       end
     end
   end
+end
+
+# One transaction: with a trigger and without its table, every write of oned would fail.
+def change_schema(db, statements)
+  return if statements.empty?
+
+  db.execute('PRAGMA query_only = OFF')
+  # While this waits for a reader, it blocks oned.
+  db.busy_timeout = 1000
+  attempts = 0
+  begin
+    db.transaction(:exclusive) { statements.each { |statement| db.execute(statement) } }
+  rescue SQLite3::BusyException
+    sleep 1
+    (attempts += 1) < 10 ? retry : raise
+  end
+end
+
+# By name, because a trigger moves along if its table is renamed.
+def removals(db)
+  db.execute(%(SELECT 'DROP ' || type || ' "' || name || '"' FROM sqlite_master
+    WHERE name GLOB '#{LOG}*' ORDER BY type DESC)).flatten
+end
+
+def triggers(db, table)
+  key = db.execute(%(PRAGMA table_info("#{table}"))).select { |column| column[5] > 0 }.sort_by(&:last)
+  # A REPLACE that evicts a row by another unique value fires no trigger for that row.
+  return [] if key.empty? || (unique_columns(db, table) - [key.map(&:first)]).any?
+  return [] if table =~ /_monitoring$|\W/ || key.any? { |column| column[2] !~ /INT/i }
+
+  { INSERT: %w[NEW], UPDATE: %w[OLD NEW], DELETE: %w[OLD] }.map do |event, sides|
+    keys = sides.map { |side| key.map { |_, name| %(HEX(#{side}."#{name}")) }.join(" || ',' || ") }
+    "CREATE TRIGGER #{LOG}_#{table}_#{event} AFTER #{event} ON #{table} BEGIN INSERT INTO #{LOG} " \
+      "(name, row_key) #{keys.map { |text| "SELECT '#{table}', #{text}" }.join(' UNION ')}; END"
+  end
+end
+
+def track(db)
+  change_schema(db, [
+    *removals(db),
+    "CREATE TABLE #{LOG} (id INTEGER PRIMARY KEY, name VARCHAR(64), row_key VARCHAR(255))",
+    "INSERT INTO #{LOG} VALUES (0, '', '')",
+    "CREATE TRIGGER #{LOG}_limit AFTER INSERT ON #{LOG} BEGIN DELETE FROM #{LOG} WHERE id <= NEW.id - #{LOG_ROWS}; END",
+    *definitions(db, 'table').flat_map { |table, _| triggers(db, table) }
+  ])
+end
+
+def untrack(db)
+  change_schema(db, removals(db))
 end
 
 file, mode = ARGV

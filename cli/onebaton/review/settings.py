@@ -9,6 +9,8 @@ from onebaton.state.store import digest_of
 
 #: User and password in a URL. They are secrets, so they are left out.
 _USER_AND_PASSWORD = re.compile(r"(?<=://)[^/@\s]*@")
+#: Plans of earlier releases lack these settings, so they count only if they are on.
+_LATER_SWITCHES = ("rollout.track_changes",)
 
 
 def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
@@ -20,6 +22,7 @@ def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
     return {
         key: _digest(_portable(value, directory))
         for key, value in sorted(_values(config.model_dump(mode="json")))
+        if value or key not in _LATER_SWITCHES
     }
 
 

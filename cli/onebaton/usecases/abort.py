@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
+from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model import World
@@ -12,7 +13,7 @@ from onebaton.rollout import repair
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done, kept_generation
 from onebaton.rollout.situation import DesiredState
-from onebaton.usecases.change import begin_change, warn_of_operations
+from onebaton.usecases.change import begin_change, make_step_context, warn_of_operations
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
@@ -23,6 +24,7 @@ def abort_rollout(context: Context) -> ReportView:
     with begin_change(context, "abort") as change:
         world, zone = observe(context), context.config.zone.name
         begun = find_begun(context, world)
+        remove_change_log(make_step_context(context), {m.server: m.host for m in world.members})
         if begun is None:
             pending = context.notes.read_pending().half_done(world)
             others = [*filter(None, (pending, *kept_generation(world.last_cutover)))]

@@ -283,6 +283,7 @@ def make_step_context(context: Context) -> StepContext:
         database=config.database.name,
         accepted=frozenset(context.options.accepted),
         max_outage_s=config.rollout.max_outage_s,
+        tracks_changes=config.rollout.track_changes,
         deadline_factor=config.deadline_factor,
     )
 

@@ -79,6 +79,7 @@ class FakeStandBy:
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self._cluster = cluster
         self.faults = StandByFaults()
+        self.has_change_log = False
         self._named: dict[str, set[tuple[str, str]]] = {}
         self._lead_by: dict[str, float] = {}
         self._safeguarded: set[str] = set()
@@ -289,6 +290,12 @@ class FakeStandBy:
         with self._cluster.change(f"keep_hypervisor {old.name}", before_s=0.3):
             machine = self._asked(old)
             machine.bound_objects = tuple(sorted({*machine.bound_objects} - {*objects}))
+
+    def track_changes(self, old: SshTarget, *, is_on: bool) -> None:
+        self._asked(old)
+        if is_on != self.has_change_log:
+            with self._cluster.change(f"track_changes {old.name}"):
+                self.has_change_log = is_on
 
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         with self._cluster.change(f"move_monitoring {old.name}", before_s=6.0):

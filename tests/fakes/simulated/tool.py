@@ -94,6 +94,7 @@ class Tool:
     require_lock: Callable[[], None] = lambda: None
     hosts: SimulatedHosts | None = None
     host_settings: dict[str, object] = field(default_factory=dict)
+    tracks_changes: bool = False
 
     def bootstrap(self) -> list[str]:
         return self._run(usecases.bootstrap.bootstrap)
@@ -173,6 +174,7 @@ class Tool:
             "strategy": desired.strategy,
             "gates": desired.gates,
             "steered_election_timeout_ms": desired.steered_timeout_ms,
+            "track_changes": self.tracks_changes,
             "cut": desired.cut.way,
             "max_outage_s": desired.cut.max_outage_s,
         }

@@ -309,3 +309,14 @@ def test_images_on_one_follower_are_reported(tmp_path):
     seen = replace(found(tmp_path), all_facts={"one0": FACTS, "one2": local})
     (loss,) = describe(seen, "podman", tmp_path).losses
     assert "one2: move /var/local/appliances" in loss
+
+
+@pytest.mark.parametrize(
+    ("backend", "mib", "proposed"),
+    [("sqlite", 200, True), ("sqlite", 20, None), ("mysql", 200, None)],
+)
+def test_a_change_log_is_proposed_for_a_large_sqlite_file(tmp_path, backend, mib, proposed):
+    seen = found(tmp_path, printed(f'DB = [ BACKEND = "{backend}" ]'), servers=1)
+    seen = replace(seen, all_facts={"one0": replace(FACTS, database_bytes=mib << 20)})
+    rollout = describe(seen, "podman", tmp_path).settings.get("rollout", {})
+    assert rollout.get("track_changes") is proposed

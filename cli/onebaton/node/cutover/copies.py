@@ -29,12 +29,14 @@ class SshCopies:
     accepted: Collection[str]
     last_batches: dict[SshTarget, Batch] = field(default_factory=dict)
     _migrators: dict[SshTarget, Migrator] = field(default_factory=dict)
+    _bookmarks: dict[SshTarget, row_sync.Bookmark] = field(default_factory=dict)
 
     @property
     def _names(self) -> Names:
         return standby_names(self.nodes.database.name)
 
     def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
+        self._bookmarks.pop(host, None)
         names = self._names
         text = shell.script(
             "node/cutover/set_aside.sh",
@@ -84,7 +86,11 @@ class SshCopies:
     ) -> int:
         if source.address == self.nodes.solo_address:
             return row_sync.sync(
-                session, copy.session, is_stopped=up_to is not None, progress=self.reporter.progress
+                session,
+                copy.session,
+                is_stopped=up_to is not None,
+                bookmark=self._bookmarks.setdefault(copy.host, row_sync.Bookmark()),
+                progress=self.reporter.progress,
             )
         return raft_log.ship(
             session,
@@ -97,7 +103,7 @@ class SshCopies:
 
     def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
         if source.address == self.nodes.solo_address:
-            return ()  # the last follow() has compared all rows, and fails if any differs
+            return ()  # the last follow() has compared them, and fails if any differs
         with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
             return copy.differing_rows(session)
 

@@ -47,6 +47,10 @@ class SshSingleFrontEnd:
             else:
                 call("datastore.update", int(number), f'BRIDGE_LIST = "{address}"', _MERGE)
 
+    def track_changes(self, old: SshTarget, *, is_on: bool) -> None:
+        text = shell.script("node/cutover/track_changes.sh", mode="track" if is_on else "untrack")
+        self.nodes.run(old, text, f"{'adding' if is_on else 'removing'} the change log")
+
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         nodes = self.nodes
         text = shell.script(

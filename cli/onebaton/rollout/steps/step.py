@@ -109,6 +109,7 @@ class StepContext:
     database: str = "opennebula"
     accepted: frozenset[str] = frozenset()
     max_outage_s: float = 900.0
+    tracks_changes: bool = False
     deadline_factor: float = 1.0
     require_lock: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
