@@ -8,7 +8,8 @@ from onebaton.cutover import rules as cutover
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model import CutoverPhase, World, is_table
-from onebaton.rollout.gates import ROLL_GATES, refuse_if_any, require_gates, same_schema_only
+from onebaton.model.finding import refuse_if_any
+from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
 from onebaton.rollout.plan import (
     Choice,
     Plan,

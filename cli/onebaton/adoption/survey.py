@@ -28,13 +28,14 @@ from onebaton.model import (
     Zone,
     version_key,
 )
+from onebaton.model.finding import Finding
 from onebaton.node.facts import facts_script, parse_facts, query_each
 from onebaton.node.references import find_references
 from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 from onebaton.ports import Reporter, ZoneApi
-from onebaton.rollout.gates import Finding, bound_finding
+from onebaton.rollout.gates import bound_finding
 
 
 def endpoint_of(text: str) -> str:
@@ -190,7 +191,7 @@ def _read_facts(
 
 
 def _refuse(found: Finding) -> NoReturn:
-    raise RefusedError(found.what, details=[found.evidence], resolution=found.way_out)
+    raise RefusedError(found.what, details=[found.evidence], resolution=found.remedy)
 
 
 def _leads(api: ZoneApi, server: Server) -> bool:

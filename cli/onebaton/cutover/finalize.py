@@ -23,9 +23,10 @@ from onebaton.model import (
     machine_of,
     node_at,
 )
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.parallel import on_each
 from onebaton.plural import plural
-from onebaton.rollout.gates import Finding, local_images_finding, refuse_if_any
+from onebaton.rollout.gates import local_images_finding
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.provision import Destroy
@@ -126,18 +127,21 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
     down = [m for m in world.members if m.health is not Health.HEALTHY]
     if world.leader is None:
         yield Finding(
+            "no-leader",
             "the new zone has no leader",
             f"{plural(len(world.members), 'server')} listed",
             "Make it healthy first: `onebaton status`, `onebaton rollout`.",
         )
     for member in down:
         yield Finding(
+            "server-unhealthy",
             f"server {member.server.id} ({member.server.name}) is {member.health.value}",
             member.problem or "it was not seen healthy",
             "Repair it first: a rollback is possible only while the old generation is kept.",
         )
     if len(world.members) < size:
         yield Finding(
+            "zone-incomplete",
             "the new zone is not complete",
             f"{len(world.members)} of {size} servers",
             "Let the rollout finish: `onebaton rollout`.",
@@ -145,6 +149,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
     leader = world.leader
     if leader is not None and world.vip_holders != (leader.host.name,):
         yield Finding(
+            "vip-not-on-leader",
             "the virtual IP is not on the leader's machine alone",
             f"{', '.join(world.vip_holders) or 'no machine'} holds it, {leader.host.name} leads",
             "Check the Raft hooks in oned.conf on these machines.",
@@ -152,6 +157,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
     again = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
     if again:
         yield Finding(
+            "old-servers-listed",
             "servers of the old generation are in the zone",
             ", ".join(again),
             "Retire them first: `onebaton rollout`.",
@@ -166,6 +172,7 @@ def _not_stopped_and_masked(world: World, old: tuple[Node, ...]) -> Iterator[Fin
         if facts is None or facts.oned_active or not facts.oned_masked:
             seen = "runs" if facts is not None and facts.oned_active else "is not seen masked"
             yield Finding(
+                "old-node-unmasked",
                 f"the old node {node.spec.name} is not seen stopped and masked",
                 world.why_uninspected(node.host) if facts is None else f"oned {seen}",
                 f"Stop and mask opennebula.service on {node.spec.name}.",

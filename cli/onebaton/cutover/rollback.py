@@ -29,8 +29,8 @@ from onebaton.model import (
     majority,
     node_at,
 )
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.parallel import on_each
-from onebaton.rollout.gates import Finding, refuse_if_any
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import (
     wait_one_vip_holder,
@@ -100,6 +100,7 @@ def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[
             if node is not None and node.state is not NodeState.RUNNING:
                 seen = f"its machine is {node.state.value}"
             yield Finding(
+                "old-server-lost",
                 f"the old server {server.name} cannot be restored",
                 seen,
                 "Recover its machine. If it is permanently lost and the old generation is needed, "
@@ -110,6 +111,7 @@ def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[
         if serving and (facts.oned_active or not facts.oned_masked):
             wrong = "runs" if facts.oned_active else "is not masked"
             yield Finding(
+                "both-generations-serve",
                 f"the old server {server.name} {wrong}, and {serving[0]} serves",
                 "both generations may have accepted writes: neither holds all of them",
                 f"Stop and mask opennebula.service on {server.name}; check what was written there "
@@ -122,9 +124,15 @@ def _old_database(
 ) -> Iterator[Finding]:
     remedy = "It has changed since it served: compare it with its dumps before you use it."
     if facts.database is None:
-        yield Finding(f"the old server {server.name} has no database", "none was found", remedy)
+        yield Finding(
+            "old-database-missing",
+            f"the old server {server.name} has no database",
+            "none was found",
+            remedy,
+        )
     elif facts.schema != last_cutover.schema:
         yield Finding(
+            "old-schema-changed",
             f"the database of the old server {server.name} has another schema",
             f"{facts.schema}, and it was {last_cutover.schema}",
             remedy,
@@ -135,6 +143,7 @@ def _old_database(
         and facts.database.last_applied < last_cutover.cut_index
     ):
         yield Finding(
+            "old-records-missing",
             f"the old leader {server.name} lacks records that it had",
             f"{facts.database.last_applied} applied, and the cut was at {last_cutover.cut_index}",
             remedy,
@@ -152,6 +161,7 @@ def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]
         # A running machine without facts may only lack MariaDB. The step tries to reach it.
         if new.get(name) is None and node.state is not NodeState.RUNNING:
             yield Finding(
+                "new-server-unstoppable",
                 f"the new server {name} cannot be stopped",
                 f"its machine is {node.state.value} and does not answer over ssh at "
                 f"{node.spec.address}; it may serve, now or when it is switched on",

@@ -25,14 +25,8 @@ from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
 from onebaton.cutover.step import CutOver
 from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, describe_bound, version_key
-from onebaton.rollout.gates import (
-    Finding,
-    Gate,
-    no_kept_generation,
-    not_older,
-    refuse_if_any,
-    schema_unknown,
-)
+from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.situation import WAYS, CutWay, Situation, allowed_outage_s, stage_of
 from onebaton.views import RehearsalView
@@ -54,6 +48,7 @@ def one_schema(situation: Situation) -> Iterator[Finding]:
             yield schema_unknown(member)
         elif member.facts.schema != situation.schema:
             yield Finding(
+                "schemas-differ",
                 f"the database schema of {member.server.name} differs from the leader's",
                 f"{member.facts.schema}, and the zone's is {situation.schema}",
                 "One of them was misread: run `onedb version -v` on both.",
@@ -64,6 +59,7 @@ def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
     """No server of the wanted image is in the zone: it could not run on the zone's schema."""
     if situation.new:
         yield Finding(
+            "catalogue-wrong",
             "servers of the wanted image run in the zone, on another schema than it requires",
             f"{', '.join(m.server.name for m in situation.new)}: {situation.schema}, and the "
             f"catalogue says {situation.desired.image.schema}",
@@ -78,6 +74,7 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
         return
     if version_key(schema.local) > version_key(required.local):
         yield Finding(
+            "database-newer",
             "the zone's database is newer than the wanted image",
             f"its schema is {schema}, the image requires {required}",
             "OpenNebula cannot downgrade: bake a release of this schema or later.",
@@ -92,6 +89,7 @@ def not_too_old(situation: Situation) -> Iterator[Finding]:
 
 def too_old(name: str, version: str) -> Finding:
     return Finding(
+        "release-too-old",
         f"{name} runs OpenNebula {version}",
         f"the public packages have no migrators for databases before {OLDEST_RELEASE}",
         f"Upgrade it to {OLDEST_RELEASE} or later by the vendor's procedure first.",
@@ -105,6 +103,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
     if found is None:
         change = f"the change of the schema to {image.schema}"
         yield Finding(
+            "not-rehearsed",
             f"{change if situation.changes_schema else 'the cut-over'} was never rehearsed",
             f"the zone's is {situation.schema}, and there is no rehearsal of {image.short}",
             again,
@@ -112,6 +111,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
         return
     if found.from_schema != str(situation.schema):
         yield Finding(
+            "rehearsal-of-other-schema",
             "another change of the schema was rehearsed",
             f"{found.kept_as}: {found.from_schema} → {found.to_schema}, to be carried out: "
             f"{situation.schema} → {image.schema}",
@@ -119,6 +119,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
         )
     if found.verdict != "cut-over":
         yield Finding(
+            "nothing-to-migrate",
             "the image's own onedb reports nothing to migrate",
             f"{found.kept_as}: {found.verdict}; the catalogue says {image.schema}, the zone's "
             f"schema is {situation.schema}",
@@ -127,6 +128,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
         )
     if cut.rehearsal_age_s > cut.rehearsal_max_age_s:
         yield Finding(
+            "rehearsal-too-old",
             "the rehearsal is too old",
             f"{found.kept_as}: {duration(cut.rehearsal_age_s)} ago, the limit is "
             f"{duration(cut.rehearsal_max_age_s)}",
@@ -147,6 +149,7 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
             names = found.name_removed(table)
             objects = f"; OpenNebula will no longer manage {names}" if names else ""
             yield Finding(
+                "rows-lost",
                 f"the migration loses rows of {table}",
                 f"{rows} in the rehearsal{objects}",
                 "Save the rows that you need by other means; to continue without them: "
@@ -158,6 +161,7 @@ def standby_proven(situation: Situation) -> Iterator[Finding]:
     cut = situation.desired.cut
     if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
+            "standby-unproven",
             "a copy migrated ahead was not proven equal to one migrated whole",
             "; ".join(cut.rehearsal.doubts) or f"not tried in {cut.rehearsal.kept_as}",
             "Use the offline migration (`--cut plain`), or let the rehearsal decide (`--cut "
@@ -179,6 +183,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     if found.ahead_proven and held_s is not None and held_s <= held_allowed_s:
         remedy = f"The held stand-by takes {held_s:.1f} s: `--cut stand-by`."
     yield Finding(
+        "downtime-too-long",
         "the write downtime would exceed its limit",
         f"{outage_s:.1f} s {WAYS[situation.way]}, and {allowed_s:g} s are allowed",
         remedy,
@@ -198,6 +203,7 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
     taken_s = situation.seed_s + (found.outage_s("plain") or 0.0)
     if rate * situation.seed_s < budget <= rate * taken_s:
         yield Finding(
+            "log-too-short",
             "the leader may delete records that the copies still need while they are migrated",
             f"{rate:.1f} records/s for {taken_s:.0f} s are {rate * taken_s:.0f}, and "
             f"LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
@@ -230,12 +236,14 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
         return
     if last_cutover.served_at is not None:
         yield Finding(
+            "rollback-unfinished",
             "the last cut-over is being rolled back",
             f"its new server {last_cutover.node} served, and has to be stopped permanently",
             "Finish that first: `onebaton rollback`.",
         )
     if last_cutover.image_digest != image.digest:
         yield Finding(
+            "cutover-to-other-image",
             "a cut-over to another image is in progress",
             f"to {last_cutover.image_digest} on {last_cutover.node}, and "
             f"{image.short} ({image.digest}) is wanted",
@@ -246,6 +254,7 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
         for spec in situation.targets
     ):
         yield Finding(
+            "cutover-node-gone",
             f"the target node of the interrupted cut-over is gone: {last_cutover.node}",
             "the platform has no such node of the wanted image",
             "Roll the cut-over back: `onebaton rollback`.",

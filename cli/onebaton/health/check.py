@@ -6,8 +6,7 @@ is shown only if the check passes. Checks do no input or output.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
-from enum import StrEnum
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TypeVar
 
@@ -15,23 +14,14 @@ from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
 from onebaton.model import Examination, FrontEndFacts, Member, RaftHook, Unknown
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement
-from onebaton.rollout.gates import Finding
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
 from onebaton.views import NOT_IN_JSON
 
 T = TypeVar("T")
 _RESTORE_ACCESS = "Restore ssh and API access to the machine, then check again."
-
-
-class Verdict(StrEnum):
-    """Severity of a finding. Unknown is not ok."""
-
-    OK = "ok"
-    WARNING = "warning"
-    BLOCKER = "blocker"
-    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,48 +91,31 @@ def busy_members(situation: Situation) -> tuple[Member | None, ...]:
     return (situation.interrupted, *situation.exchanged)
 
 
-@dataclass(frozen=True, slots=True)
-class Result:
-    """One result of a check.
-
-    :param subjects: what could not be checked; for a blocker, what it reports as down.
-    :param by_gate: found by a gate, which refuses the rollout itself.
-    :param is_next_step: it blocks, but is a regular part of the upgrade and no fault.
-    """
-
-    verdict: Verdict
-    what: str
-    evidence: str
-    remedy: str
-    by_gate: bool = False
-    subjects: tuple[str, ...] = ()
-    is_next_step: bool = False
+# The id of these is that of their check.
+blocker = partial(Finding, "")
+warning = partial(blocker, verdict=Verdict.WARNING)
 
 
-blocker = partial(Result, Verdict.BLOCKER)
-warning = partial(Result, Verdict.WARNING)
+def seen(evidence: str) -> Finding:
+    return Finding("", "", evidence, "", Verdict.OK)
 
 
-def seen(evidence: str) -> Result:
-    return Result(Verdict.OK, "", evidence, "")
-
-
-def from_gate(findings: Iterable[Finding], *subjects: str) -> Iterator[Result]:
+def from_gate(findings: Iterable[Finding], *subjects: str) -> Iterator[Finding]:
     for found in findings:
-        yield blocker(found.what, found.evidence, found.way_out, by_gate=True, subjects=subjects)
+        yield replace(found, by_gate=True, subjects=subjects)
 
 
-def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) -> Iterator[Result]:
+def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) -> Iterator[Finding]:
     """Report the servers or machines that could not be checked."""
     if subjects := tuple(names):
-        yield Result(Verdict.UNKNOWN, "", reason or "no answer", remedy, subjects=subjects)
+        yield Finding("", "", reason or "no answer", remedy, Verdict.UNKNOWN, subjects)
 
 
-def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Result]:
+def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Finding]:
     yield from unknown([m.host.name for m in case.members if m.host.name not in known], reason)
 
 
-def not_examined(case: DoctorInputs) -> Iterator[Result]:
+def not_examined(case: DoctorInputs) -> Iterator[Finding]:
     examinations = case.checkup.examinations
     found = {
         m.host.name: examinations.get(m.host.name, Unknown("was not asked")) for m in case.members
@@ -151,7 +124,7 @@ def not_examined(case: DoctorInputs) -> Iterator[Result]:
     yield from unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 
-CheckFunction = Callable[[DoctorInputs], Iterator[Result]]
+CheckFunction = Callable[[DoctorInputs], Iterator[Finding]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,11 +157,11 @@ class Check:
                 is_next_step=found.is_next_step,
             )
 
-    def is_blocking(self, found: Result) -> bool:
+    def is_blocking(self, found: Finding) -> bool:
         is_unknown = found.verdict is Verdict.UNKNOWN
-        return found.verdict is Verdict.BLOCKER or (is_unknown and self.blocks)
+        return found.blocks or (is_unknown and self.blocks)
 
-    def sentence(self, found: Result) -> str:
+    def sentence(self, found: Finding) -> str:
         if found.verdict is Verdict.UNKNOWN:
             return f"{', '.join(found.subjects)}: it is unknown whether {self.condition}"
         return found.what or self.condition

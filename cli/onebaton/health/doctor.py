@@ -7,9 +7,9 @@ and adds what the gate does not cover. :func:`find_blockers` makes a rollout ref
 from dataclasses import dataclass, replace
 
 from onebaton.health import host_checks, hypervisor_checks, machine_checks, zone_checks
-from onebaton.health.check import Check, Diagnosis, DoctorInputs, Verdict, busy_members
+from onebaton.health.check import Check, Diagnosis, DoctorInputs, busy_members
 from onebaton.model import World
-from onebaton.rollout.gates import Finding
+from onebaton.model.finding import Finding
 from onebaton.rollout.situation import DesiredState, Situation
 
 
@@ -62,9 +62,9 @@ def find_blockers(case: DoctorInputs) -> tuple[Finding, ...]:
     others = [node for node in case.situation.world.nodes if node.spec.name not in listed]
     is_begun = bool(others or case.situation.down)
     return tuple(
-        Finding(check.sentence(found), found.evidence, found.remedy)
+        replace(found, id=found.id or check.id, what=check.sentence(found))
         for check in CHECKS
         for found in check.evaluate(case)
         if check.is_blocking(found) and not found.by_gate
-        if found.verdict is Verdict.BLOCKER or not is_begun
+        if found.blocks or not is_begun
     )

@@ -398,7 +398,7 @@ def inventory(inputs: DriftInputs) -> Iterator[Deviation]:
 
 def hypervisors(inputs: DriftInputs) -> Iterator[Deviation]:
     if found := find_incompatible(inputs.survey, inputs.world):
-        yield found.what, "node packages of the zone's series", found.evidence, found.way_out
+        yield found.what, "node packages of the zone's series", found.evidence, found.remedy
     for name, error in inputs.in_maintenance.items():
         remedy = "`onebaton hypervisors upgrade` resumes its upgrade."
         yield name, "in service", error or "its upgrade is unfinished", remedy

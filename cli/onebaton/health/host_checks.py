@@ -4,54 +4,55 @@ They yield nothing on a platform without hosts.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
-from onebaton.health.check import DoctorInputs, Result, Verdict, blocker, check, seen, warning
+from onebaton.health.check import DoctorInputs, check, seen, warning
 from onebaton.health.evidence import list_by_name, list_values
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.survey import CloudSurvey, HostMemory
 
 
-def _judge(placement: Placement, requirement: Requirement) -> Iterator[Result]:
+def _judge(placement: Placement, requirement: Requirement) -> Iterator[Finding]:
     for problem in placement.problems:
-        if problem.requirement is requirement:
-            result = blocker if problem.blocks else warning
-            yield result(problem.what, problem.evidence, problem.remedy)
+        if requirement in problem.subjects:
+            yield replace(problem, subjects=())
     if placement.hostnames:
         yield seen(f"checked on {list_values(placement.hostnames)}")
 
 
 @check("host-access", because="a node is created through its host's libvirt")
-def host_access(case: DoctorInputs) -> Iterator[Result]:
+def host_access(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts of new nodes answer."""
     yield from _judge(case.placement, Requirement.ACCESS)
 
 
 @check("host-kvm", because="libvirt refuses to start a machine that the host cannot run")
-def host_kvm(case: DoctorInputs) -> Iterator[Result]:
+def host_kvm(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts can run the nodes' type of virtual machine."""
     yield from _judge(case.placement, Requirement.KVM)
 
 
 @check("host-pool", because="a node cannot start without its disk, and stops on a full one")
-def host_pool(case: DoctorInputs) -> Iterator[Result]:
+def host_pool(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts have a usable storage pool with enough space."""
     yield from _judge(case.placement, Requirement.POOL)
 
 
 @check("host-network", because="the nodes and the virtual IP must share one network segment")
-def host_network(case: DoctorInputs) -> Iterator[Result]:
+def host_network(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts have the nodes' bridges."""
     yield from _judge(case.placement, Requirement.NETWORK)
 
 
 @check("host-memory", because="a host without memory kills virtual machines")
-def host_memory(case: DoctorInputs) -> Iterator[Result]:
+def host_memory(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts have the memory for their new nodes."""
     yield from _judge(case.placement, Requirement.MEMORY)
 
 
 @check("host-spread", because="a zone without a quorum accepts no writes", blocks=False)
-def host_spread(case: DoctorInputs) -> Iterator[Result]:
+def host_spread(case: DoctorInputs) -> Iterator[Finding]:
     """The zone keeps its quorum if one host fails."""
     host_of = case.placement.host_of
     voters = [spec.name for spec in case.situation.targets if spec.name in host_of]
@@ -75,7 +76,7 @@ def host_spread(case: DoctorInputs) -> Iterator[Result]:
     because="OpenNebula lists front-ends as wild VMs, and its scheduler gives their memory away",
     blocks=False,
 )
-def reserved_memory(case: DoctorInputs) -> Iterator[Result]:
+def reserved_memory(case: DoctorInputs) -> Iterator[Finding]:
     """OpenNebula reserves the nodes' memory on its hypervisors."""
     placement, survey = case.placement, case.checkup.survey
     hypervisors = survey.memory if isinstance(survey, CloudSurvey) else ()

@@ -4,26 +4,17 @@ They yield nothing about what was not surveyed: a clone's hosts, or hypervisors 
 """
 
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
 from typing import TypeVar
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import (
-    DoctorInputs,
-    Result,
-    Verdict,
-    blocker,
-    check,
-    from_gate,
-    seen,
-    unknown,
-    warning,
-)
+from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
 from onebaton.model import Unknown, World
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware, is_older_series
 from onebaton.plural import plural
-from onebaton.rollout.gates import Finding
 
 K = TypeVar("K")
 #: By package manager: the directory of its repositories, and its commands to upgrade and install.
@@ -43,7 +34,7 @@ _MANAGERS = {
 
 
 @check("removed-drivers", because="what uses a removed driver stops working")
-def removed_drivers(case: DoctorInputs) -> Iterator[Result]:
+def removed_drivers(case: DoctorInputs) -> Iterator[Finding]:
     """The target release has the drivers that hosts, datastores and networks use."""
     survey, desired, leader = case.checkup.survey, case.situation.desired, case.situation.leader
     target, running = desired.image.version, leader.version if leader is not None else None
@@ -63,7 +54,7 @@ def removed_drivers(case: DoctorInputs) -> Iterator[Result]:
     because="the vendor builds and tests the node packages only for certified systems",
     blocks=False,
 )
-def hypervisor_systems(case: DoctorInputs) -> Iterator[Result]:
+def hypervisor_systems(case: DoctorInputs) -> Iterator[Finding]:
     """The target release supports the hypervisors' operating systems."""
     if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
         yield from _judge_systems(survey, case.situation.desired.image.version)
@@ -75,7 +66,7 @@ def hypervisor_systems(case: DoctorInputs) -> Iterator[Result]:
     because="the drivers of a release may not run with older node packages",
     blocks=False,
 )
-def node_packages(case: DoctorInputs) -> Iterator[Result]:
+def node_packages(case: DoctorInputs) -> Iterator[Finding]:
     """The hypervisors have the node package of the target release."""
     if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
         if case.host_findings is not None:
@@ -86,7 +77,7 @@ def node_packages(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("hypervisor-upgrade", because="a rollout is refused before it changes any host")
-def hypervisor_upgrade(case: DoctorInputs) -> Iterator[Result]:
+def hypervisor_upgrade(case: DoctorInputs) -> Iterator[Finding]:
     """The hypervisors pass the pre-flight of their upgrade."""
     if case.host_findings is not None:
         yield from from_gate(case.host_findings)
@@ -98,12 +89,12 @@ def hypervisor_upgrade(case: DoctorInputs) -> Iterator[Result]:
     because="OpenNebula installs its drivers on a host that was offline or silent for 3 minutes",
     blocks=False,
 )
-def hypervisor_drivers(case: DoctorInputs) -> Iterator[Result]:
+def hypervisor_drivers(case: DoctorInputs) -> Iterator[Finding]:
     """The drivers of the running release work with the hypervisors' packages."""
     survey, world = case.checkup.survey, case.situation.world
     if isinstance(survey, CloudSurvey) and survey.software:
         if found := find_incompatible(survey, world):
-            yield warning(found.what, found.evidence, found.way_out)
+            yield warning(found.what, found.evidence, found.remedy)
         yield seen("no host has packages of an older series")
 
 
@@ -124,6 +115,7 @@ def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | 
     remedies = [f"{abridge(waiting)} must wait for `onebaton finalize`."] * bool(waiting)
     remedies += ["Run `onebaton hypervisors upgrade`."] * (len(waiting) < len(old) + len(silent))
     return Finding(
+        "drivers-incompatible",
         f"{plural(len(old) + len(silent), 'hypervisor')} cannot run the drivers of {release}",
         f"the node packages are too old {' and '.join(places)}",
         " ".join(remedies),
@@ -133,15 +125,15 @@ def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | 
 def describe_incompatible(survey: CloudSurvey | Unknown, world: World) -> str:
     """:func:`find_incompatible` on one line; empty if there is no such host."""
     found = find_incompatible(survey, world)
-    return f"{found.what}: {found.evidence}. {found.way_out}" if found else ""
+    return f"{found.what}: {found.evidence}. {found.remedy}" if found else ""
 
 
 def find_removed_drivers(
     survey: CloudSurvey, target: str, *, running: str, accepted: Collection[str]
 ) -> Iterator[Finding]:
     for found in _judge_drivers(survey, target, running=running, accepted=accepted):
-        if found.verdict is Verdict.BLOCKER:
-            yield Finding(found.what, found.evidence, found.remedy)
+        if found.blocks:
+            yield replace(found, id="drivers-removed")
 
 
 def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
@@ -161,7 +153,7 @@ def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
 
 def _judge_drivers(
     survey: CloudSurvey, target: str, *, running: str, accepted: Collection[str]
-) -> Iterator[Result]:
+) -> Iterator[Finding]:
     """Only a driver that works today, and is in use, blocks."""
     removed, lacking = find_removed(target), find_removed(running)
     groups: dict[str, list[DriverUser]] = {}
@@ -191,7 +183,7 @@ def _judge_drivers(
     yield seen(f"{len(survey.users)} hosts, datastores and networks use no removed driver")
 
 
-def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Result]:
+def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Finding]:
     systems = find_systems(target)
     groups = _group(survey, lambda _name, found: (found.distribution, found.version))
     supported = []
@@ -218,7 +210,7 @@ def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Result]:
         yield seen("; ".join(supported))
 
 
-def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
+def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Finding]:
     """Omits hosts of a removed driver: the release has no package for them."""
     removed = find_removed(target)
     drivers = {user.name: user.drivers for user in survey.users if user.kind == "host"}
@@ -251,7 +243,7 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Result]:
         yield seen("; ".join(current))
 
 
-def _not_reached(survey: CloudSurvey) -> Iterator[Result]:
+def _not_reached(survey: CloudSurvey) -> Iterator[Finding]:
     """One result for all; the first host's reason stands for the others."""
     reasons = {name: found.reason for name, found in survey.software if isinstance(found, Unknown)}
     if reasons:

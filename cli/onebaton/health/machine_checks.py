@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from onebaton.config.inventory import is_accepted
 from onebaton.health.check import (
     DoctorInputs,
-    Result,
     blocker,
     check,
     from_gate,
@@ -25,6 +24,7 @@ from onebaton.health.evidence import (
     stays_down,
 )
 from onebaton.model import CORRUPTION_REMEDY, HOOKS, VENDOR_HOOK, Examination, RaftHook, Unknown
+from onebaton.model.finding import Finding
 from onebaton.rollout import gates
 
 #: With less free disk space, a database is about to stop.
@@ -35,7 +35,7 @@ NO_HOOKS = "a front-end without Raft runs no hook"
 
 
 @check("machines", because="a machine without ssh may hold the virtual IP and cannot be stopped")
-def machines(case: DoctorInputs) -> Iterator[Result]:
+def machines(case: DoctorInputs) -> Iterator[Finding]:
     """Every machine can be examined over ssh."""
     situation = case.situation
     staying = [m for m in case.members if not situation.desired.replaces(m.node)]
@@ -46,7 +46,7 @@ def machines(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("hooks", because="a hook with a wrong interface leaves the zone without its address")
-def hooks(case: DoctorInputs) -> Iterator[Result]:
+def hooks(case: DoctorInputs) -> Iterator[Finding]:
     """The Raft hooks exist and move the virtual IP."""
     if case.situation.world.solo is not None:
         yield seen(NO_HOOKS)
@@ -72,7 +72,7 @@ def hooks(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{list_values(sorted(commands))} with {' '.join(case.hook.arguments[1:])}")
 
 
-def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Result]:
+def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Finding]:
     statement = f"RAFT_{hook.role.upper()}_HOOK"
     if hook.command is None:
         yield blocker(
@@ -97,7 +97,7 @@ def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Res
 
 def _hook_mismatch(
     name: str, hook: RaftHook, desired: RaftHook, *, foreign: bool
-) -> Iterator[Result]:
+) -> Iterator[Finding]:
     """Compare a machine's hook with that of new nodes, which must move the same virtual IPs.
 
     :param foreign: unmanaged: its interfaces, prefixes and command may differ.
@@ -133,7 +133,7 @@ def _hook_mismatch(
 
 
 @check("hook-rights", because="the leader's hook needs `sudo -n ip address` for the virtual IP")
-def hook_permissions(case: DoctorInputs) -> Iterator[Result]:
+def hook_permissions(case: DoctorInputs) -> Iterator[Finding]:
     """The user oneadmin may change addresses."""
     if case.situation.world.solo is not None:
         yield seen(NO_HOOKS)
@@ -152,7 +152,7 @@ def hook_permissions(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("sudo", because="the leader's hook starts OneFlow, OneGate and HEM by sudo", blocks=False)
-def sudo(case: DoctorInputs) -> Iterator[Result]:
+def sudo(case: DoctorInputs) -> Iterator[Finding]:
     """The user oneadmin may use sudo."""
     for name, machine in case.machines.items():
         if not machine.may_sudo:
@@ -166,7 +166,7 @@ def sudo(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("disk", because="a leader whose database is gone may keep leading")
-def disk(case: DoctorInputs) -> Iterator[Result]:
+def disk(case: DoctorInputs) -> Iterator[Finding]:
     """The disks have space for the databases."""
     sizes = {}
     for name, free in case.facts(lambda facts: facts.disk_free_bytes).items():
@@ -188,7 +188,7 @@ def disk(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("datastores", because="new servers lack what is on an old machine's own disk")
-def datastores(case: DoctorInputs) -> Iterator[Result]:
+def datastores(case: DoctorInputs) -> Iterator[Finding]:
     """No machine holds images that exist only there."""
     yield from from_gate(gates.no_local_datastores(case.situation))
     single = case.situation.single
@@ -201,7 +201,7 @@ def datastores(case: DoctorInputs) -> Iterator[Result]:
         yield seen("no files on the local disks of machines to be replaced")
 
 
-def _uncopyable(name: str, machine: Examination) -> Iterator[Result]:
+def _uncopyable(name: str, machine: Examination) -> Iterator[Finding]:
     if machine.unreadable:
         yield blocker(
             f"a datastore on {name} cannot be copied",
@@ -218,21 +218,20 @@ def _uncopyable(name: str, machine: Examination) -> Iterator[Result]:
 
 
 @check("sqlite", because="rows that cannot be read or stored would be missing from the copy")
-def sqlite(case: DoctorInputs) -> Iterator[Result]:
+def sqlite(case: DoctorInputs) -> Iterator[Finding]:
     """SQLite files are intact, and MariaDB can store all their values."""
     for name, machine in case.machines.items():
-        for found in find_sqlite_problems(name, machine):
-            yield blocker(found.what, found.evidence, found.way_out)
+        yield from find_sqlite_problems(name, machine)
     yield from not_examined(case)
     yield seen("there is none, or all of its rows were read")
 
 
-def find_sqlite_problems(name: str, machine: Examination) -> Iterator[gates.Finding]:
+def find_sqlite_problems(name: str, machine: Examination) -> Iterator[Finding]:
     if machine.corruption:
         what = f"the SQLite file of {name} is corrupt"
-        yield gates.Finding(what, machine.corruption, CORRUPTION_REMEDY)
+        yield blocker(what, machine.corruption, CORRUPTION_REMEDY)
     for misfit in machine.misfits:
-        yield gates.Finding(
+        yield blocker(
             f"MariaDB cannot store a value in the SQLite file of {name}",
             misfit,
             "Rename, update or delete that object, or correct its XML with `onedb update-body`. "
@@ -241,7 +240,7 @@ def find_sqlite_problems(name: str, machine: Examination) -> Iterator[gates.Find
 
 
 @check("old-address", because="no server has an old machine's address afterwards", blocks=False)
-def old_address(case: DoctorInputs) -> Iterator[Result]:
+def old_address(case: DoctorInputs) -> Iterator[Finding]:
     """Nothing depends on the own address or name of a front-end."""
     searched = case.checkup.references
     references = [found for machine in case.machines.values() for found in machine.references]
@@ -258,7 +257,7 @@ def old_address(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("clock", because="a clock that jumps by more than the election timeout starts an election")
-def clock(case: DoctorInputs) -> Iterator[Result]:
+def clock(case: DoctorInputs) -> Iterator[Finding]:
     """The clocks agree, and are synchronised."""
     # A jump cannot be seen before it happens: NTP sets a clock once it has measured the error. But
     # if two clocks differ and one of them is synchronised, the other will be set.
@@ -291,7 +290,7 @@ def clock(case: DoctorInputs) -> Iterator[Result]:
     because="hosts that report to one server lose contact when it is replaced",
     blocks=False,
 )
-def monitor_address(case: DoctorInputs) -> Iterator[Result]:
+def monitor_address(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts send their monitoring to an address that stays."""
     for name, machine in case.machines.items():
         # A cut-over moves that of a front-end without Raft: see the check old-address.
@@ -306,7 +305,7 @@ def monitor_address(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("config-drift", because="a change on a single machine is lost with it", blocks=False)
-def config_drift(case: DoctorInputs) -> Iterator[Result]:
+def config_drift(case: DoctorInputs) -> Iterator[Finding]:
     """The file oned.conf is the same on all machines."""
     digests = {name: dict(machine.config_digests) for name, machine in case.machines.items()}
     known = {name: statements for name, statements in digests.items() if statements}
@@ -323,7 +322,7 @@ def config_drift(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("own-configuration", because="a new node begins with the files of its image")
-def own_configuration(case: DoctorInputs) -> Iterator[Result]:
+def own_configuration(case: DoctorInputs) -> Iterator[Finding]:
     """What was changed in configuration files fits the new image."""
     changes = case.checkup.changes
     if isinstance(changes, Unknown):
@@ -345,7 +344,7 @@ def own_configuration(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("inventory", because="a new node has only what its image and the section inventory give it")
-def inventory(case: DoctorInputs) -> Iterator[Result]:
+def inventory(case: DoctorInputs) -> Iterator[Finding]:
     """Everything that was added to the machines is in the inventory."""
     foreign = {member.host.name for member in case.members if member.node is None}
     accepted = case.situation.desired.cut.accepted
@@ -371,7 +370,7 @@ def inventory(case: DoctorInputs) -> Iterator[Result]:
     because="a follower forwards nothing to a leader that joined after its start",
     blocks=False,
 )
-def known_servers(case: DoctorInputs) -> Iterator[Result]:
+def known_servers(case: DoctorInputs) -> Iterator[Finding]:
     """Every follower knows all servers."""
     restart = "Restart opennebula.service there while all servers are healthy, one at a time."
     silent = []
@@ -402,7 +401,7 @@ def known_servers(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("leftovers", because="a masked or disabled unit does not start after a reboot", blocks=False)
-def leftovers(case: DoctorInputs) -> Iterator[Result]:
+def leftovers(case: DoctorInputs) -> Iterator[Finding]:
     """No interrupted step left anything behind."""
     for name, machine in case.machines.items():
         if machine.leftovers:

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from onebaton.cutover.rules import CUT_GATES, rehearsed
 from onebaton.health.check import (
     DoctorInputs,
-    Result,
     blocker,
     check,
     from_gate,
@@ -26,6 +25,7 @@ from onebaton.health.evidence import (
     machines_by_value,
 )
 from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
+from onebaton.model.finding import Finding
 from onebaton.plural import plural
 from onebaton.rollout import gates
 from onebaton.rollout.situation import Situation
@@ -40,7 +40,7 @@ ZONE = "the zone"
 
 
 @check("leader", because="two leaders mean a split zone, and without a leader all writes fail")
-def leader(case: DoctorInputs) -> Iterator[Result]:
+def leader(case: DoctorInputs) -> Iterator[Finding]:
     """Exactly one server leads."""
     yield from from_gate(gates.one_leader(case.situation), ZONE)
     found = case.situation.leader
@@ -53,7 +53,7 @@ def leader(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("quorum", because="every listed server is a voter, and a new one counts as dead at first")
-def quorum(case: DoctorInputs) -> Iterator[Result]:
+def quorum(case: DoctorInputs) -> Iterator[Finding]:
     """A majority of the listed servers is healthy."""
     yield from from_gate(gates.quorum_holds(case.situation))
     if case.situation.leader is None and case.situation.handing_over is None:
@@ -62,7 +62,7 @@ def quorum(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("members", because="a roll with one failed server can lose the quorum permanently")
-def members(case: DoctorInputs) -> Iterator[Result]:
+def members(case: DoctorInputs) -> Iterator[Finding]:
     """Every server is healthy."""
     for member, finding in gates.unhealthy(case.situation):
         if member.health is not Health.LAGGING:
@@ -71,7 +71,7 @@ def members(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("lag", because="a follower that lacks purged records looks healthy and never catches up")
-def lag(case: DoctorInputs) -> Iterator[Result]:
+def lag(case: DoctorInputs) -> Iterator[Finding]:
     """Every follower is in sync with the leader."""
     found = gates.unhealthy(case.situation)
     yield from from_gate(what for member, what in found if member.health is Health.LAGGING)
@@ -83,7 +83,7 @@ def lag(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("term", because="a removed server or a copy that is running can depose the leader")
-def term(case: DoctorInputs) -> Iterator[Result]:
+def term(case: DoctorInputs) -> Iterator[Finding]:
     """The term does not change and is the same on all servers."""
     yield from from_gate(gates.same_term(case.situation))
     risen, silent, terms = [], [], set()
@@ -108,7 +108,7 @@ def term(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("views", because="a server does not learn of members that were added after its start")
-def views(case: DoctorInputs) -> Iterator[Result]:
+def views(case: DoctorInputs) -> Iterator[Finding]:
     """All servers list the same zone."""
     leads, readings = case.situation.leader, case.checkup.readings
     if leads is not None and leads.server.id in readings:
@@ -131,7 +131,7 @@ def views(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("strays", because="a removed server that still runs deposes the leader repeatedly")
-def strays(case: DoctorInputs) -> Iterator[Result]:
+def strays(case: DoctorInputs) -> Iterator[Finding]:
     """No oned runs outside of the zone."""
     yield from from_gate(gates.no_strays(case.situation))
     world, ours = case.situation.world, {node.spec.address for node in case.situation.world.nodes}
@@ -147,7 +147,7 @@ def strays(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
-def log(case: DoctorInputs) -> Iterator[Result]:
+def log(case: DoctorInputs) -> Iterator[Finding]:
     """No server skipped a record of the log."""
     yield from from_gate(gates.no_skipped_records(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
@@ -156,7 +156,7 @@ def log(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("vip", because="a leader that is cut off keeps the address while the next one takes it too")
-def vip(case: DoctorInputs) -> Iterator[Result]:
+def vip(case: DoctorInputs) -> Iterator[Finding]:
     """The leader's machine alone holds the virtual IP."""
     yield from from_gate(gates.one_vip(case.situation))
     world = case.situation.world
@@ -170,7 +170,7 @@ def vip(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("secrets", because="a wrong one_auth yields term 4294967295, which deposes the leader")
-def secrets(case: DoctorInputs) -> Iterator[Result]:
+def secrets(case: DoctorInputs) -> Iterator[Finding]:
     """All servers have the same secrets."""
     yield from from_gate(gates.secrets_readable(case.situation))
     digests = case.facts(lambda facts: facts.secret_digest)
@@ -188,7 +188,7 @@ def secrets(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("schema", because="oned starts only on exactly the schema that it was built for")
-def schema(case: DoctorInputs) -> Iterator[Result]:
+def schema(case: DoctorInputs) -> Iterator[Finding]:
     """All databases have one schema."""
     schemas = case.facts(lambda facts: facts.schema)
     if len(set(schemas.values())) > 1:
@@ -205,7 +205,7 @@ def schema(case: DoctorInputs) -> Iterator[Result]:
     "encoding",
     because="onebaton replays log records and migrates rows in the database's character set",
 )
-def encoding(case: DoctorInputs) -> Iterator[Result]:
+def encoding(case: DoctorInputs) -> Iterator[Finding]:
     """The connections of oned have the character set of its database."""
     for name, machine in case.machines.items():
         used, stored = machine.encoding, machine.database_charset
@@ -221,7 +221,7 @@ def encoding(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("versions", because="versions should be mixed only during a roll", blocks=False)
-def versions(case: DoctorInputs) -> Iterator[Result]:
+def versions(case: DoctorInputs) -> Iterator[Finding]:
     """All servers run the version that is installed."""
     installed = {m.server.name: m.version for m in case.members if m.version is not None}
     if len(set(installed.values())) > 1:
@@ -245,7 +245,7 @@ def versions(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("grpc", because="followers refuse gRPC if the leader has no ENDPOINT_GRPC", blocks=False)
-def grpc(case: DoctorInputs) -> Iterator[Result]:
+def grpc(case: DoctorInputs) -> Iterator[Finding]:
     """Servers that speak gRPC are listed with their gRPC endpoint."""
     speaking = [m for m in case.members if supports_grpc(m.version or "") and not m.server.is_solo]
     for member in speaking:
@@ -259,7 +259,7 @@ def grpc(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("target", because="a new schema needs a rehearsal, and OpenNebula has no downgrade")
-def target(case: DoctorInputs) -> Iterator[Result]:
+def target(case: DoctorInputs) -> Iterator[Finding]:
     """The zone can be upgraded to the wanted image."""
     image = case.situation.desired.image
     if not case.baked:
@@ -279,7 +279,7 @@ def target(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{image.name} requires schema {image.schema}")
 
 
-def _judge_cut_over(situation: Situation) -> Iterator[Result]:
+def _judge_cut_over(situation: Situation) -> Iterator[Finding]:
     image, is_rehearsed = situation.desired.image, situation.desired.cut.rehearsal is not None
     if not is_rehearsed:
         yield blocker(
@@ -295,7 +295,7 @@ def _judge_cut_over(situation: Situation) -> Iterator[Result]:
 
 
 @check("places", because="OpenNebula adds a second server of the same name without a warning")
-def places(case: DoctorInputs) -> Iterator[Result]:
+def places(case: DoctorInputs) -> Iterator[Finding]:
     """No server or node has the new nodes' names and addresses."""
     yield from from_gate(gates.places_free(case.situation))
     addresses = list_values(spec.address for spec in case.situation.targets)
@@ -303,7 +303,7 @@ def places(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("size", because="a zone of two servers needs both of them")
-def size(case: DoctorInputs) -> Iterator[Result]:
+def size(case: DoctorInputs) -> Iterator[Finding]:
     """One server can stop without stopping the zone."""
     yield from from_gate(gates.large_enough(case.situation))
     listed, desired = len(case.members), case.situation.desired.size
@@ -317,26 +317,25 @@ def size(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("under-way", because="a rollout would treat a machine that is being replaced as new")
-def under_way(case: DoctorInputs) -> Iterator[Result]:
+def under_way(case: DoctorInputs) -> Iterator[Finding]:
     """No other change has to be finished first."""
     world, change = case.situation.world, case.under_way
     if change.run:
         remedy = "Wait until it ends: only one run is allowed at a time."
         yield blocker("a run is under way", change.run, remedy)
-    for found in change.against_rollout(case.situation.desired, world):
-        yield blocker(found.what, found.evidence, found.way_out)
+    yield from change.against_rollout(case.situation.desired, world)
     yield seen(change.describe(world) or "nothing is unfinished")
 
 
 @check("seeds", because="the leader keeps only LOG_RETENTION records, and sends no snapshot")
-def seeds(case: DoctorInputs) -> Iterator[Result]:
+def seeds(case: DoctorInputs) -> Iterator[Finding]:
     """No server runs on a database that cannot catch up."""
     yield from from_gate(gates.seeds_replaceable(case.situation))
     yield seen("no database has to be copied again")
 
 
 @check("transients", because="a failover aborts operations in flight, by design", blocks=False)
-def transients(case: DoctorInputs) -> Iterator[Result]:
+def transients(case: DoctorInputs) -> Iterator[Finding]:
     """No operation on a VM or an image is in flight."""
     listed = case.checkup.transients
     if listed is None:
@@ -356,20 +355,20 @@ def transients(case: DoctorInputs) -> Iterator[Result]:
     yield seen(f"{listed.looked_at} active VMs and images checked")
 
 
-def _settings_unseen(case: DoctorInputs) -> Iterator[Result]:
+def _settings_unseen(case: DoctorInputs) -> Iterator[Finding]:
     if case.situation.world.settings is None:
         yield from unknown([ZONE], "one.system.config of the leader gave no answer")
 
 
 @check("zone-state", because="a disabled zone refuses writes, addserver and delserver")
-def zone_state(case: DoctorInputs) -> Iterator[Result]:
+def zone_state(case: DoctorInputs) -> Iterator[Finding]:
     """The zone is enabled."""
     yield from from_gate(gates.enabled(case.situation))
     yield seen(f"STATE of zone {case.situation.world.zone.id}")
 
 
 @check("federation", because="a federated zone has rules of its own")
-def federation(case: DoctorInputs) -> Iterator[Result]:
+def federation(case: DoctorInputs) -> Iterator[Finding]:
     """The zone is not federated."""
     yield from from_gate(gates.standalone(case.situation))
     yield from _settings_unseen(case)
@@ -378,7 +377,7 @@ def federation(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("xmlrpc-timeout", because="with XMLRPC_TIMEOUT_MS 0 one dead server blocks all elections")
-def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
+def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Finding]:
     """Calls between servers have a timeout."""
     yield from from_gate(gates.settings_known(case.situation))
     timeouts = {name: machine.xmlrpc_timeout_ms for name, machine in case.machines.items()}
@@ -397,7 +396,7 @@ def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Result]:
     "election-timeout",
     because="an ELECTION_TIMEOUT_MS near BROADCAST_TIMEOUT_MS starts needless elections",
 )
-def election_timeout(case: DoctorInputs) -> Iterator[Result]:
+def election_timeout(case: DoctorInputs) -> Iterator[Finding]:
     """No server starts an election while the leader is healthy."""
     yield from from_gate(gates.steering(case.situation))
     wanted_ms = case.situation.desired.oned.election_timeout_ms
@@ -427,7 +426,7 @@ def election_timeout(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("log-window", because="a copy more than LOG_RETENTION records behind never catches up")
-def log_window(case: DoctorInputs) -> Iterator[Result]:
+def log_window(case: DoctorInputs) -> Iterator[Finding]:
     """A new server can catch up after the database was copied to it."""
     yield from from_gate(gates.log_window(case.situation))
     yield from _settings_unseen(case)
@@ -439,7 +438,7 @@ def log_window(case: DoctorInputs) -> Iterator[Result]:
 
 
 @check("logdb", because="the whole logdb is copied to each new server", blocks=False)
-def logdb(case: DoctorInputs) -> Iterator[Result]:
+def logdb(case: DoctorInputs) -> Iterator[Finding]:
     """The log is purged."""
     settings = case.situation.world.settings
     sizes, silent = [], []

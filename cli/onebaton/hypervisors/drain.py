@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from onebaton.hypervisors.model import Host, Vm
 from onebaton.hypervisors.requirements import is_satisfied
 from onebaton.hypervisors.waves import Wave
-from onebaton.rollout.gates import Finding
+from onebaton.model.finding import Finding
 
 NO_CAPACITY = "no other host has the spare capacity"
 #: How many VMs a finding names.
@@ -97,10 +97,11 @@ def check_drains(capacity: Capacity, waves: Sequence[Wave]) -> Iterator[Finding]
         names = ", ".join(map(str, vms[:NAMED])) + more
         if reason == NO_CAPACITY:
             yield Finding(
+                "no-spare-capacity",
                 "a wave is larger than its cluster's spare capacity",
                 f"no other host has the memory and CPU for {names}",
                 "Lower hypervisors.max_unavailable, add capacity, or upgrade without draining.",
             )
         else:
             remedy = "Migrate or power off each of these VMs, or upgrade without draining."
-            yield Finding(f"{names} cannot be live-migrated", reason, remedy)
+            yield Finding("vms-pinned", f"{names} cannot be live-migrated", reason, remedy)

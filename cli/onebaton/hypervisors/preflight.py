@@ -9,7 +9,7 @@ from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Cause, Fleet, Inspection, vm_id_of
 from onebaton.hypervisors.waves import Work
 from onebaton.model import Health, Member, World
-from onebaton.rollout.gates import Finding
+from onebaton.model.finding import Finding
 
 SKIP = "To leave a host as it is, name it in hypervisors.skip."
 _PROBLEMS: Mapping[Cause, tuple[str, str]] = {
@@ -38,7 +38,12 @@ def check_skipped(names: Iterable[str], fleet: Fleet) -> Iterator[Finding]:
     """A misspelt name would have its host upgraded."""
     if unknown := {*names} - {host.name for host in fleet.hosts.values()}:
         remedy = "Use the names that `onebaton hypervisors status` shows."
-        yield Finding("hypervisors.skip names a host that the zone lacks", abridge(unknown), remedy)
+        yield Finding(
+            "skipped-host-unknown",
+            "hypervisors.skip names a host that the zone lacks",
+            abridge(unknown),
+            remedy,
+        )
 
 
 def check_systems(works: Iterable[Work], release: str) -> Iterator[Finding]:
@@ -50,6 +55,7 @@ def check_systems(works: Iterable[Work], release: str) -> Iterator[Finding]:
             unsupported[found.system].append(work.host.name)
     for system, names in unsupported.items():
         yield Finding(
+            "system-unsupported",
             f"OpenNebula {release} does not support {system}",
             f"on {abridge(names)}",
             "Upgrade the operating system of these hosts first; `onebaton doctor` names the "
@@ -63,7 +69,9 @@ def check_inspections(inspections: Mapping[str, Inspection]) -> Iterator[Finding
         if names := [name for name, found in inspections.items() if found.cause == cause]:
             where = f"{names[0]}: " if len(names) > 1 else ""
             evidence = where + inspections[names[0]].evidence.rstrip(".")
-            yield Finding(what.format(abridge(names)), evidence, f"{remedy} {SKIP}")
+            yield Finding(
+                "host-not-ready", what.format(abridge(names)), evidence, f"{remedy} {SKIP}"
+            )
 
 
 def members_among(world: World, domains: Collection[str]) -> list[Member]:
@@ -84,12 +92,18 @@ def check_reboot(
     front_ends = front_ends_among(world, domains)
     if wild := [one for one in domains if vm_id_of(one) is None and one not in front_ends]:
         yield Finding(
+            "reboot-stops-vms",
             f"a reboot of {name} would stop VMs that OpenNebula cannot move",
             abridge(wild),
             f"Move or stop them first. {SKIP}",
         )
     if work.machine.software.is_front_end and any(m.node is None for m in world.members):
-        yield Finding(f"{name} may be a server of the zone", "it has a front-end's packages", SKIP)
+        yield Finding(
+            "reboot-may-stop-server",
+            f"{name} may be a server of the zone",
+            "it has a front-end's packages",
+            SKIP,
+        )
     back = members_among(world, returning)
     others = (member for member in world.members if member not in members)
     left = replace(
@@ -97,6 +111,7 @@ def check_reboot(
     )
     if not left.holds:
         yield Finding(
+            "reboot-costs-quorum",
             f"a reboot of {name} would cost the zone its quorum",
             f"it runs {', '.join(front_ends)}; then {left}",
             "Repair the other servers, or move a front-end to another host with `onebaton replace "
@@ -104,6 +119,7 @@ def check_reboot(
         )
     elif any(member.is_leader and member.node is None for member in members):
         yield Finding(
+            "reboot-stops-leader",
             f"{name} runs the zone's leader",
             "the leadership can be moved only between machines that onebaton created",
             f"Reboot that host after the first rollout. {SKIP}",

@@ -16,10 +16,10 @@ from onebaton.hypervisors.ports import HostMachines, HostPool
 from onebaton.hypervisors.record import HostRecord, Records
 from onebaton.hypervisors.waves import DEFERRED, Goal, Progress, Wave, Work, list_work, plan_waves
 from onebaton.model import Member, Unknown, World
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.parallel import map_limited
 from onebaton.plural import plural
 from onebaton.ports import Reporter
-from onebaton.rollout.gates import Finding, refuse_if_any
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.waiting import Pending
 

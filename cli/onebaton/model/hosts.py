@@ -5,6 +5,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from onebaton.model.finding import Finding, Verdict
+
 
 class Requirement(StrEnum):
     """What a host must offer to a new node."""
@@ -15,21 +17,11 @@ class Requirement(StrEnum):
     NETWORK = "network"
     MEMORY = "memory"
 
-
-@dataclass(frozen=True, slots=True)
-class HostProblem:
-    """A reason why a host cannot run its new nodes.
-
-    :param id: names the cause, e.g. ``pool-inactive``.
-    :param blocks: false if the nodes may work all the same.
-    """
-
-    requirement: Requirement
-    id: str
-    what: str
-    evidence: str
-    remedy: str
-    blocks: bool = True
+    def unmet(
+        self, cause: str, what: str, evidence: str, remedy: str, *, blocks: bool = True
+    ) -> Finding:
+        verdict = Verdict.BLOCKER if blocks else Verdict.WARNING
+        return Finding(cause, what, evidence, remedy, verdict, subjects=(self,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +38,7 @@ class Placement:
     new: tuple[str, ...] = ()
     hostnames: Mapping[str, str] = field(default_factory=dict)
     memory_mib: int = 0
-    problems: tuple[HostProblem, ...] = ()
+    problems: tuple[Finding, ...] = ()
 
     def count_by_host(self, nodes: Iterable[str]) -> Counter[str]:
         return Counter(self.host_of[name] for name in nodes if name in self.host_of)

@@ -19,7 +19,8 @@ from onebaton.config import schema
 from onebaton.config.kvm import KvmConfig, KvmShare, host_name
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, UnavailableError
 from onebaton.model import Node, NodeSpec, NodeState
-from onebaton.model.hosts import HostProblem, Placement, Requirement
+from onebaton.model.finding import Finding
+from onebaton.model.hosts import Placement, Requirement
 from onebaton.parallel import call_each
 from onebaton.platform import seed_disk
 from onebaton.platform.libvirt import LABELS, HostFacts, Libvirt
@@ -170,11 +171,10 @@ class KvmPlatform(ModulePlatform):
         }
         return placement, machines
 
-    def _check_interfaces(self) -> Iterator[HostProblem]:
+    def _check_interfaces(self) -> Iterator[Finding]:
         names = self._kvm.interface_names
         for missing in sorted({*self._vip_interfaces} - {*names}):
-            yield HostProblem(
-                Requirement.NETWORK,
+            yield Requirement.NETWORK.unmet(
                 "vip-interface",
                 f"new nodes have no interface {missing} for a virtual IP",
                 f"they have {', '.join(names)}",
@@ -292,9 +292,8 @@ def _reason(error: OnebatonError) -> str:
     return error.message
 
 
-def _no_access(uri: str, error: OnebatonError) -> HostProblem:
-    return HostProblem(
-        Requirement.ACCESS,
+def _no_access(uri: str, error: OnebatonError) -> Finding:
+    return Requirement.ACCESS.unmet(
         "unreachable",
         f"libvirt on {host_name(uri)} does not answer",
         _reason(error),

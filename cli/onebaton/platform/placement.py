@@ -4,11 +4,11 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from onebaton.config.kvm import IMAGES, KvmConfig, KvmInterface, host_name
 from onebaton.model import NodeSpec
-from onebaton.model.hosts import HostProblem, Requirement
+from onebaton.model.finding import Finding
+from onebaton.model.hosts import Requirement
 from onebaton.platform.libvirt import HostFacts, Pool
 from onebaton.plural import plural
 
@@ -21,8 +21,8 @@ _VIRTIOFS, _BRIDGE_VLAN = (6, 2), (11, 0)
 #: A disk grows as it is written. With less free space for each, the first seed may fail.
 LEAST_DISK_GIB = 8
 
-_pool = partial(HostProblem, Requirement.POOL)
-_network = partial(HostProblem, Requirement.NETWORK)
+_pool = Requirement.POOL.unmet
+_network = Requirement.NETWORK.unmet
 
 
 def choose_hosts(
@@ -66,7 +66,7 @@ class Preflight:
     def name(self) -> str:
         return host_name(self.uri)
 
-    def find_problems(self) -> Iterator[HostProblem]:
+    def find_problems(self) -> Iterator[Finding]:
         yield from self._check_virtualisation()
         yield from self._check_pool()
         if self.settings.bridge is None:
@@ -82,10 +82,9 @@ class Preflight:
     def _libvirt(self) -> str:
         return "it has libvirt {}.{}".format(*self.facts.version)
 
-    def _check_virtualisation(self) -> Iterator[HostProblem]:
+    def _check_virtualisation(self) -> Iterator[Finding]:
         if not self.facts.has_kvm and not self.settings.emulated:
-            yield HostProblem(
-                Requirement.KVM,
+            yield Requirement.KVM.unmet(
                 "no-kvm",
                 f"{self.name} has no KVM",
                 "libvirt offers no x86-64 machine of the type kvm there",
@@ -93,15 +92,14 @@ class Preflight:
                 "For a trial, set platform.emulated.",
             )
         if self.settings.shares and self.facts.version < _VIRTIOFS:
-            yield HostProblem(
-                Requirement.KVM,
+            yield Requirement.KVM.unmet(
                 "no-virtiofs",
                 f"{self.name} cannot share directories: virtiofs needs libvirt 6.2",
                 self._libvirt,
                 "Replace platform.shares by inventory.declared.mounts.",
             )
 
-    def _check_pool(self) -> Iterator[HostProblem]:
+    def _check_pool(self) -> Iterator[Finding]:
         pool, wanted = self.facts.pool, self.settings.pool
         other = f"set platform.pool to a directory, such as {IMAGES}"
         if pool is None and wanted.startswith("/"):
@@ -127,7 +125,7 @@ class Preflight:
         else:
             yield from self._check_directory(pool)
 
-    def _check_directory(self, pool: Pool) -> Iterator[HostProblem]:
+    def _check_directory(self, pool: Pool) -> Iterator[Finding]:
         user, group = self.facts.qemu_ids
         if pool.access is not None and user != 0:
             owner, owning_group, mode = pool.access
@@ -153,7 +151,7 @@ class Preflight:
                 blocks=free_gib < self.added * LEAST_DISK_GIB,
             )
 
-    def _check_network(self) -> Iterator[HostProblem]:
+    def _check_network(self) -> Iterator[Finding]:
         network, name = self.facts.network, self.settings.network
         bridge = "Set platform.bridge to the bridge that carries network.subnet"
         if network is None:
@@ -175,7 +173,7 @@ class Preflight:
                 f"Start it: {self._virsh('net-start', name)}.",
             )
 
-    def _check_bridge(self, link: KvmConfig | KvmInterface) -> Iterator[HostProblem]:
+    def _check_bridge(self, link: KvmConfig | KvmInterface) -> Iterator[Finding]:
         name, bridges = str(link.bridge), self.facts.bridges
         if link.vlan and not link.openvswitch and self.facts.version < _BRIDGE_VLAN:
             yield _network(
@@ -216,11 +214,10 @@ class Preflight:
                 "Lower `mtu`, or raise that of the bridge and of its uplink.",
             )
 
-    def _check_memory(self) -> Iterator[HostProblem]:
+    def _check_memory(self) -> Iterator[Finding]:
         needed = (self.added - self.replaced) * self.settings.memory_mib
         if needed > self.facts.available_mib:
-            yield HostProblem(
-                Requirement.MEMORY,
+            yield Requirement.MEMORY.unmet(
                 "memory",
                 f"{self.name} lacks the memory for {plural(self.added, 'new node')}",
                 f"{needed} MiB are needed, and {self.facts.available_mib} MiB available",

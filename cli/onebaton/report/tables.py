@@ -14,13 +14,14 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from onebaton.health.check import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
 from onebaton.health.evidence import amount
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import ClonePhase, Health, Image, short_name
+from onebaton.model.finding import Verdict
 from onebaton.planner import PlanRow, PlanView
 from onebaton.plural import plural
 from onebaton.report.kept import KeptRow, headline

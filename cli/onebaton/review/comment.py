@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from onebaton.errors import OnebatonError
-from onebaton.health.check import Verdict
+from onebaton.model.finding import Verdict
 from onebaton.review.artefact import Artefact, PlannedFinding, essence
 from onebaton.templates import render_template
 

@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 
 from onebaton.cutover.step import CutOver
-from onebaton.health.check import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis
 from onebaton.model import NodeSpec, Preview, Quorum, Schema, StateIdentity, World
+from onebaton.model.finding import Verdict
 from onebaton.planner import describe_roll
 from onebaton.review.artefact import (
     Artefact,

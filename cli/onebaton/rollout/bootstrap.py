@@ -18,13 +18,12 @@ from onebaton.model import (
     World,
     short_name,
 )
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import (
-    Finding,
     enabled,
     enough_addresses,
     one_leader,
     parked_finding,
-    refuse_if_any,
     revoked,
     seeds_replaceable,
     standalone,
@@ -122,6 +121,7 @@ def no_stopped_zone(situation: Situation) -> Iterator[Finding]:
     for node in situation.world.nodes:
         if node.state is NodeState.STOPPED:
             yield Finding(
+                "node-switched-off",
                 f"{node.spec.name} is switched off, and may hold the database of a zone",
                 f"the machine at {node.spec.address}, and no server of the zone answers",
                 "Switch it on, or remove the nodes if their data is not needed "
@@ -131,6 +131,7 @@ def no_stopped_zone(situation: Situation) -> Iterator[Finding]:
         facts = situation.facts_of(spec)
         if facts is not None and facts.database is not None:
             yield Finding(
+                "zone-stopped",
                 f"{spec.name} holds the database of a zone, and no server of it answers",
                 f"log index {facts.database.last_index}",
                 "Start opennebula.service on the nodes, or remove the nodes to discard that zone "
@@ -143,6 +144,7 @@ def no_foreign_servers(situation: Situation) -> Iterator[Finding]:
     for member in situation.old:
         server = member.server
         yield Finding(
+            "zone-exists",
             "a zone already runs here",
             f"server {server.id} ({server.name}) answers at {server.endpoint} and is not on a "
             "node of the wanted image and size",
@@ -151,6 +153,7 @@ def no_foreign_servers(situation: Situation) -> Iterator[Finding]:
         )
     for node in situation.leftovers:
         yield Finding(
+            "foreign-node",
             f"the node {node.spec.name} does not belong to this zone",
             f"{short_name(node.spec.image)} at {node.spec.address}",
             "Remove the cluster's nodes first (`onebaton destroy`).",
@@ -165,6 +168,7 @@ def one_at_a_time(situation: Situation) -> Iterator[Finding]:
     lost = any(node is None or node.state is not NodeState.VANISHED for node in unseen)
     if len(down) > 1 or lost:
         yield Finding(
+            "members-down",
             "members of the zone are down, and not because of an interrupted bootstrap",
             ", ".join(f"{m.server.name} ({m.problem or m.health.value})" for m in down),
             "Start opennebula.service on them, and check that they answer over ssh.",

@@ -8,10 +8,8 @@ that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that
 """
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterator
 
-from onebaton.errors import RefusedError
 from onebaton.model import (
     CORRUPTION_REMEDY,
     UNKNOWN_SCHEMA,
@@ -23,6 +21,7 @@ from onebaton.model import (
     machine_of,
     version_key,
 )
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.plural import plural
 from onebaton.rollout.situation import (
     Situation,
@@ -31,31 +30,6 @@ from onebaton.rollout.situation import (
     parked,
     passed_over,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """A blocker: ``what`` has no full stop; ``way_out`` is the remedy, in full sentences."""
-
-    what: str
-    evidence: str
-    way_out: str
-
-    def __str__(self) -> str:
-        return f"{self.what}: {self.evidence}.\n→ {self.way_out}"
-
-
-def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None:
-    """Raise a RefusedError with all findings, if any; ``again`` is the command to retry with."""
-    if not findings:
-        return
-    count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"
-    raise RefusedError(
-        f"zone {zone}: {count} the next step; nothing more was done",
-        details=[str(finding) for finding in findings],
-        resolution=f"Once fixed, run: {again}",
-    )
-
 
 Gate = Callable[[Situation], Iterator[Finding]]
 
@@ -70,6 +44,7 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
     leaders = [m.server.name for m in situation.world.members if m.is_leader]
     if len(leaders) > 1:
         yield Finding(
+            "several-leaders",
             "more than one server claims to be the leader",
             ", ".join(leaders),
             "One of them is partitioned from the others: repair the network, and wait until it "
@@ -77,6 +52,7 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
         )
     elif not situation.world.members:
         yield Finding(
+            "no-servers",
             "the zone lists no server",
             "its front-end runs without Raft",
             "Set zone.single_server to that machine's own address, as `onebaton adopt` does.",
@@ -87,6 +63,7 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
             for m in situation.world.members
         ]
         yield Finding(
+            "no-leader",
             "the zone has no leader",
             ", ".join(answers),
             "Start the servers that are down, and wait for an election."
@@ -107,6 +84,7 @@ def _how_to_unmask(situation: Situation) -> str:
 def enabled(situation: Situation) -> Iterator[Finding]:
     if not situation.world.zone.enabled:
         yield Finding(
+            "zone-disabled",
             "the zone is disabled",
             f"STATE of zone {situation.world.zone.id}",
             f"Enable it (`onezone enable {situation.world.zone.id}`); while it is disabled, "
@@ -118,6 +96,7 @@ def standalone(situation: Situation) -> Iterator[Finding]:
     settings = situation.world.settings
     if settings is not None and settings.federation_mode.upper() != "STANDALONE":
         yield Finding(
+            "federated",
             "the zone is federated",
             f"FEDERATION/MODE is {settings.federation_mode}",
             "Federations are not supported: upgrade the zone by the vendor's procedure.",
@@ -129,12 +108,14 @@ def settings_known(situation: Situation) -> Iterator[Finding]:
     if settings is None:
         if situation.leader is not None:
             yield Finding(
+                "settings-unknown",
                 "the leader's settings are unknown",
                 "one.system.config gave no answer",
                 "Use oneadmin's credentials: no other user may make this call.",
             )
     elif settings.xmlrpc_timeout_ms == 0 and situation.world.solo is None:
         yield Finding(
+            "no-rpc-timeout",
             "a dead server would block the others forever",
             "XMLRPC_TIMEOUT_MS is 0",
             "Set it to 1000 in the RAFT section of every oned.conf, and restart one by one.",
@@ -145,6 +126,7 @@ def quorum_holds(situation: Situation) -> Iterator[Finding]:
     busy = situation.growing and situation.interrupted is not None
     if situation.leader is not None and not situation.quorum.holds and not busy:
         yield Finding(
+            "no-quorum",
             "no quorum",
             str(situation.quorum),
             "Start servers until a majority of those listed is "
@@ -161,12 +143,14 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
     is_unassigned = situation.world.solo is not None
     if len(holders) > 1:
         yield Finding(
+            "vip-on-several",
             "more than one machine holds the virtual IP",
             ", ".join(holders),
             "Remove it from all machines but the leader's (`ip address del …`).",
         )
     elif not holders and not (changing or is_unassigned):
         yield Finding(
+            "vip-on-none",
             "no machine holds the virtual IP",
             f"{len(situation.world.members)} members and {len(situation.world.node_facts)} further "
             "nodes checked",
@@ -174,12 +158,14 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
         )
     elif holders and leader is not None and holders != (leader.host.name,):
         yield Finding(
+            "vip-not-on-leader",
             "the virtual IP is not on the leader's machine",
             f"{holders[0]} holds it, {leader.host.name} leads",
             "Check the Raft hooks in oned.conf on both machines.",
         )
     elif situation.world.missing_vips and not is_unassigned:
         yield Finding(
+            "vip-missing",
             f"the leader lacks the virtual IP {', '.join(situation.world.missing_vips)}",
             f"{holders[0]} leads and holds another one",
             "The vendor's hook adds one address every 10 s: check again. If this persists, compare "
@@ -188,6 +174,7 @@ def one_vip(situation: Situation) -> Iterator[Finding]:
         )
     elif situation.world.vip_problem and not changing:
         yield Finding(
+            "vip-silent",
             "the virtual IP does not answer",
             f"{holders[0]} leads and holds it; {situation.world.vip_problem}",
             "Neither clients nor this machine reach the zone. Check whether another machine has "
@@ -202,6 +189,7 @@ def large_enough(situation: Situation) -> Iterator[Finding]:
         return
     if min(listed, desired) == 1 and (situation.old or listed != desired):
         yield Finding(
+            "zone-of-one",
             "a zone of one server cannot be rolled",
             f"{plural(listed, 'server')} listed, {desired} wanted; of two voters both "
             "are needed, so if one stops, the other cannot be elected",
@@ -217,6 +205,7 @@ def steering(situation: Situation) -> Iterator[Finding]:
     steered = desired.steered_timeout_ms
     if steered < 2 * settings.broadcast_timeout_ms:
         yield Finding(
+            "steering-too-short",
             "the steered election timeout would depose healthy leaders",
             f"{steered} ms, and heartbeats come every {settings.broadcast_timeout_ms} ms",
             f"Set rollout.steered_election_timeout_ms to {2 * settings.broadcast_timeout_ms} "
@@ -224,6 +213,7 @@ def steering(situation: Situation) -> Iterator[Finding]:
         )
     if steered >= desired.oned.election_timeout_ms:
         yield Finding(
+            "steering-too-long",
             "the steered election timeout would not win the election",
             f"{steered} ms, and the other servers' is {desired.oned.election_timeout_ms} ms",
             "Set rollout.steered_election_timeout_ms below oned.election_timeout_ms.",
@@ -254,6 +244,7 @@ def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
         yield (
             member,
             Finding(
+                "server-unhealthy",
                 f"server {member.server.id} ({member.server.name}) {how}",
                 member.problem or seen,
                 _how_to_heal(situation, member),
@@ -288,6 +279,7 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
 
 def parked_finding(member: Member) -> Finding:
     return Finding(
+        "server-parked",
         f"server {member.server.id} ({member.server.name}) is out of service",
         member.problem or "parked, according to the marker on its machine",
         f"Return it to service first: `onebaton unpark {member.host.name}`.",
@@ -320,6 +312,7 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
                 f"and wait until another server leads (`onebaton status`). {remedy}"
             )
         yield Finding(
+            "diverged",
             f"the data of {member.server.name} diverged from the zone's",
             f"record {record} of its logdb is not applied, later ones are: it led once, kept a "
             "write that no other server confirmed, and lacks the one that replaced it. An "
@@ -338,6 +331,7 @@ def same_term(situation: Situation) -> Iterator[Finding]:
             continue
         if member.raft.term != leader.raft.term:
             yield Finding(
+                "other-term",
                 f"{member.server.name} is in another term than the leader",
                 f"{member.raft.term}, and {leader.server.name} in {leader.raft.term}",
                 "Wait until the election is over. If this persists, something outside of the zone "
@@ -369,7 +363,7 @@ def machines_inspected(situation: Situation) -> Iterator[Finding]:
             if "(SQLite)" in why:
                 remedy = f"If its SQLite file is corrupt: {CORRUPTION_REMEDY}"
             what = f"the machine of {member.server.name} cannot be inspected"
-            yield Finding(what, why, remedy)
+            yield Finding("machine-uninspected", what, why, remedy)
 
 
 def no_local_datastores(situation: Situation) -> Iterator[Finding]:
@@ -385,6 +379,7 @@ def no_local_datastores(situation: Situation) -> Iterator[Finding]:
 
 def local_images_finding(name: str, places: str) -> Finding:
     return Finding(
+        "local-images",
         f"{name} holds images on its own disk",
         f"files in {places}, which no other machine shares",
         "New nodes would lack them, and a node is destroyed with what is on it: move these "
@@ -394,6 +389,7 @@ def local_images_finding(name: str, places: str) -> Finding:
 
 def bound_finding(name: str, objects: Collection[str]) -> Finding:
     return Finding(
+        "local-hypervisor",
         f"the zone has a hypervisor that works only while {name} leads",
         f"no address of a machine is in {describe_bound(objects)}",
         "Name each such host by its machine's address (`onehost rename ID ADDRESS`). Move each "
@@ -417,6 +413,7 @@ def log_window(situation: Situation) -> Iterator[Finding]:
     expected = situation.world.records_per_second * situation.seed_s
     if expected >= budget:
         yield Finding(
+            "log-too-short",
             "the leader may delete records that new servers still need",
             f"{situation.world.records_per_second:.1f} records/s for {situation.seed_s:.0f} s are "
             f"{expected:.0f}, and LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
@@ -428,6 +425,7 @@ def secrets_readable(situation: Situation) -> Iterator[Finding]:
     source = situation.source
     if source is not None and source.facts is not None and source.facts.secret_digest is None:
         yield Finding(
+            "secrets-unreadable",
             f"the secrets of {source.host.name} cannot be read",
             "no digest of /var/lib/one/.one",
             "Give the ssh user permission to read it.",
@@ -443,12 +441,14 @@ def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
             continue
         if member.facts.database is None:
             yield Finding(
+                "database-silent",
                 f"the database of {member.server.name} does not answer",
                 "oned runs there, and its log position cannot be read",
                 "Start mariadb.service on it, then run the same command again.",
             )
         else:
             yield Finding(
+                "seed-outdated",
                 f"{member.server.name} runs on a database that cannot catch up",
                 "the leader no longer holds the records that it lacks, or its secrets differ",
                 "Stop opennebula.service on it, so that it can be reseeded.",
@@ -463,6 +463,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
     required = situation.desired.image.schema
     if required == UNKNOWN_SCHEMA:
         yield Finding(
+            "image-schema-unknown",
             "the database schema of the wanted image is unknown",
             f"{situation.desired.image.short} was never booted to read it",
             "Bake it again (`onebaton bake --force`).",
@@ -480,6 +481,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
         seen = "; ".join(f"{', '.join(names)}: {schema}" for schema, names in others.items())
         version = situation.desired.image.version
         yield Finding(
+            "other-schema",
             "the wanted image has another database schema: this is a cut-over, not a roll",
             f"{seen}; {version} requires {required}",
             "`onebaton rollout` carries it out once it was rehearsed (`onebaton rehearse --version "
@@ -489,6 +491,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
 
 def schema_unknown(member: Member) -> Finding:
     return Finding(
+        "schema-unknown",
         f"the database schema of {member.server.name} is unknown",
         "onedb version gave no answer there",
         "Run `onedb version -v` on it as oneadmin.",
@@ -504,6 +507,7 @@ def not_revoked(situation: Situation) -> Iterator[Finding]:
 def revoked(situation: Situation) -> Finding:
     image = situation.desired.image
     return Finding(
+        "image-revoked",
         f"the image {image.short} was revoked",
         situation.desired.revoked,
         f"Bake {image.version} again (`onebaton bake`), or choose another version. To undo a "
@@ -517,6 +521,7 @@ def not_older(situation: Situation) -> Iterator[Finding]:
     newest = max(running, key=version_key, default=desired)
     if version_key(newest) > version_key(desired):
         yield Finding(
+            "image-older",
             "the wanted image is older than the zone",
             f"{running[newest]} runs {newest}, the image has {desired}",
             f"Bake {newest} or later.",
@@ -538,6 +543,7 @@ def places_free(situation: Situation) -> Iterator[Finding]:
             server = member.server
             if server.address == spec.address and situation.node_of(spec) is None:
                 yield Finding(
+                    "address-in-use",
                     f"the address of the new node {spec.name} is in use",
                     f"server {server.id} ({server.name}) answers at {server.endpoint}",
                     "Both generations' addresses hold servers: finish or abort the rollout that "
@@ -545,6 +551,7 @@ def places_free(situation: Situation) -> Iterator[Finding]:
                 )
             elif server.name == spec.name and server.address != spec.address:
                 yield Finding(
+                    "name-in-use",
                     f"the name of the new node {spec.name} is in use",
                     f"server {server.id} at {server.endpoint}",
                     "OpenNebula does not refuse a second server with the same name: rename that "
@@ -555,6 +562,7 @@ def places_free(situation: Situation) -> Iterator[Finding]:
 def enough_addresses(situation: Situation) -> Iterator[Finding]:
     if len(situation.targets) < situation.desired.size:
         yield Finding(
+            "too-few-addresses",
             f"network.generations.{situation.slot} has too few addresses",
             f"{len(situation.targets)} of {situation.desired.size}",
             "Add addresses there in the configuration.",
@@ -572,6 +580,7 @@ def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
     ]
     if taken:
         yield Finding(
+            "places-occupied",
             "the old generation of a cut-over occupies the places of the new nodes",
             f"needed: {', '.join(taken)}",
             FINALIZE_OR_UNDO,
@@ -584,6 +593,7 @@ def no_kept_generation(situation: Situation) -> Iterator[Finding]:
     kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
     if kept:
         yield Finding(
+            "generation-kept",
             "the old generation of the last cut-over is still kept",
             ", ".join(kept),
             FINALIZE_OR_UNDO,
@@ -599,6 +609,7 @@ def strays(situation: Situation) -> Iterator[tuple[Node, Finding]]:
             continue
         if facts.oned_active:
             finding = Finding(
+                "stray-server",
                 f"oned runs on {node.spec.name}, which is not in the zone",
                 f"opennebula.service is active at {node.spec.address}",
                 "It takes part in elections although it is not listed. Stop and mask the unit "
@@ -618,6 +629,7 @@ def no_strays(situation: Situation) -> Iterator[Finding]:
         facts = situation.world.node_facts.get(machine_of(server, situation.world.nodes).name)
         if server.address not in ours and facts is not None and facts.oned_active:
             yield Finding(
+                "kept-server-runs",
                 f"oned runs on {server.name}, which the last cut-over stopped permanently",
                 f"opennebula.service is active at {server.address}",
                 "It may accept writes that the zone never gets. Stop and mask the unit there.",
@@ -631,6 +643,7 @@ def same_schema_only(situation: Situation) -> Iterator[Finding]:
     if situation.swaps and situation.changes_schema:
         image = situation.desired.image
         yield Finding(
+            "swap-changes-schema",
             "a change of the database schema cannot be swapped",
             f"the zone has schema {situation.schema}, {image.version} requires {image.schema}; the "
             "old machines have to stay until the cut-over is final, in their places",
@@ -645,6 +658,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
     members, size = situation.world.members, situation.desired.size
     if len(members) < 3 and situation.old:
         yield Finding(
+            "swap-too-small",
             f"a zone of {'one server' if len(members) == 1 else 'two servers'} cannot be swapped",
             f"{len(members)} listed; while a machine is re-created its server is down, and the "
             "others have no majority",
@@ -652,6 +666,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
         )
     elif len(members) != size or len(situation.targets) < size:
         yield Finding(
+            "swap-changes-size",
             "a swap cannot change the size of the zone",
             f"{plural(len(members), 'server')} listed, {size} wanted, "
             f"{plural(len(situation.targets), 'address', 'addresses')} in "
@@ -662,6 +677,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
         server, node, spec = member.server, member.node, situation.place_of(member)
         if spec is None or spec.name != server.name or (node and node.spec.name != spec.name):
             yield Finding(
+                "swap-out-of-place",
                 f"server {server.id} ({server.name}) is not in a place of generation "
                 f"{situation.slot}",
                 f"it answers at {server.endpoint}",
@@ -669,6 +685,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
             )
         elif node is None and not is_machine_gone(member):
             yield Finding(
+                "swap-unmanaged",
                 f"the machine of {server.name} is not managed by onebaton",
                 f"the platform holds none at {server.address}",
                 f"It cannot be re-created in place. {OTHER_STRATEGY}",

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.model import Member, NodeState, World
-from onebaton.rollout.gates import Finding, enabled, one_leader, quorum_holds, refuse_if_any
+from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.rollout.gates import enabled, one_leader, quorum_holds
 from onebaton.rollout.plan import Choice, Plan, require_quorum, simulate_steps
 from onebaton.rollout.progress import RolloutRecord, half_done
 from onebaton.rollout.repair import no_cutover_in_progress
@@ -61,6 +62,7 @@ def _is_lost(member: Member) -> Iterator[Finding]:
     runs = member.node is not None and member.node.state is NodeState.RUNNING
     if runs or member.raft is not None or member.facts is not None:
         yield Finding(
+            "machine-not-lost",
             f"a rollout is unfinished, and {member.host.name} is not lost",
             "the platform shows it as running" if runs else "a machine answers at its address",
             "Finish the rollout (`onebaton rollout`) or undo it (`onebaton abort`) first. If the "

@@ -18,8 +18,8 @@ from onebaton.model import (
     node_at,
     short_name,
 )
+from onebaton.model.finding import Finding
 from onebaton.ports import Store
-from onebaton.rollout.gates import Finding
 from onebaton.rollout.situation import DesiredState, Replacement, Strategy
 from onebaton.state.store import Note
 
@@ -133,12 +133,14 @@ class PendingChanges:
         if self.replacement is not None:
             name = self.replacement.name
             yield Finding(
+                "replacement-unfinished",
                 f"the machine {name} is being replaced",
                 "a replacement is unfinished",
                 f"Finish it: `onebaton replace {name}`.",
             )
         if self.switchover is not None:
             yield Finding(
+                "switchover-unfinished",
                 f"the leadership is being moved to {self.switchover.successor}",
                 "a switchover is unfinished",
                 "Finish it: `onebaton switchover`.",
@@ -196,6 +198,7 @@ def conflicting_rollout(
     if goal.digest == desired.image.digest:
         if goal.strategy != desired.strategy and "swap" in (goal.strategy, desired.strategy):
             yield Finding(
+                "other-strategy",
                 f"the rollout was begun as {goal.strategy}, and rollout.strategy is "
                 f"{desired.strategy}",
                 f"to {short_name(goal.image)}, unfinished",
@@ -212,6 +215,7 @@ def conflicting_rollout(
         if names
     ]
     yield Finding(
+        "other-rollout",
         f"a rollout to {short_name(goal.image)} is unfinished, and {desired.image.short} is wanted",
         f"nodes of {goal.digest}: {'; '.join(seen)}",
         f"Resume it (`onebaton rollout --version {goal.version}`), or undo it (`onebaton abort`).",

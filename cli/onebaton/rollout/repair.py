@@ -16,8 +16,8 @@ from onebaton.model import (
     NodeState,
     World,
 )
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import (
-    Finding,
     enabled,
     large_enough,
     machines_inspected,
@@ -29,7 +29,6 @@ from onebaton.rollout.gates import (
     parked_finding,
     places_free,
     quorum_holds,
-    refuse_if_any,
     require_gates,
 )
 from onebaton.rollout.plan import (
@@ -80,6 +79,7 @@ def _plan(
 def no_cutover_in_progress(situation: Situation) -> Iterator[Finding]:
     if situation.cutting:
         yield Finding(
+            "cutover-unfinished",
             "a cut-over is in progress",
             "its old servers are stopped, or being stopped",
             "Resume it (`onebaton rollout`), or undo it (`onebaton rollback`).",
@@ -211,6 +211,7 @@ def not_cut_over(situation: Situation) -> Iterator[Finding]:
         and last_cutover.image_digest == situation.desired.image.digest
     ):
         yield Finding(
+            "already-cut-over",
             "the zone was cut over, and the new generation serves",
             f"{last_cutover.node} took over; the old servers are stopped and masked",
             "Undo the cut-over with `onebaton rollback`, which lists the writes since then.",
@@ -223,12 +224,14 @@ def old_leads(situation: Situation) -> Iterator[Finding]:
     leader, image = situation.leader, situation.desired.image
     if not old and situation.world.members:
         yield Finding(
+            "all-servers-new",
             f"every server runs {image.short}",
             "there is no older generation in the zone to go back to",
             f"The steps that are left do no harm. {RESUME_ROLLOUT}",
         )
     elif leader is not None and is_new(leader, situation):
         yield Finding(
+            "new-server-leads",
             "a new server leads already",
             f"{leader.server.name} leads; going back would be another election, to servers that "
             "the rollout is retiring",
@@ -236,6 +239,7 @@ def old_leads(situation: Situation) -> Iterator[Finding]:
         )
     elif leader is None and stopped:
         yield Finding(
+            "hand-over-unfinished",
             "the hand-over to the new generation is in progress",
             f"{', '.join(stopped)} is stopped, and no server leads yet",
             RESUME_ROLLOUT,
@@ -256,6 +260,7 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
             else "not healthy"
         )
         yield Finding(
+            "old-server-down",
             f"the old server {member.server.name} does not serve",
             member.problem or stopped,
             RESUME_ROLLOUT
@@ -273,6 +278,7 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
             and node.state is NodeState.RUNNING
         ]
         yield Finding(
+            "old-generation-too-small",
             "the old generation is too small to run the zone",
             f"{len(old)} of its servers are left, and {needed} are needed to survive a failure"
             + (f"; retired: {', '.join(gone)}" if gone else ""),
@@ -348,6 +354,7 @@ def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
                 "opennebula.service on it, wait until another server leads (`onebaton status`)"
             )
         yield Finding(
+            "server-leads",
             f"{name} leads the zone",
             "stopping it causes an election, and the zone accepts no writes until that is over",
             f"{first}, then run `onebaton park {member.host.name}` again.",
@@ -356,6 +363,7 @@ def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
     left = situation.quorum.stopping() if situation.counts(member) else situation.quorum
     if situation.leader is not None and not left.holds:
         yield Finding(
+            "no-quorum-left",
             f"without {name} there would be no quorum",
             str(left),
             "Start the other servers first, or add one.",
@@ -368,6 +376,7 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
         yield from _reachable(situation.world, member)
         if member.facts is not None and not answers(member):
             yield Finding(
+                "not-parked",
                 f"{member.server.name} is not parked, but does not serve",
                 member.problem or member.health.value,
                 "Run `onebaton doctor`. If its machine is lost: "
@@ -379,6 +388,7 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
     yield from quorum_holds(situation)
     if situation.leader is not None and situation.beside(member) is None:
         yield Finding(
+            "no-copy-source",
             f"there is no machine that {member.server.name} can catch up from",
             "none of the other servers is healthy and answers over ssh",
             "Give one of them the ssh key of the configuration.",
@@ -388,6 +398,7 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
 def _reachable(world: World, member: Member) -> Iterator[Finding]:
     if member.facts is None:
         yield Finding(
+            "machine-uninspected",
             f"the machine of {member.server.name} cannot be inspected",
             world.why_uninspected(member.host),
             f"Restore access to the machine. If it is lost: `onebaton replace {member.host.name}`.",
@@ -484,6 +495,7 @@ def _of_one_image(situation: Situation) -> Iterator[Finding]:
     others = [m.server.name for m in situation.old if m is not _find_replaced(situation)]
     if others and not situation.cutting:
         yield Finding(
+            "images-mixed",
             "not all servers run on nodes of one image, in their places",
             f"of {situation.desired.image.short} and size {situation.desired.size} are not: "
             f"{', '.join(others)}",
@@ -502,6 +514,7 @@ def others_healthy(situation: Situation) -> Iterator[Finding]:
     if len(situation.down) == 1 and situation.down[0] is not member:
         down = situation.down[0]
         yield Finding(
+            "server-unhealthy",
             f"server {down.server.id} ({down.server.name}) is not healthy either",
             down.problem or down.health.value,
             f"Repair that one, or replace it first: `onebaton replace {down.host.name}`.",

@@ -13,8 +13,9 @@ from functools import cached_property
 
 from onebaton.errors import RefusedError
 from onebaton.model import Member, World
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout import gates
-from onebaton.rollout.gates import Finding, refuse_if_any, require_gates
+from onebaton.rollout.gates import require_gates
 from onebaton.rollout.plan import (
     Choice,
     Plan,
@@ -181,9 +182,15 @@ def _may_compete(situation: Situation, member: Member) -> bool:
 
 def _no_other_change(world: World, pending: PendingChanges) -> Iterator[Finding]:
     if unfinished := replace(pending, switchover=None).half_done(world):
-        yield Finding("another change comes first", unfinished, "Finish or undo that change.")
+        yield Finding(
+            "change-unfinished",
+            "another change comes first",
+            unfinished,
+            "Finish or undo that change.",
+        )
     elif copies := [m.host.name for m in world.members if m.facts and m.facts.ahead is not None]:
         yield Finding(
+            "cutover-unfinished",
             "a cut-over is unfinished",
             f"its temporary databases are still on {', '.join(copies)}",
             "Resume it: `onebaton rollout`.",

@@ -12,13 +12,13 @@ from onebaton.hypervisors.status import HostsView, describe_hosts
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade
 from onebaton.model import World
+from onebaton.model.finding import Finding
 from onebaton.options import HostRequest
 from onebaton.planner import PlanView, describe_step
 from onebaton.plural import plural
 from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact, PlanOptions
 from onebaton.review.use import HostsGuard
-from onebaton.rollout.gates import Finding
 from onebaton.rollout.steps.step import leader_of
 from onebaton.usecases.change import begin_change, require_no_clone
 from onebaton.usecases.host_run import HostRun, list_host_warnings, observe_hosts
@@ -114,12 +114,14 @@ def _check_zone(context: Context, world: World, request: HostRequest) -> Iterato
     running = leader.version or "0"
     if numbers_of(release) < numbers_of(running):
         yield Finding(
+            "other-release",
             f"the zone runs {running}",
             f"its drivers may not run with the packages of {release}",
             f"Set image.version to {running} or later, or pass --version.",
         )
     if request.reboot and context.notes.rollout.load() is not None:
         yield Finding(
+            "rollout-unfinished",
             "a rollout is unfinished",
             "a reboot could stop its new nodes",
             "Finish it (`onebaton rollout`), or abort it (`onebaton abort`).",

@@ -16,6 +16,7 @@ from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
 from onebaton.model import Preview, Secret, StateIdentity, World
+from onebaton.model.finding import refuse_if_any
 from onebaton.options import Options
 from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll
@@ -24,7 +25,6 @@ from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.comment import plan_comment, refusal_comment
 from onebaton.review.compose import compose, first_nodes
 from onebaton.review.settings import settings_of
-from onebaton.rollout.gates import refuse_if_any
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary

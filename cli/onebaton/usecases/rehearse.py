@@ -8,7 +8,7 @@ from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model import ClonePhase, Examination, SshTarget
-from onebaton.rollout.gates import refuse_if_any
+from onebaton.model.finding import refuse_if_any
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest

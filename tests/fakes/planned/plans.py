@@ -2,11 +2,13 @@
 
 from dataclasses import replace
 
+import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.health.check import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis
 from onebaton.model import Preview, RecordedChange, StateIdentity
+from onebaton.model.finding import BlockedError, Verdict
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose
@@ -90,3 +92,10 @@ def planned_cut(*losses: TableRow) -> tuple[Lab, Artefact]:
     lab = zone(goal)
     world = lab.observe()
     return lab, compose(goal, world, plan_roll(goal, world), **circumstances())
+
+
+def blockers(lab: Lab) -> list[tuple[str, str]]:
+    """The id and the evidence of each finding that refuses the rollout."""
+    with pytest.raises(BlockedError) as refusal:
+        plan_roll(lab.desired, lab.observe())
+    return [(found.id, found.evidence) for found in refusal.value.findings]

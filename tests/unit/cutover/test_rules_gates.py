@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 from tests.fakes.desired import NEXT_SCHEMA, desired, image, lost, next_release
+from tests.fakes.planned.plans import blockers
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.rules import duration
@@ -50,9 +51,9 @@ def test_a_rehearsal_that_found_nothing_to_migrate():
 
 def test_a_rehearsal_that_is_too_old():
     assert passes(lab_of(age_s=7 * 86400.0))
-    assert only_reason(lab_of(age_s=8.4 * 86400)).startswith(
-        "the rehearsal is too old: rehearsals/1.json: 8 days ago, the limit is 7 days."
-    )
+    assert blockers(lab_of(age_s=8.4 * 86400)) == [
+        ("rehearsal-too-old", "rehearsals/1.json: 8 days ago, the limit is 7 days")
+    ]
 
 
 def test_losses_are_accepted_table_by_table():

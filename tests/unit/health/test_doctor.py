@@ -11,8 +11,8 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import find_blockers, without_busy_members
 from onebaton.model import Examination, Transients, Unknown
+from onebaton.model.finding import Finding
 from onebaton.planner import plan_roll
-from onebaton.rollout.gates import Finding
 from onebaton.rollout.situation import Situation
 
 
@@ -45,7 +45,7 @@ def test_what_no_gate_asks_blocks():
     hookless = replace(sound(), may_change_addresses=False)
     (finding,) = found(lab, looked_at(lab, **{"z-a2": hookless}))
     assert "z-a2" in finding.what
-    assert finding.way_out
+    assert finding.remedy
 
 
 def test_a_term_that_rises_blocks():

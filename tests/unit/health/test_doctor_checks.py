@@ -12,7 +12,7 @@ from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
 
 from onebaton.health import host_checks
-from onebaton.health.check import Diagnosis, DoctorInputs, Verdict
+from onebaton.health.check import Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import CHECKS, diagnose
 from onebaton.model import (
@@ -29,9 +29,10 @@ from onebaton.model import (
     Undecided,
     Unknown,
 )
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.survey import CloudSurvey, DriverUser
 from onebaton.planner import plan_roll
-from onebaton.rollout.gates import GATES, Finding, same_schema
+from onebaton.rollout.gates import GATES, same_schema
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import CutoverOptions, Replacement, Situation
 from onebaton.rollout.steps.join import Join
@@ -334,7 +335,9 @@ def fast_writes(p: Patient) -> None:
 
 
 def full_hypervisor(p: Patient) -> None:
-    p.host_findings = (Finding("kvm1 has no space", "/usr is full", "Free some."),)
+    p.host_findings = (
+        Finding("host-not-ready", "kvm1 has no space", "/usr is full", "Free some."),
+    )
 
 
 def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[[Patient], None]:

@@ -6,9 +6,10 @@ from tests.fakes.examiner import HOOK, VIP
 from tests.fakes.planned.zone import zone
 
 from onebaton.health import host_checks
-from onebaton.health.check import Check, DoctorInputs, Verdict
+from onebaton.health.check import Check, DoctorInputs
 from onebaton.health.checkup import Checkup
-from onebaton.model.hosts import HostProblem, Placement, Requirement
+from onebaton.model.finding import Verdict
+from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.survey import CloudSurvey, HostMemory
 from onebaton.rollout.situation import Situation
 
@@ -39,7 +40,7 @@ def test_a_platform_without_hosts_has_no_rows():
 @pytest.mark.parametrize("requirement", Requirement)
 @pytest.mark.parametrize("blocks", [True, False])
 def test_each_problem_of_a_host_has_one_check(requirement, blocks):
-    problem = HostProblem(requirement, "id", "what", "evidence", "remedy", blocks)
+    problem = requirement.unmet("id", "what", "evidence", "remedy", blocks=blocks)
     inputs = case("a", "b", "c", problems=(problem,))
     assert problems_of(inputs) == [(f"host-{requirement}", B if blocks else W, blocks)]
 

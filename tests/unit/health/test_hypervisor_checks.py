@@ -9,12 +9,13 @@ from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.planned.zone import zone
 
 from onebaton.health import hypervisor_checks
-from onebaton.health.check import Check, Diagnosis, DoctorInputs, Verdict
+from onebaton.health.check import Check, Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup
 from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.health.hypervisor_checks import list_remaining_work
 from onebaton.model import Unknown
+from onebaton.model.finding import Verdict
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
 from onebaton.rollout.situation import CutoverOptions, Situation
 

@@ -9,11 +9,12 @@ from tests.fakes.planned.zone import zone
 from tests.unit.commands.test_clones import ROW as CLONE
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
-from onebaton.health.check import Diagnosis, Verdict
+from onebaton.health.check import Diagnosis
 from onebaton.health.doctor import CHECKS, DoctorView
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.model import Image, Schema
+from onebaton.model.finding import Verdict
 from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
 from onebaton.report import tables
 from onebaton.report.console import to_json

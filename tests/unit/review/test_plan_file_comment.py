@@ -7,7 +7,7 @@ from tests.fakes.desired import lost
 from tests.fakes.planned.plans import finding, planned, planned_cut
 
 from onebaton.errors import RefusedError
-from onebaton.health.check import Verdict
+from onebaton.model.finding import Verdict
 from onebaton.review.artefact import Artefact, essence
 from onebaton.review.comment import MAX_LENGTH, fence, plan_comment, refusal_comment
 from onebaton.templates import markdown

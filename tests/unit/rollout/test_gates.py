@@ -1,10 +1,12 @@
 """Each gate alone, all of them at once, and what they let pass in the middle of a roll."""
 
 from dataclasses import replace
+from unittest.mock import ANY
 
 import pytest
 from tests.fakes.desired import ELSEWHERE, NEXT_SCHEMA, SLOTS, desired, image
 from tests.fakes.planned.machine import Machine
+from tests.fakes.planned.plans import blockers
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, Status
@@ -55,9 +57,7 @@ def test_a_healthy_zone_passes():
 def test_no_leader():
     lab = zone(desired(3))
     lab.leader = None
-    assert reasons(lab)[0].startswith(
-        "the zone has no leader: z-a1 candidate, z-a2 candidate, z-a3 candidate."
-    )
+    assert blockers(lab)[0] == ("no-leader", "z-a1 candidate, z-a2 candidate, z-a3 candidate")
 
 
 def test_no_leader_because_two_of_three_are_down():
@@ -203,14 +203,14 @@ def test_a_hand_over_with_a_new_member_down_does_not_pass():
     lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
     lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
     lab.named("z-b3").oned = False
-    assert reasons(lab)[0].startswith("the zone has no leader")
+    assert blockers(lab)[0] == ("no-leader", ANY)
 
 
 def test_an_old_leader_that_died_and_is_not_masked_is_no_hand_over():
     lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
     lab.named("z-a1").oned = lab.named("z-a1").vip = False
     lab.leader = None
-    assert reasons(lab)[0].startswith("the zone has no leader")
+    assert blockers(lab)[0] == ("no-leader", ANY)
 
 
 def test_a_running_member_that_fell_out_of_the_log_is_stopped_by_its_operator():
@@ -242,13 +242,13 @@ def test_a_machine_that_cannot_be_looked_into():
 def test_nobody_holds_the_vip():
     lab = zone(desired(3))
     lab.named("z-a1").vip = False
-    assert only_reason(lab).startswith("no machine holds the virtual IP")
+    assert blockers(lab) == [("vip-on-none", ANY)]
 
 
 def test_two_hold_the_vip():
     lab = zone(desired(3))
     lab.named("z-a3").vip = True
-    assert only_reason(lab).startswith("more than one machine holds the virtual IP: z-a1, z-a3.")
+    assert blockers(lab) == [("vip-on-several", "z-a1, z-a3")]
 
 
 def test_the_vip_on_a_follower():
@@ -261,7 +261,7 @@ def test_a_missing_vip_is_not_excused_by_a_retirement():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
     lab.named("z-a1").vip = False
-    assert only_reason(lab).startswith("no machine holds the virtual IP")
+    assert blockers(lab) == [("vip-on-none", ANY)]
 
 
 def test_another_schema_is_a_cut_over_that_has_to_be_rehearsed():
@@ -289,7 +289,7 @@ def test_a_follower_of_another_schema():
 
 def test_an_image_that_was_never_asked_for_its_schema():
     lab = zone(desired(3, of=image(schema=UNKNOWN_SCHEMA)))
-    assert only_reason(lab).startswith("the database schema of the wanted image is unknown")
+    assert blockers(lab) == [("image-schema-unknown", ANY)]
 
 
 def test_an_unknown_schema_of_a_member():

@@ -95,8 +95,8 @@ def test_another_image_is_refused_from_the_first_node_to_the_last_old_server(ste
     for name in ("onebaton/z:6.10.5", "onebaton/z:6.10.6"):
         assert name in found.what
     assert "z-b1" in found.evidence
-    assert "onebaton rollout --version 6.10.5" in found.way_out
-    assert "onebaton abort" in found.way_out
+    assert "onebaton rollout --version 6.10.5" in found.remedy
+    assert "onebaton abort" in found.remedy
 
 
 def test_the_note_alone_refuses_nothing():
@@ -156,7 +156,7 @@ def test_a_swap_is_half_done_while_machines_of_both_images_share_their_places():
         "onebaton/z:6.10.5",
     ]
     (found,) = conflicting_rollout(OTHER, world, goal)
-    assert "onebaton abort" in found.way_out
+    assert "onebaton abort" in found.remedy
 
 
 @pytest.mark.parametrize(("begun", "now"), [("swap", "surge"), ("one-by-one", "swap")])
@@ -165,7 +165,7 @@ def test_a_swap_is_not_resumed_beside_the_old_machines_nor_the_other_way_round(b
     forward(lab, 3)
     (found,) = conflicting_rollout(desired(3, now), lab.observe(), goal_of(lab.desired, 1.5))
     assert f"begun as {begun}, and rollout.strategy is {now}" in found.what
-    assert f"rollout.strategy to {begun}" in found.way_out
+    assert f"rollout.strategy to {begun}" in found.remedy
     assert not [*conflicting_rollout(desired(3, begun), lab.observe(), goal_of(lab.desired, 1.5))]
 
 

@@ -1,0 +1,60 @@
+"""What gates, pre-flights and the doctor's checks find."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from onebaton.errors import RefusedError
+
+
+class Verdict(StrEnum):
+    """Severity of a finding. Unknown is not ok."""
+
+    OK = "ok"
+    WARNING = "warning"
+    BLOCKER = "blocker"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """``id`` names the cause; ``what`` has no full stop; ``remedy`` is in full sentences.
+
+    :param subjects: what it is about, e.g. servers that are down or could not be checked.
+    :param by_gate: a check repeats it from a gate, which refuses the rollout itself.
+    :param is_next_step: it blocks, but is a regular part of the upgrade and no fault.
+    """
+
+    id: str
+    what: str
+    evidence: str
+    remedy: str
+    verdict: Verdict = Verdict.BLOCKER
+    subjects: tuple[str, ...] = ()
+    by_gate: bool = False
+    is_next_step: bool = False
+
+    @property
+    def blocks(self) -> bool:
+        return self.verdict is Verdict.BLOCKER
+
+    def __str__(self) -> str:
+        return f"{self.what}: {self.evidence}.\n→ {self.remedy}"
+
+
+class BlockedError(RefusedError):
+    findings: Sequence[Finding] = ()
+
+
+def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None:
+    """Raise a BlockedError with all findings, if any; ``again`` is the command to retry with."""
+    if not findings:
+        return
+    count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"
+    error = BlockedError(
+        f"zone {zone}: {count} the next step; nothing more was done",
+        details=[str(finding) for finding in findings],
+        resolution=f"Once fixed, run: {again}",
+    )
+    error.findings = findings
+    raise error
