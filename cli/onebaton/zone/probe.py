@@ -56,20 +56,27 @@ class Ledger:
     def __post_init__(self) -> None:
         self._last_good = self._last_answer = self.begin
 
-    def take(self, at: float, *, is_good: bool) -> None:
-        """Count an answer, or a missing one, in the order of time; ignored after the end."""
+    def take(self, at: float, *, is_good: bool, is_slow: bool = False) -> None:
+        """Count an answer, or a missing one, in the order of time; ignored after the end.
+
+        :param is_slow: it has not failed, but it does not end a gap.
+        """
         if self.end is None:
             self.counts[is_good] += 1
-            self.is_answering = is_good
-            if is_good:
+            self.is_answering = is_good and not is_slow
+            if not self.is_answering:
+                # The requests that were skipped before it may have fared no better.
+                self._last_good = self._last_answer
+            else:
                 self._longest = heapq.nlargest(KEPT_GAPS, self.gaps(at), key=_length)
-                self._last_answer = at
-            # After a failure, the requests that were skipped before it may have failed too.
-            self._last_good = self._last_answer
+                self._last_good = self._last_answer = at
 
     def skip(self, at: float) -> None:
-        """A request was not sent: the probe's own pause is no gap."""
-        self._last_good = at
+        """A request was not sent: the probe's own pause is no gap, unless the probe was stalled."""
+        if at - self._last_good < self.worth_s:
+            self._last_good = at
+        else:
+            self.is_answering = False
 
     def close(self, at: float) -> None:
         """End: the time since the last good answer counts as a gap."""
@@ -116,6 +123,9 @@ PREFIX = "onebaton-probe-"
 MAX_UNANSWERED = 3
 #: While no downtime is expected, one of this many requests is sent to a target that answers.
 IDLE_FACTOR = 5
+#: The share of the timeout after which an answer is slow. The probe's write is one log record.
+#: Creating an object takes two or more, so a client with the same timeout fails by then.
+SLOW_SHARE = 0.5
 #: Longest sleep, in seconds, before a thread checks whether to stop.
 SLICE_S = 0.1
 #: Seconds that a call may exceed its time limit.
@@ -303,6 +313,7 @@ class Probe:
             return True
 
     def _ask(self, lane: _Lane) -> None:
+        slow_at = self._clock.monotonic() + SLOW_SHARE * self._timeout_s
         try:
             if lane.kind == "read":
                 self._api.zone(lane.endpoint)
@@ -313,7 +324,8 @@ class Probe:
             is_good = False
         with self._lock:
             lane.unanswered -= 1
-            lane.ledger.take(self._clock.monotonic(), is_good=is_good)
+            now = self._clock.monotonic()
+            lane.ledger.take(now, is_good=is_good, is_slow=now > slow_at)
 
     def _write(self, lane: _Lane) -> None:
         """Create the lane's document, or change it; returns when the write is acknowledged."""

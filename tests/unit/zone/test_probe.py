@@ -23,7 +23,9 @@ from onebaton.zone.probe import (
     MAX_UNANSWERED,
     PREFIX,
     VIP_TARGET,
+    Ledger,
     Probe,
+    gap_of,
 )
 
 VIP = endpoint("10.0.0.100")
@@ -426,3 +428,20 @@ def test_rows_for_the_report():
     ]
     assert [r.failed for r in rows] == [10, 10, 0, 0]
     assert 1.0 <= rows[0].longest_s <= 1.2
+
+
+def test_slow_answers_are_downtime_although_none_fails():
+    ledger = Ledger(0.0)
+    for at in (1.5, 3.0, 4.5):
+        ledger.take(at, is_good=True, is_slow=True)
+    ledger.take(5.0, is_good=True)
+    row = gap_of("VIP", "write", [ledger], 5.0, 0.0)
+    assert (row.longest_s, row.failed) == (5.0, 0)
+
+
+def test_the_time_in_which_the_probe_was_stalled_is_downtime():
+    ledger = Ledger(0.0, worth_s=0.5)
+    ledger.take(0.0, is_good=True)
+    ledger.skip(4.0)
+    ledger.take(4.25, is_good=True)
+    assert gap_of("VIP", "write", [ledger], 4.25, 0.0).longest_s == 4.25
