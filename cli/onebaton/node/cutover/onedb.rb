@@ -73,7 +73,29 @@ module KnownEncodings
   end
 end
 
-# A rehearsal compares the copy that is migrated ahead with one that has neither shortcut.
-module Migrator
-  prepend LabelIndex, KnownEncodings if ENV['ONEBATON_WAY'] == 'beside'
+# onedb drops its indexes first and creates them last. Of a batch, only the rows are used.
+module KeptIndexes
+  def delete_idx(*)
+    super unless @db.table_exists?(:onebaton_labels)
+  end
+
+  def create_idx(*)
+    super unless @db.table_exists?(:onebaton_labels)
+  end
+end
+
+# A rehearsal compares the copy that is migrated ahead with one that has none of these shortcuts.
+if ENV['ONEBATON_WAY'] == 'beside'
+  module Migrator
+    prepend LabelIndex, KnownEncodings
+  end
+
+  class OneDB
+    prepend(Module.new do
+      def upgrade(*)
+        @backend.extend(KeptIndexes)
+        super
+      end
+    end)
+  end
 end
