@@ -49,7 +49,7 @@ class Cut:
 
     def run(self) -> None:
         phase = self._observe_phase()
-        reason = phase.value.format(old=self.old.leader.name, new=self.new.host.name)
+        reason = phase.value.format(new=self.new.host.name)
         give_up = partial(self._give_up, RefusedError(reason))
         actions: dict[Phase, Callable[[], None]] = {
             Phase.OLD_SERVES: self.begin,
@@ -113,7 +113,9 @@ class Cut:
             raise
         is_abandoned = self.ctx.auto_restart.is_abandoned(self.new.host)
         new_leads = is_released(record, new) and self.new.is_leading()
-        old_leads = leads(self.ctx, self.old.leader)
+        # If the new server answers at the virtual IP, an election of the old ones went unobserved.
+        old = self.old.servers if new_leads else [self.old.leader]
+        old_leads = any(leads(self.ctx, server) for server in old)
         return phase_of(record, CutFacts(new, is_abandoned, old_leads, new_leads))
 
     def _refuse_to_choose(self, reason: str) -> NoReturn:

@@ -8,15 +8,15 @@ from onebaton.rollout.situation import stage_of
 
 
 class Phase(Enum):
-    """Each value describes its phase; ``old`` and ``new`` are the names of the two leaders."""
+    """Each value describes its phase; ``new`` is the new leader's name."""
 
-    OLD_SERVES = "{old} leads"
+    OLD_SERVES = "an old server leads"
     OLD_STOPPING = "the old servers are stopping or stopped, and {new} cannot lead yet"
     RELEASED = "{new} may win an election"
     NEW_LEADS = "{new} leads"
     ABANDONED = "its run died, and the old servers restarted"
-    BOTH_MAY_LEAD = "{old} leads again, and {new} may lead too"
-    BOTH_HAVE_LED = "{old} leads again, and {new} has accepted writes of its own"
+    BOTH_MAY_LEAD = "an old server leads again, and {new} may lead too"
+    BOTH_HAVE_LED = "an old server leads again, and {new} has accepted writes of its own"
     NEW_MASKED = "{new} was stopped and masked"
     COPY_LOST = "{new} has no database"
     STANDBY_LOST = "no stand-by is held on {new}"
