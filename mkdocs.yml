@@ -68,4 +68,5 @@ nav:
       - Security: SECURITY.md
       - Architecture: architecture.md
       - OpenNebula's behaviour: opennebula.md
+      - Tests: tests.md
       - Acceptance tests: real-tests.md

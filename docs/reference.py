@@ -6,6 +6,7 @@ They are generated at each build and never committed, so they cannot differ from
 import ast
 import importlib
 import json
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -150,11 +151,24 @@ def _messages() -> Iterator[str]:
             message, resolution = _text(call.args[0]), _text(way_out)
             if message and resolution:
                 found.setdefault(kinds[ast.unparse(call.func)].status, {})[message] = resolution
+    for status, message, remedy in _script_errors():
+        found[status][message] = remedy
     for status, texts in sorted(found.items()):
         yield f"\n## Exit status {status.value}: {status.name.lower().replace('_', ' ')}\n"
         yield "| message | remedy |\n|---|---|"
         for message in sorted(texts, key=lambda text: text.lstrip("… ").lower()):
             yield f"| {message} | {texts[message]} |"
+
+
+def _script_errors() -> Iterator[tuple[errors.Status, str, str]]:
+    """Status, message and remedy of each call of the functions in ``node/errors.sh``."""
+    quoted = r"""[\s\\]+("[^"]+"|'[^']+')"""
+    for path in Path(errors.__file__).parent.rglob("*.sh"):
+        for kind, *texts in re.findall(rf"(refuse|fail) [a-z-]+{quoted * 2}", path.read_text()):
+            variable = r"\$?\{.*?\}|\$\(\(.*?\)\)|\$\w+"
+            message, remedy = (re.sub(variable, "…", text[1:-1]) for text in texts)
+            status = errors.Status.REFUSED if kind == "refuse" else errors.Status.STEP_FAILED
+            yield status, message, remedy
 
 
 def _text(node: ast.expr | None) -> str:

@@ -1,4 +1,4 @@
-"""The tests and make targets that the page on faults and the contributor's guide name exist."""
+"""The tests and make targets that the page on tests and the contributor's guide name exist."""
 
 import re
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = ("docs/faults.md", "CONTRIBUTING.md")
+PAGES = ("docs/tests.md", "CONTRIBUTING.md")
 
 
 @pytest.mark.parametrize("page", PAGES)
