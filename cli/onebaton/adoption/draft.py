@@ -20,12 +20,7 @@ from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, own_address, vips_of
 from onebaton.config.packages import is_removed
 from onebaton.config.schema import OnedConfig
-from onebaton.config.starter import (
-    GENERATIONS,
-    HYPERVISORS,
-    PLATFORMS,
-    interface_of,
-)
+from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
 from onebaton.model import VENDOR_HOOK, describe_bound, is_same_charset
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP

@@ -16,10 +16,7 @@ from zoneinfo import ZoneInfo
 from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
 
 from onebaton.config.aws import AwsConfig, AwsSource
-from onebaton.config.distributions import (
-    Distribution,
-    named_by_base,
-)
+from onebaton.config.distributions import Distribution, named_by_base
 from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig

@@ -45,13 +45,7 @@ from onebaton.rollout.situation import (
 )
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import (
-    StepContext,
-    Stopwatch,
-    desired_nodes,
-    host_named,
-    run_step,
-)
+from onebaton.rollout.steps.step import StepContext, Stopwatch, desired_nodes, host_named, run_step
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
 from onebaton.zone.api import session_of

@@ -11,11 +11,7 @@ from dataclasses import dataclass, field, replace
 from onebaton.cutover.losses import changed_machines, is_rolling_back, lost_writes, new_machines
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
-from onebaton.errors import (
-    DeadlineError,
-    RefusedError,
-    UnavailableError,
-)
+from onebaton.errors import DeadlineError, RefusedError, UnavailableError
 from onebaton.model import (
     CutoverPhase,
     CutoverRecord,
@@ -32,9 +28,7 @@ from onebaton.model import (
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.parallel import on_each
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.steps.proof import (
-    wait_one_vip_holder,
-)
+from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import Step, StepContext, host_named
 from onebaton.waiting import Pending
 

@@ -9,15 +9,7 @@ afford that.
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from onebaton.model import (
-    SOLO_ID,
-    NodeState,
-    OnedSettings,
-    Server,
-    SshTarget,
-    World,
-    short_name,
-)
+from onebaton.model import SOLO_ID, NodeState, OnedSettings, Server, SshTarget, World, short_name
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import (
     enabled,

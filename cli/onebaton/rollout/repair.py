@@ -10,12 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import (
-    CutoverPhase,
-    Member,
-    NodeState,
-    World,
-)
+from onebaton.model import CutoverPhase, Member, NodeState, World
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import (
     enabled,

@@ -13,13 +13,7 @@ from pathlib import PurePosixPath
 
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import (
-    PremigrationStage,
-    RaftStatus,
-    Secret,
-    Server,
-    SshTarget,
-)
+from onebaton.model import PremigrationStage, RaftStatus, Secret, Server, SshTarget
 from onebaton.node import object_xml, oned_conf
 from onebaton.node.cutover.auto_restart import DECISION
 from onebaton.node.cutover.copies import SshCopies

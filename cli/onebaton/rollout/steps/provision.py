@@ -4,13 +4,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton.errors import RefusedError
-from onebaton.model import (
-    FrontEndFacts,
-    NodeSpec,
-    NodeState,
-    World,
-    short_name,
-)
+from onebaton.model import FrontEndFacts, NodeSpec, NodeState, World, short_name
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
