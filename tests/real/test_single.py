@@ -42,7 +42,7 @@ def test_adopt(zone: Zone, administrator: Administrator):
     zone.cloud.require_working()
     adopted = unfolded(administrator.adopt().out)
     assert "not taken over" not in adopted
-    assert f"points at {estate.own_address}: OneGate for new VMs" in adopted
+    assert f"points at {estate.own_address}: ONEGATE_ENDPOINT" in adopted
     with administrator.edit() as settings:
         assert settings["zone"]["single_server"] == estate.own_address
         assert settings["zone"]["size"] == 3
