@@ -320,7 +320,7 @@ def test_what_is_the_nodes_own_stays(road):
         "opennebula",
         f"REPLACE INTO system_attributes VALUES ('RAFT_STATE', '{state}')",
     )
-    road.ahead._write_list(road.node, object_xml.held(road.own), enabled=False)
+    road.nodes.write_list(road.node, object_xml.held(road.own), enabled=False)
     road.write(
         "UPDATE zone_pool SET name = 'Renamed', body = REPLACE(REPLACE(body, "
         "'<NAME>OpenNebula</NAME>', '<NAME>Renamed</NAME>'), '<STATE>0', '<STATE>1')",
