@@ -33,7 +33,7 @@ Keys = dict[str, set[str]]
 
 @dataclass(slots=True)
 class Bookmark:
-    """How far one copy has followed the change log. It is not stored: each run begins anew.
+    """How far one copy has followed the change log. It is kept in memory, for one run.
 
     :ivar position: SQLite's schema version, which changes with any trigger, and the last entry.
     :ivar transferred: in the last round; the next one compares these rows again.
