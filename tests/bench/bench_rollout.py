@@ -1,16 +1,19 @@
 """A roll and a cut-over as clients see them, under writes; on real packages with ``ONEBATON_REPO``.
 
 One zone of three servers is rolled from 6.10.0 to 6.10.5, filled with virtual machines, and cut
-over to 7.4.0. Figures are printed, and not judged: only a lost write fails.
+over to 7.4.0. A fifth of them are labelled, and one more while the stand-by is held. Figures are
+printed, and not judged: only a lost write or label fails.
 
     python -m tests.bench.bench_rollout --machines 10000
 """
 
 import argparse
+import os
 import re
 import sys
 import time
 from pathlib import Path
+from xml.etree import ElementTree as ET
 
 from tests.e2e.conftest import LATEST, NEW, OLD, remove_machines, wait_whole
 from tests.e2e.lab import ROOT, Lab
@@ -23,6 +26,11 @@ CLIENT_TIMEOUT_S = 10.0
 CUT = ("--version", LATEST, "--accept-loss", "document_pool")
 #: For a command in which the migrator may take most of the time.
 LONG_S = 3600.0
+LABEL = """
+UPDATE vm_pool SET body = REPLACE(body, 'NOTE>', 'LABELS>') WHERE oid % 5 = 0;
+UPDATE user_pool SET body = REPLACE(body, '<TEMPLATE>', '<TEMPLATE><LABELS>web</LABELS>')
+WHERE oid = 0;
+"""
 
 
 def start_s(address: str) -> float:
@@ -60,37 +68,55 @@ def measure(name: str, generation: str, *options: str) -> list[str]:
         f"  write downtime {writes.longest_gap()[0]:.2f} s",
         f"  {traffic.rate():.1f} acknowledged writes a second, none lost",
         f"  {failed} failed calls through the virtual IP",
-        *(f"  {line}" for line in re.findall(r"time without redundancy: \d+ s", said)),
+        *(
+            f"  reported: {line}"
+            for line in re.findall(
+                r"time without redundancy: \d+ s|write downtime\s+[\d.]+ s", said
+            )
+        ),
     ]
 
 
-def fill(machines: int) -> None:
+def fill(machines: int, generation: str) -> None:
     """Create one virtual machine, and copy it beneath the servers, the same on each."""
-    LAB.call(LAB.vip, "one.vm.allocate", 'NAME="tiny"\nCPU=0.1\nMEMORY=32', True)
+    LAB.call(LAB.vip, "one.vm.allocate", 'NAME="tiny"\nCPU=0.1\nMEMORY=32\nNOTE=web', True)
     # Only what was there is rehearsed.
     LAB.call(LAB.vip, "one.document.allocate", DOCUMENT.format("before"), SERVICE_TYPE)
     wait_whole(LAB)
-    statements = Path(__file__).with_name("copy_machine.sql").read_text()
-    for address in LAB.addresses("b"):
+    statements = Path(__file__).with_name("copy_machine.sql").read_text() + LABEL
+    for address in LAB.addresses(generation):
         LAB.sh(address, f"mariadb opennebula <<'SQL'\nSET @machines = {machines};\n{statements}SQL")
+
+
+def require_labels(machines: int) -> None:
+    """The stand-in's migrator leaves labels alone."""
+    if os.environ.get("ONEBATON_REPO"):
+        listed = ET.fromstring(LAB.call(LAB.vip, "one.user.info", 0)).findtext("TEMPLATE/LABELS")
+        assert {*map(int, re.findall(r"\d+", listed))} == {1, *range(0, machines, 5)}
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--machines", type=int, default=10_000)
-    machines = parser.parse_args().machines
-    LAB.prepare(version=NEW)
+    parser.add_argument("--no-roll", action="store_true", help=f"Cut over from {OLD}.")
+    options = parser.parse_args()
+    machines, source = options.machines, OLD if options.no_roll else NEW
+    old, new = "ab" if options.no_roll else "ba"
+    LAB.prepare(version=source)
     LAB.onebaton("destroy", "--yes")
-    for version in (OLD, NEW, LATEST):
+    for version in dict.fromkeys((OLD, source, LATEST)):
         LAB.onebaton("bake", "--version", version)
     try:
         LAB.onebaton("bootstrap", "--version", OLD)
-        print(*measure(f"roll {OLD} → {NEW}", "b"), sep="\n", flush=True)  # noqa: T201 - the result
-        fill(machines)
+        if not options.no_roll:
+            print(*measure(f"roll {OLD} → {NEW}", "b"), sep="\n", flush=True)  # noqa: T201 - the result
+        fill(machines, old)
         LAB.onebaton("rehearse", "--keep", *CUT, timeout_s=LONG_S)
         LAB.onebaton("rollout", "--until", "held", *CUT, timeout_s=LONG_S)
-        name = f"cut-over {NEW} → {LATEST}, {machines} VMs, from the stage held"
-        print(*measure(name, "a", *CUT), sep="\n", flush=True)  # noqa: T201 - the result
+        LAB.call(LAB.vip, "one.vm.update", 1, 'LABELS="web"', Updates.MERGE)
+        name = f"cut-over {source} → {LATEST}, {machines} VMs, from the stage held"
+        print(*measure(name, new, *CUT), sep="\n", flush=True)  # noqa: T201 - the result
+        require_labels(machines)
     finally:
         remove_machines(LAB)
     return 0
