@@ -212,8 +212,7 @@ class Context(contextlib.ExitStack):
             yield None
             return
         probe = Probe(
-            # While no machine holds the virtual IP, connections hang instead of being refused.
-            self.open_api(settings.timeout_s, connect_timeout_s=0.5, scale=False),
+            self.open_api(settings.timeout_s, connect_timeout_s=settings.timeout_s, scale=False),
             self.clock,
             vip_endpoint=self.vip_endpoint,
             rate_hz=settings.rate_hz,

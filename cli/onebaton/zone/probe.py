@@ -1,8 +1,8 @@
 """Reads from and writes to a zone during a change, to measure read and write downtime.
 
-Requests start at fixed times and do not wait for the previous answer, so that a slow answer does
-not hide a gap. Only a few may be unanswered at a time, because ``oned`` serves few connections
-(docs/opennebula.md, "Calls").
+Each kind of request to each target has one client, which waits for its answer as real ones do. So a
+gap includes the second until TCP retries a dropped connection (docs/opennebula.md, "Clients of a
+hand-over").
 
 At its full rate the probe loads the zone as much as many clients do. So while no downtime is
 expected, it skips most requests to a target that answers them all.
@@ -118,9 +118,6 @@ def gap_of(target: str, kind: Kind, ledgers: list[Ledger], now: float, epoch: fl
 VIP_TARGET = "VIP"
 #: Name prefix of the probes' documents.
 PREFIX = "onebaton-probe-"
-#: Reads, or writes, to one target that may be unanswered at a time. The leader gets four times as
-#: many, through the VIP and its own endpoint, and has to answer its followers as well.
-MAX_UNANSWERED = 3
 #: While no downtime is expected, one of this many requests is sent to a target that answers.
 IDLE_FACTOR = 5
 #: The share of the timeout after which an answer is slow. The probe's write is one log record.
@@ -159,17 +156,14 @@ class _Lane:
     due: float
     document: int | None = None
     written: int = 0
-    unanswered: int = 0
     #: Requests that were skipped since the last one that was sent.
     skipped: int = 0
-    create_lock: threading.Lock = field(default_factory=threading.Lock)
 
 
 class Probe:
     """Probes targets from :meth:`start` to :meth:`stop`.
 
-    :param api: each call ends within ``timeout_s``, and stops connecting after about 0.5 s: an
-        address without a machine does not answer, and waiting longer would lengthen the gap.
+    :param api: each call ends within ``timeout_s``.
     :param rate_hz: reads a second through each target, and writes through the VIP.
     :param member_write_rate_hz: writes a second through each other target.
     :ivar expects_downtime: if not, these rates apply only to targets that answer late or fail.
@@ -234,12 +228,11 @@ class Probe:
                     due=now + phase / hz,
                 )
                 self._lanes.append(lane)
-                for _ in range(MAX_UNANSWERED):
-                    thread = threading.Thread(
-                        target=self._work, args=(lane,), name=f"probe {name} {kind}", daemon=True
-                    )
-                    self._threads.append(thread)
-                    thread.start()
+                thread = threading.Thread(
+                    target=self._work, args=(lane,), name=f"probe {name} {kind}", daemon=True
+                )
+                self._threads.append(thread)
+                thread.start()
 
     def remove(self, name: str) -> None:
         now = self._clock.monotonic()
@@ -292,24 +285,22 @@ class Probe:
     def _work(self, lane: _Lane) -> None:
         """Send requests at their times until the lane ends; missed times are left out."""
         while lane.ledger.end is None:
-            with self._lock:
-                missed = math.floor((self._clock.monotonic() - lane.due) / lane.period_s)
-                due = lane.due + max(missed, 0) * lane.period_s
-                lane.due = due + lane.period_s
-            while lane.ledger.end is None and (left := due - self._clock.monotonic()) > 0:
+            if (left := lane.due - self._clock.monotonic()) > 0:
                 self._clock.sleep(min(left, SLICE_S))
-            if lane.ledger.end is None and self._take_turn(lane):
+                continue
+            if self._take_turn(lane):
                 self._ask(lane)
+            missed = math.floor((self._clock.monotonic() - lane.due) / lane.period_s)
+            lane.due += (missed + 1) * lane.period_s
 
     def _take_turn(self, lane: _Lane) -> bool:
         with self._lock:
-            is_calm = not self.expects_downtime and lane.ledger.is_answering and not lane.unanswered
+            is_calm = not self.expects_downtime and lane.ledger.is_answering
             if is_calm and lane.skipped < IDLE_FACTOR - 1:
                 lane.skipped += 1
                 lane.ledger.skip(self._clock.monotonic())
                 return False
             lane.skipped = 0
-            lane.unanswered += 1
             return True
 
     def _ask(self, lane: _Lane) -> None:
@@ -323,24 +314,19 @@ class Probe:
         except OnebatonError:
             is_good = False
         with self._lock:
-            lane.unanswered -= 1
             now = self._clock.monotonic()
             lane.ledger.take(now, is_good=is_good, is_slow=now > slow_at)
 
     def _write(self, lane: _Lane) -> None:
         """Create the lane's document, or change it; returns when the write is acknowledged."""
-        with lane.create_lock:
-            if lane.ledger.end is not None:
-                return  # ended while waiting for the lock: a new document would be left behind
-            document = lane.document
-            if document is None:
-                name = f"{self._run_prefix}{lane.target}"
-                lane.document = self._api.create_document(lane.endpoint, name)
-                return
-            lane.written += 1
-            content = f"write {lane.written} of {lane.target}"
+        if lane.document is None:
+            name = f"{self._run_prefix}{lane.target}"
+            lane.document = self._api.create_document(lane.endpoint, name)
+            return
+        lane.written += 1
+        content = f"write {lane.written} of {lane.target}"
         try:
-            self._api.update_document(lane.endpoint, document, content)
+            self._api.update_document(lane.endpoint, lane.document, content)
         except ZoneRefusal as refusal:
             if refusal.code == NO_EXISTS:  # it was removed: create a new one next time
                 lane.document = None

@@ -20,7 +20,6 @@ from onebaton.rollout.steps.join import ResetElectionTimeout
 from onebaton.views import GapRow
 from onebaton.zone.probe import (
     CHECK_PREFIX,
-    MAX_UNANSWERED,
     PREFIX,
     VIP_TARGET,
     Ledger,
@@ -155,22 +154,22 @@ def test_reads_continue_while_writes_are_refused():
         assert found(scene, VIP_TARGET, "read").longest_s == pytest.approx(0.1)
 
 
-def test_a_slow_answer_hides_no_gap():
-    """One answer of 1.5 s, with good ones all along beside it: no gap of 1.5 s."""
+def test_a_dropped_connection_counts_until_tcp_has_retried_it():
+    """The zone is back after 0.2 s, but a client that connected meanwhile waits for a second."""
     with running() as scene:
-        scene.outage(VIP, 2.0, 2.05, lambda: scene.clock.sleep(1.5))
+        scene.outage(VIP, 2.0, 2.2, lambda: scene.clock.sleep(1.03))
         scene.run(6)
-        assert found(scene, VIP_TARGET, "read").longest_s <= 0.2 + 1e-6
+        gap = found(scene, VIP_TARGET, "write")
+        assert (gap.longest_s, gap.failed) == (pytest.approx(1.2), 0)
 
 
-def test_a_hang_does_not_outlast_its_end_while_requests_are_left():
-    """Hung for 0.2 s: later requests are good long before the hung ones time out."""
+def test_a_hung_request_counts_until_its_timeout():
     with running() as scene:
         scene.outage(VIP, 2.0, 2.2, scene.hang)
         scene.run(8)
         gap = found(scene, VIP_TARGET, "read")
-        assert 0.2 <= gap.longest_s <= 0.4
-        assert gap.failed == 2
+        assert 2.0 < gap.longest_s < 2.3
+        assert gap.failed == 1
 
 
 def test_unanswered_requests_are_bounded():
@@ -190,16 +189,16 @@ def test_unanswered_requests_are_bounded():
 
         scene.outage(VIP, 2.0, 20.0, hang)
         scene.run(12)
-        assert MAX_UNANSWERED < unanswered[1] <= 2 * MAX_UNANSWERED  # reads and writes
+        assert unanswered[1] == 2  # a read and a write
         gap = found(scene, VIP_TARGET, "read")
         assert gap.longest_s >= 10.0
-        assert gap.requests < 20 + 10 * MAX_UNANSWERED
+        assert gap.requests < 20 + 10
         scene.outages.clear()
 
 
 def test_what_was_missed_is_not_made_up_for():
     with running() as scene:
-        scene.outage(VIP, 2.0, 2.6, scene.hang)  # all six workers, until 4.0 and later
+        scene.outage(VIP, 2.0, 2.6, scene.hang)
         scene.run(8)
         gap = found(scene, VIP_TARGET, "read")
         assert gap.requests <= 70
@@ -395,7 +394,6 @@ def test_stop_does_not_wait_for_what_never_ends(monkeypatch):
 
 
 def test_no_document_is_created_after_the_end():
-    """Writes that waited for the first one's document would leave theirs behind."""
     api, made, over = quiet_zone().api, [], threading.Event()
 
     def hang(method: str, _at: str) -> None:
