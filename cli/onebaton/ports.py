@@ -525,12 +525,14 @@ class StandBy(Protocol):
         :raises ZoneRefusal: if its own term is newer.
         """
 
+    def pause_election(self, host: SshTarget, *, server: Server) -> None:
+        """For some seconds, make all readers of its server list wait for :meth:`release`."""
+
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         """Remove the fence, and restore hooks and unit, while the last batch is applied.
 
         The old servers are stopped by then. With its present server list, this one still cannot
-        win an election. If it becomes a candidate in the next seconds, it waits for
-        :meth:`release` before it reads that list, and so does every other reader of the list.
+        win an election.
 
         :raises StepFailedError: if the held ``oned`` is not the one that runs there.
         """

@@ -61,6 +61,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     ),
     "held_status": lambda port, host: port.held_status(host),
     "heartbeat": lambda port, host: port.heartbeat(host, 1),
+    "pause_election": lambda port, host: port.pause_election(host, server=ANY),
     "unfence": lambda port, host: port.unfence(host, server=ANY),
     "release": lambda port, host: port.release(host, server=ANY),
     "start": lambda port, host: port.start(host),
@@ -532,6 +533,7 @@ def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new)
     host_keys = port.open_decision(new)
     lab.frontends.freeze(old, [], drain_s=0.0)
     lab.wait_frozen(old)
+    port.pause_election(new, server=lab.server(new))
     port.unfence(new, server=lab.server(new))
     for _ in TWICE:
         port.release(new, server=lab.server(new))

@@ -378,6 +378,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     # The vendor's unit starts it together with oned.
     lab.sh(new, "systemd-run --unit opennebula-hem sleep infinity")
     lab.frontends.facts_of([old, new])
+    standby.pause_election(new, server=server(new))
     began = time.monotonic()
     lab.frontends.freeze(old, [], drain_s=0.05)
     frozen = time.monotonic()

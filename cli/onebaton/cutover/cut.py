@@ -59,6 +59,7 @@ class Cut:
         with self.method.with_migrators_started():
             require_leads(self.ctx, self.old.leader)
             self.old.arm_auto_restart(self.new.host, after_s=self.downtime.limit_s)
+            self.method.prepare_election()
             self.downtime.begin()
             self.execute_cut()
 
@@ -111,9 +112,9 @@ class Cut:
         raise RefusedError(
             f"{reason}: nothing was changed",
             details=["each generation may hold writes that the other lacks"],
-            resolution="Stop and mask opennebula.service on the old servers now, and check what "
-            "was written there. Then run the same command again to keep the new generation, or "
-            "`onebaton rollback` to keep the old one.",
+            resolution="Stop and mask opennebula.service on the old servers now, remove the "
+            "virtual IP there, and check what they wrote. Then run the same command again to keep "
+            "the new generation, or `onebaton rollback` to keep the old one.",
         )
 
     def _give_up(self, error: OnebatonError) -> NoReturn:
@@ -152,5 +153,3 @@ class Cut:
             resolution=error.resolution
             or "Fix the cause, then run the same command again to retry.",
         ) from error
-
-    # Rolling back

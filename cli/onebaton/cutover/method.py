@@ -48,6 +48,9 @@ class CutMethod(ABC):
     def with_migrators_started(self) -> AbstractContextManager[None]:
         return nullcontext()
 
+    def prepare_election(self) -> None:  # noqa: B027 - offline, the new server is not running yet
+        """Right before the downtime."""
+
     @abstractmethod
     def finish_migration(self, index: int) -> None:
         """Transfer and migrate everything up to the stopped zone's last record."""

@@ -38,11 +38,11 @@ class NewLeader:
         own = self.ctx.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
-    def unfence(self) -> None:
-        """Remove the stand-by's fence: its server list alone keeps it from winning an election.
+    def prepare_election(self) -> None:
+        """Let the stand-by's election timeout pass while the old servers are stopped.
 
-        It reads the list when it becomes a candidate. So a heartbeat makes it a follower first; one
-        election timeout later, while the last batch is migrated, it is a candidate again.
+        It reads its server list when it becomes a candidate. So a heartbeat makes it a follower
+        first; one election timeout later it is a candidate again, and waits for its release.
         """
 
         def poll() -> bool | Pending:
@@ -60,7 +60,7 @@ class NewLeader:
             timeout_s=HEARTBEAT_S * self.ctx.deadline_factor,
             interval_s=POLL_S,
         )
-        self.ctx.standby.unfence(self.host, server=self.server)
+        self.ctx.standby.pause_election(self.host, server=self.server)
 
     def start(self) -> None:
         """Start the new server, and end its warm-up by an empty heartbeat."""

@@ -40,11 +40,14 @@ class StandbyCut(CutMethod):
             on_all((self.new.host, *self.others), lambda host: migrators.enter_context(prime(host)))
             yield
 
+    def prepare_election(self) -> None:
+        self.new.prepare_election()
+
     def finish_migration(self, index: int) -> None:
         ctx, source = self.ctx, self.old.source
 
         def unfence_and_copy() -> None:
-            self.new.unfence()
+            ctx.standby.unfence(self.new.host, server=self.new.server)
             self._copy_last_images()
 
         with (

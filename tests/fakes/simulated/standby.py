@@ -257,6 +257,10 @@ class FakeStandBy:
                 raise UnavailableError(f"oned on {host.name} does not answer")
             self._cluster.raft.heartbeat(oned, term)
 
+    def pause_election(self, host: SshTarget, **_server: Server) -> None:
+        """Not imitated: the lock has always ended too early here, which is the harder case."""
+        self._asked(host)
+
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         with self._cluster.change(f"loosen {host.name}"):
             machine = self._running(host)

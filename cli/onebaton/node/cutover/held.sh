@@ -11,6 +11,7 @@
 source ../unit.sh
 
 held=/var/lib/onebaton/held
+list_pipe=/run/onebaton-list
 drop_in=/etc/systemd/system/$unit.d/91-onebaton-held.conf
 
 instance() { systemctl show -p InvocationID --value "$unit"; }
@@ -34,20 +35,6 @@ forget_held() {
 free_unit() {
   rm -f "$drop_in"
   rmdir --ignore-fail-on-non-empty "${drop_in%/*}" 2>/dev/null || true
-}
-
-# pause_list DATABASE: lock the table of the server list for some seconds, or until release.sh
-# writes a statement to $list_pipe. An oned that becomes a candidate meanwhile waits there, and wins
-# as soon as it has the real list. If the lock ends before that, it reads the harmless one.
-list_pipe=/run/onebaton-list
-pause_list() {
-  rm -f $list_pipe
-  mkfifo -m 600 $list_pipe
-  {
-    echo 'LOCK TABLES zone_pool WRITE;'
-    timeout 4 cat $list_pipe || true
-    rm -f $list_pipe
-  } </dev/null 2>/dev/null | sql "$1" &>/dev/null &
 }
 
 require_running() {

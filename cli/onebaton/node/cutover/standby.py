@@ -33,7 +33,7 @@ class SshStandBy:
     nodes: NewNodes
     copies: SshCopies
     session: Callable[[], Secret]
-    #: Statements that write the real server list, built before :meth:`unfence` locks its table.
+    #: Statements that write the real server list, built before its table is locked.
     _real_lists: dict[SshTarget, str] = field(default_factory=dict)
 
     def hold(
@@ -99,11 +99,15 @@ class SshStandBy:
         transport = SshRpcTransport(self.nodes, host)
         OneZone(self.session(), post=transport.post).heartbeat(transport.endpoint, term)
 
-    def unfence(self, host: SshTarget, *, server: Server) -> None:
+    def pause_election(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)
         self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
+        text = shell.script("node/cutover/pause_election.sh", database=own.name)
+        self.nodes.run(host, text, "locking the server list")
+
+    def unfence(self, host: SshTarget, *, server: Server) -> None:
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
-        text = shell.script("node/cutover/unfence.sh", server=server.known_as, database=own.name)
+        text = shell.script("node/cutover/unfence.sh", server=server.known_as)
         self.nodes.run(host, text, "removing the fence")
 
     def release(self, host: SshTarget, *, server: Server) -> None:
