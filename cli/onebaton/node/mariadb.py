@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -18,7 +19,7 @@ from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import CORRUPTION_REMEDY, SshTarget
 from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
-from onebaton.node.ssh import Ssh
+from onebaton.node.ssh import REMOTE_GRACE_S, Ssh
 from onebaton.process import Completed, Pipe, ProgramError
 
 _SQL = shell.script("node/sql.sh")
@@ -130,6 +131,16 @@ class Session(Client):
 
     def change(self, statements: str, *, what: str, timeout_s: float = 0) -> Rows:
         return self.rows(statements, what=what, timeout_s=timeout_s, private=True)
+
+    @contextlib.contextmanager
+    def limit(self, timeout_s: float) -> Iterator[None]:
+        """End the session if the block takes longer, as if it had been opened for that."""
+        timer = threading.Timer(timeout_s + REMOTE_GRACE_S, self._pipe.process.kill)
+        timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
 
     def _fail(self, what: str, *, private: bool) -> NoReturn:
         what = f"{what} on {self.place}"

@@ -1,8 +1,9 @@
 """The premigrated copies of a cut-over, and the file that holds their stage."""
 
+import time
 from collections.abc import Collection, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 
 from onebaton import shell
@@ -18,6 +19,7 @@ from onebaton.ports import Reporter
 
 #: The file on a node that holds its ``PremigrationStage``.
 STAGE_FILE = "/var/lib/onebaton/ahead"
+Connections = tuple[Session, Premigration]
 
 
 @dataclass(frozen=True)
@@ -29,6 +31,8 @@ class SshCopies:
     accepted: Collection[str]
     last_batches: dict[SshTarget, Batch] = field(default_factory=dict)
     _migrators: dict[SshTarget, Migrator] = field(default_factory=dict)
+    #: By source and node, while :meth:`prime` keeps them open.
+    _connections: dict[tuple[SshTarget, SshTarget], Connections] = field(default_factory=dict)
     _bookmarks: dict[SshTarget, row_sync.Bookmark] = field(default_factory=dict)
 
     @property
@@ -73,11 +77,12 @@ class SshCopies:
     @contextmanager
     def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:
         with ExitStack() as primed:
-            with self._both(source, host, timeout_s) as (session, copy):
-                migrator = primed.enter_context(copy.start_migrator())
-                migrator.wait_loaded()
-                self._update_warm(source, session, copy, None)
-            self._migrators[host] = migrator
+            session, copy = primed.enter_context(self._both(source, host, timeout_s))
+            migrator = primed.enter_context(copy.start_migrator())
+            migrator.wait_loaded()
+            self._update_warm(source, session, copy, None)
+            self._migrators[host], self._connections[source, host] = migrator, (session, copy)
+            primed.callback(self._connections.pop, (source, host))
             primed.callback(self._migrators.pop, host, None)
             yield
 
@@ -116,9 +121,12 @@ class SshCopies:
         )
 
     @contextmanager
-    def _both(
-        self, source: SshTarget, host: SshTarget, timeout_s: float
-    ) -> Iterator[tuple[Session, Premigration]]:
+    def _both(self, source: SshTarget, host: SshTarget, timeout_s: float) -> Iterator[Connections]:
+        if (source, host) in self._connections:
+            session, copy = self._connections[source, host]
+            with session.limit(timeout_s), copy.session.limit(timeout_s):
+                yield session, replace(copy, deadline=time.monotonic() + timeout_s)
+            return
         with (
             self.nodes.own(source).session(timeout_s=timeout_s) as session,
             self._copy(host, timeout_s) as copy,
