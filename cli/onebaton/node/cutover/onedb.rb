@@ -20,43 +20,41 @@ if ENV['ONEBATON_WAY'] == 'scratch'
   end
 end
 
-# In a batch, the migrator to 7.0 reads the labelled objects from the index of labels.py. Equal
-# documents are parsed and searched once.
+# In a batch, the migrator to 7.0 reads the labelled objects from the index of labels.py. It gets
+# those with equal labels as one object, whose id lists them all, such as "3,8,21".
 module LabelIndex
   require 'delegate'
-
-  class Body < String
-    attr_accessor :document
-
-    def at_xpath(path)
-      (@found ||= {}).fetch(path) { @found[path] = document.at_xpath(path) }
-    end
-  end
 
   class Database < SimpleDelegator
     def [](table)
       return super if table == :user_pool
 
-      rows = super(:onebaton_labels).where(pool: table.to_s).order(:oid).select(:oid, :body)
-      bodies = Hash.new { |known, text| known[text] = Body.new(text) }
+      rows = super(:onebaton_labels).where(pool: table.to_s).order(:oid)
       SimpleDelegator.new(super).tap do |pool|
         pool.define_singleton_method(:each) do |&visit|
-          rows.each { |row| visit.call({ oid: row[:oid], body: bodies[row[:body]] }) }
+          rows.select_hash_groups(:body, :oid).each { |body, ids| visit.call({ oid: ids.join(','), body: body }) }
         end
       end
     end
   end
 
-  def feature_6648
-    whole = @db
-    @db = Database.new(whole) if whole.table_exists?(:onebaton_labels)
-    super
-  ensure
-    @db = whole
+  # Replaces JSON while the migrator writes its lists of ids, which are by label and kind of object.
+  module SeparateIds
+    def self.generate(value)
+      lists = value.is_a?(Hash) ? value.values.flat_map(&:values) : []
+      lists.each { |ids| ids.replace(ids.join(',').split(',').sort_by(&:to_i)) }
+      ::JSON.generate(value)
+    end
   end
 
-  def nokogiri_doc(body, *)
-    body.is_a?(Body) ? body.tap { body.document ||= super } : super
+  def feature_6648
+    return super unless (whole = @db).table_exists?(:onebaton_labels)
+
+    @db = Database.new(whole)
+    Migrator.const_set(:JSON, SeparateIds)
+    super
+    Migrator.send(:remove_const, :JSON)
+    @db = whole
   end
 end
 
