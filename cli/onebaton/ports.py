@@ -398,7 +398,7 @@ class FrontEnds(Protocol):
         """Stop a whole zone at once, so that nothing is acknowledged afterwards.
 
         The leader is stopped as by :meth:`cut_off_leader`. The others are masked at the same time,
-        and killed only after the drain, so that requests in progress can still be committed. Some
+        and killed only after it, so that requests in progress can still be committed. Some
         of the servers may be stopped already. systemd is not waited for: for some seconds, facts
         may still show a unit as active.
 

@@ -27,6 +27,8 @@ REMEDY = "Fix the reported error, then run the same command again to resume."
 #: Environment variables with secrets, withheld from all programs.
 _WITHHELD: set[str] = set()
 
+#: Standard input, or a function that waits for it while the program runs.
+Input = str | bytes | Callable[[], bytes]
 LineHandler = Callable[[str], None]
 
 
@@ -77,7 +79,7 @@ def run(
     argv: Sequence[str],
     *,
     timeout_s: float,
-    stdin: str | bytes | None = None,
+    stdin: Input | None = None,
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     check: bool = True,
@@ -228,13 +230,13 @@ def _reader(
     return thread
 
 
-def _feeder(stream: IO[bytes], text: str | bytes) -> threading.Thread:
+def _feeder(stream: IO[bytes], text: Input) -> threading.Thread:
     data = text.encode() if isinstance(text, str) else text
 
     def feed() -> None:
         # A program may exit without reading all input; its status shows whether it failed.
         with contextlib.suppress(BrokenPipeError), stream:
-            stream.write(data)
+            stream.write(data() if callable(data) else data)
 
     thread = threading.Thread(target=feed, daemon=True, name="feed")
     thread.start()

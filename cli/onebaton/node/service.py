@@ -1,5 +1,6 @@
 """Starts and stops ``oned`` on front-end machines, over ssh."""
 
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -14,6 +15,7 @@ from onebaton.node.ssh import Ssh
 from onebaton.node.start_failure import explain_start
 from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
+from onebaton.process import Input
 from onebaton.waiting import Pending, wait_for
 
 SHORT_TIMEOUT_S = 30.0
@@ -25,8 +27,8 @@ ADMIT_AFTER_S = 60
 SIGKILL_RESERVE_S = 30.0
 #: Seconds in which a server that is stopped permanently answers requests in progress.
 DRAIN_S = 0.2
-#: Seconds after a leader's drain in which its followers still confirm records.
-AFTER_DRAIN_S = 0.15
+#: Followers wait this long, beyond the drain, for their leader's stop: too short for an election.
+LEADER_STOP_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,15 +217,23 @@ class OnedService:
         self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
 
     def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
-        # All are stopped at the same time: the observation before has opened the ssh connections.
-        after_s = f"{drain_s + AFTER_DRAIN_S:.3f}"
-        follower = shell.script("node/freeze.sh", vips=self._vips, after_s=after_s)
+        # All scripts start at once, and each ends its server even if this run dies.
+        wait_s = 5 * drain_s + LEADER_STOP_S
+        follower = shell.script("node/freeze.sh", vips=self._vips, wait_s=f"{wait_s:.1f}")
+        leader_ended = threading.Event()
+
+        def wait_for_leader() -> bytes:
+            leader_ended.wait(wait_s)
+            return b""
 
         def end(host: SshTarget) -> None:
-            if host == leader:
+            if host != leader:
+                self._run(host, follower, "stopping oned", stdin=wait_for_leader)
+                return
+            try:
                 self._cut_off(host, drain_s, "end_in_outage")
-            else:
-                self._end(host, follower, drain_s + SHORT_TIMEOUT_S)
+            finally:
+                leader_ended.set()
 
         outcomes = on_each([leader, *others], end)
         failed = {host.name: error for host, error in outcomes.items() if error is not None}
@@ -249,7 +259,7 @@ class OnedService:
     def _end(self, host: SshTarget, script: str, timeout_s: float) -> None:
         self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
-    def _run(self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None) -> str:
+    def _run(self, host: SshTarget, script: str, what: str, *, stdin: Input | None = None) -> str:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
 
     def _run_slow(

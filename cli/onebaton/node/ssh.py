@@ -92,7 +92,7 @@ class Ssh:
         host: SshTarget,
         script: str,
         *,
-        stdin: str | bytes | None = None,
+        stdin: process.Input | None = None,
         timeout_s: float,
         what: str,
         check: bool = True,

@@ -145,27 +145,30 @@ end_at_once() {
   sync_mask
 }
 
-# The same during downtime, without waiting a second until systemd has cleaned up after oned.
+# The same during downtime, without waiting for systemd.
 end_in_outage() {
-  local try
-  for try in $(seq 200); do
-    send_sigkill
-    if [ -z "$(oned_processes)" ]; then break; fi
-    [ "$try" != 200 ] || { fail_to_stop "oned still runs"; }
+  local try=0 processes
+  # A start that has not reached oned yet has to end first.
+  [ -n "$(oned_processes)" ] || systemctl stop --no-block "$unit"
+  while processes=$(oned_processes); [ -n "$processes" ]; do
+    [ $((++try)) -lt $((1000 * ${DEADLINE_FACTOR:-1})) ] || fail_to_stop "oned still runs"
+    # shellcheck disable=SC2086 # several ids
+    kill -KILL ${processes//\/proc\//} 2>/dev/null || true
+    sleep 0.005
   done
-  # This also ends a start that has not reached oned yet.
-  systemctl stop --no-block "$unit"
+  clean_up_later </dev/null &>/dev/null &
   drop_vips
   rm -f /var/lock/one/one
-  stop_leader_services
   require_no_vip
   sync_mask
-  clean_up_later </dev/null &>/dev/null &
 }
 
-# What kill_processes waits for. It does no harm to an oned that was started again meanwhile.
+# End what oned has started. The wait after that does no harm to an oned that was started again.
 clean_up_later() {
   local try
+  systemctl kill -s KILL "$unit" || true
+  systemctl stop --no-block "$unit" || true
+  stop_leader_services
   for try in $(seq 20); do
     sleep 0.5
     [ "$(state)" = deactivating ] || break

@@ -44,8 +44,8 @@ require_running() {
 }
 
 # unfence SERVER: undo all that holds the running oned, except for its server list and lock file.
-# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. Units are reloaded only
-# once, as it is slow.
+# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. release.sh reloads the
+# units afterwards: that would slow the last batch down.
 unfence() {
   require_running
   # Without the drop-in it was unfenced before, and systemd may have restarted it since.
@@ -59,7 +59,6 @@ unfence() {
   rm -f $known.next
   free_unit
   systemctl enable --quiet --no-reload "$unit"
-  systemctl daemon-reload
   # These services started with oned, and still know the zone's hooks and clusters of that time. The
   # leader's hook starts them again.
   stop_leader_services

@@ -25,3 +25,4 @@ lead="[ -n \"\$(ip -o address show to ${vips%% *}/32)\" ] || {
   systemctl restart $unit
 }"
 systemd-run --quiet --collect --on-active=$((10 * ${DEADLINE_FACTOR:-1})) bash -c "$lead"
+systemctl daemon-reload
