@@ -161,7 +161,10 @@ def is_stopped_and_masked(lab: Lab, address: str) -> None:
     """
     lab.sh(
         address,
-        f"systemctl mask {UNIT}; systemctl kill --signal=KILL {UNIT}; systemctl stop {UNIT}; "
+        f"systemctl mask {UNIT}; systemctl kill -s KILL {UNIT}; systemctl stop --no-block {UNIT}; "
+        # In a container, systemd may notice the end only when it is reloaded.
+        f"while systemctl is-active {UNIT} | grep -qx 'active\\|deactivating'; do "
+        f"systemctl kill -s KILL {UNIT}; systemctl daemon-reload; sleep 0.2; done; "
         f"systemctl reset-failed {UNIT} || true",
     )
 

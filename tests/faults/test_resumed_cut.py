@@ -3,14 +3,24 @@
 import signal
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
+from tests.e2e.conftest import wait_whole
 from tests.e2e.lab import LEADER
 from tests.e2e.running import run, wait_until
-from tests.faults.cutting import MIGRATED, rehearsed_zone, rollout, writes
-from tests.faults.faults import revive
+from tests.e2e.test_cutover import unit
+from tests.faults.cutting import FROZEN, MIGRATED, fails_after, rehearsed_zone, rollout, writes
+from tests.faults.faults import (
+    API_PORT,
+    TABLE,
+    api_closed,
+    is_stopped_and_masked,
+    revive,
+    ssh_black_holed,
+)
 from tests.faults.test_cut import is_taken_back, kill_in_the_outage, require_nothing_lost
-from tests.faults.trial import REFUSED, Trial, told
+from tests.faults.trial import FAILED, REFUSED, Trial, told
 
 pytestmark = [pytest.mark.faults]
 
@@ -22,6 +32,24 @@ STALLED_S = 6
 def cut() -> Iterator[Trial]:
     with rehearsed_zone("faults-resumed", "flr", "10.201.93") as zone:
         yield zone
+
+
+def test_a_seed_discards_the_copy_and_the_stand_by_of_an_earlier_attempt(cut: Trial):
+    lab, new = cut.lab, cut.new(1)
+    lab.onebaton("rollout", "--until", "held")
+    lab.onebaton("rollout", "--until", "provisioned", "--cut", "plain")
+    assert unit(lab, new) == ["inactive", "masked"]
+    assert lab.sh(new, "mariadb -Ne \"SHOW DATABASES LIKE 'open%'\"").split() == ["opennebula"]
+
+
+def revive_old_servers(cut: Trial) -> None:
+    lab = cut.lab
+    for address in lab.addresses("a"):
+        revive(lab, address)
+    wait_until(
+        "an old leader",
+        lambda: any((lab.raft(a) or {}).get("STATE") == LEADER for a in lab.addresses("a")),
+    )
 
 
 @pytest.mark.parametrize(
@@ -40,6 +68,24 @@ def test_the_stand_by_is_gone_after_a_kill(cut: Trial, fault: str, reason: str):
     require_nothing_lost(cut, seen)
 
 
+def test_an_old_server_leads_again_and_the_released_one_has_not_written(cut: Trial):
+    lab = cut.lab
+    with writes(lab) as seen:
+        with rollout(cut) as command, ExitStack() as fault:
+            command.wait_for_line(MIGRATED)
+            with command.frozen():
+                # Without its timer, it stays a candidate with the old list after its release.
+                lab.sh(cut.new(1), "ln -s /bin/true /usr/local/sbin/systemd-run")
+                fault.enter_context(api_closed(lab, cut.new(1), f"{lab.net}.1"))
+                time.sleep(STALLED_S)
+            command.wait_for_line("stand-by released: ")
+            command.signal(signal.SIGKILL)
+        lab.sh(cut.new(1), "rm /usr/local/sbin/systemd-run")
+        revive_old_servers(cut)
+        is_taken_back(cut, seen, run(lab.command("rollout")), "may lead too")
+    require_nothing_lost(cut, seen)
+
+
 def test_a_stalled_run_is_killed_once_the_new_server_leads(cut: Trial):
     """The stand-by stands for election with its old list first. Later both generations lead."""
     lab = cut.lab
@@ -51,10 +97,39 @@ def test_a_stalled_run_is_killed_once_the_new_server_leads(cut: Trial):
         command.signal(signal.SIGKILL)
         before = len(seen.traffic.acknowledged)
         wait_until("writes to the new server", lambda: len(seen.traffic.acknowledged) > before + 5)
-    for address in lab.addresses("a"):
-        revive(lab, address)
-    wait_until(
-        "an old leader",
-        lambda: any((lab.raft(a) or {}).get("STATE") == LEADER for a in lab.addresses("a")),
-    )
+    revive_old_servers(cut)
     told(run(lab.command("rollout")), REFUSED, "has accepted writes of its own")
+    for address in lab.addresses("a"):
+        is_stopped_and_masked(lab, address)
+        lab.sh(address, f"ip address flush to {lab.vips[0]}")
+    lab.sh(cut.new(1), f"arping -c 1 -U -I eth0 {lab.vips[0]} || true")
+    lab.onebaton("rollout")
+    wait_whole(lab, "b")
+    lab.require_none_lost(lab.addresses("b"), seen.traffic)
+    assert cut.vip_holders() == [cut.new(1)]
+
+
+def test_a_new_follower_is_unreachable_in_a_rollback(cut: Trial):
+    with ssh_black_holed(cut.lab, cut.new(3)):
+        outcome = run(cut.lab.command("rollback", "--yes"))
+    assert outcome.status == 0, outcome.err
+    assert f"{cut.node(3)} cannot be reached" in outcome.err
+    is_stopped_and_masked(cut.lab, cut.new(3))
+    wait_whole(cut.lab, "a")
+
+
+def test_a_cut_that_fails_after_the_new_server_has_led_is_not_rolled_back(cut: Trial):
+    """Clients reach it at the virtual IP, but onebaton does not at its own address."""
+    lab, new = cut.lab, cut.new(1)
+    block = (
+        f"nft 'add table {TABLE}; add chain {TABLE} input {{ type filter hook input priority 0; }};"
+        f" add rule {TABLE} input ip daddr {new} tcp dport {API_PORT} drop'"
+    )
+    with writes(lab) as seen:
+        outcome = fails_after(cut, FROZEN, lambda: lab.sh(new, block))
+        told(outcome, FAILED, "was not rolled back", "leads the new zone")
+        lab.sh(new, f"nft delete table {TABLE}")
+        lab.onebaton("rollout")
+    wait_whole(lab, "b")
+    lab.require_none_lost(lab.addresses("b"), seen.traffic)
+    assert seen.watch.leaders_at_a_time() == []

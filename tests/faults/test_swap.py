@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 from tests.e2e.running import run, wait_until
+from tests.faults.faults import silence
 from tests.faults.test_killed import kill_in_the_middle
 from tests.faults.trial import REFUSED, Trial, take_back_withdrawn, told
 
@@ -55,7 +56,10 @@ def test_a_swap_killed_in_the_middle_of_its_steps(swapping: Trial):
 
 
 def test_a_half_done_swap_that_is_given_up(swapping: Trial):
-    """One server was swapped, and another one is being: both go back to the image they had."""
+    """One server was swapped, and another one is being: both go back to the image they had.
+
+    The second one's machine does not answer any more.
+    """
     servers, before = swapping.lab.servers(), ids(swapping)
     containers = swapping.lab.containers()
     with swapping.writes() as writes:
@@ -74,11 +78,13 @@ def test_a_half_done_swap_that_is_given_up(swapping: Trial):
             )
             command.signal(signal.SIGKILL)
             command.finish()
+            second = [one.step for one in command.transitions() if one.step.startswith("swap:")][-1]
         swapping.served()
         surge = swapping.lab.variant("surge", ("strategy: swap\n", "strategy: surge\n"))
         told(run(swapping.lab.command("plan", config=surge)), REFUSED, "begun as swap")
         # The image that it began with, which the zone was kept from being rolled to.
         take_back_withdrawn(swapping.lab)
+        silence(swapping.lab, swapping.new(int(second[-1])))
         swapping.abort_ends()
     # The places that it was to be swapped in are those where it still is.
     living = replace(swapping, generation=swapping.target)
