@@ -112,7 +112,7 @@ class KvmLab(ModuleLab):
     def new_platform(self, **changes: object) -> KvmPlatform:
         common = self.common()
         return KvmPlatform(
-            settings=self.settings(**changes),
+            kvm=self.settings(**changes),
             vip_interfaces=[common.pop("interface")],
             deadline_factor=5.0,
             **common,

@@ -153,7 +153,7 @@ def test_another_key_or_setting_changes_no_living_node(lab: ModuleLab):
     lab.platform.apply([spec])
     begun = lab.platform.nodes()
     other = lab.new_platform()
-    other._authorized_key = "ssh-ed25519 another"
+    other.authorized_key = "ssh-ed25519 another"
     other._images = lab.state.rename(lab.state.with_name("moved")) / disks.DIRECTORY
     other._directory = other._images.with_name("terraform") / other.kind
     assert other.pending([spec]) == ()
@@ -257,7 +257,7 @@ def test_without_an_inventory_the_provider_says_what_is_gone(lab: ModuleLab, tmp
         assert [node.state for node in begun] == [NodeState.RUNNING] * 2
         account.ec2.delete_volume(VolumeId=begun[0].instance)
         account.ec2.create_tags(Resources=[begun[1].instance], Tags=[{"Key": "x", "Value": "y"}])
-        platform._clock.sleep(CACHE_S + 1)
+        platform.clock.sleep(CACHE_S + 1)
         assert [n.state for n in platform.nodes()] == [NodeState.VANISHED, NodeState.RUNNING]
         # The tag of somebody else would be taken away: a living node is not changed.
         with pytest.raises(ConfigError) as caught:

@@ -12,7 +12,6 @@ import secrets
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
-from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from onebaton.config import schema
@@ -50,12 +49,10 @@ from onebaton.platform.nodes import (
     spec_from,
     user_data,
 )
-from onebaton.platform.terraform import Resource, S3Backend
-from onebaton.ports import Clock, Reporter
+from onebaton.platform.terraform import Resource
 from onebaton.process import Completed
 from onebaton.shell import script
 from onebaton.state import aws_session
-from onebaton.templates import part
 from onebaton.waiting import Pending, wait_for
 
 if TYPE_CHECKING:
@@ -227,6 +224,7 @@ def _require_disk_and_interface(trial: AwsTrial) -> None:
         )
 
 
+@dataclass(kw_only=True)
 class AwsPlatform(TerraformPlatform):
     """Nodes of one cluster on EC2.
 
@@ -238,62 +236,36 @@ class AwsPlatform(TerraformPlatform):
     kind = "aws"
     shown_s = PROPAGATION_S
 
-    def __init__(
-        self,
-        *,
-        cluster: str,
-        settings: AwsConfig,
-        oned_port: int,
-        ssh_port: int,
-        packages: Sequence[str],
-        ports: Sequence[int] = (),
-        state: Path,
-        backend: S3Backend | None,
-        authorized_key: str,
-        program: str = "terraform",
-        fence: schema.CloneConfig | None = None,
-        ssh: Callable[[], RemoteShell],
-        reporter: Reporter,
-        clock: Clock,
-    ) -> None:
-        super().__init__(
-            cluster,
-            authorized_key,
-            module=part("terraform", self.kind),
-            state=state,
-            backend=backend,
-            apply_s=settings.timeouts.apply_s,
-            program=program,
-            reporter=reporter,
-            clock=clock,
-        )
-        self._settings = settings
-        self._oned_port = oned_port
-        self._ssh_port = ssh_port
-        self._packages = packages
-        self._ports = ports
-        self._ec2 = aws_session.ec2(settings)
-        self._iam = aws_session.iam(settings)
-        self._changes = Ec2Changes(self._ec2, reporter, clock)
-        self._images = AwsImages(self._changes, cluster=cluster)
-        self._fence = fence
-        self._ssh = ssh
+    settings: AwsConfig
+    oned_port: int
+    ssh_port: int
+    packages: Sequence[str]
+    ports: Sequence[int] = ()
+    fence: schema.CloneConfig | None = None
+    ssh: Callable[[], RemoteShell]
+
+    def __post_init__(self) -> None:
+        self._apply_s = self.settings.timeouts.apply_s
+        self._ec2 = aws_session.ec2(self.settings)
+        self._iam = aws_session.iam(self.settings)
+        self._changes = Ec2Changes(self._ec2, self.reporter, self.clock)
+        self._images = AwsImages(self._changes, cluster=self.cluster)
 
     def check(self) -> None:
         """Check Terraform, and that the subnets have the configured ranges and VPC."""
         self._terraform.check()
-        ids = [subnet.id for subnet in self._settings.subnets]
+        ids = [subnet.id for subnet in self.settings.subnets]
         answer = self._ec2.call(
             "describe the subnets", lambda client: client.describe_subnets(SubnetIds=ids)
         )
         found = {item["SubnetId"]: item for item in answer["Subnets"]}
         wrong = []
-        for subnet in self._settings.subnets:
+        for subnet in self.settings.subnets:
             item = found[subnet.id]
             if item["CidrBlock"] != str(subnet.cidr):
                 wrong.append(f"{subnet.id} has {item['CidrBlock']}, not {subnet.cidr}")
-            if item["VpcId"] != self._settings.vpc_id:
-                wrong.append(f"{subnet.id} is in {item['VpcId']}, not {self._settings.vpc_id}")
+            if item["VpcId"] != self.settings.vpc_id:
+                wrong.append(f"{subnet.id} is in {item['VpcId']}, not {self.settings.vpc_id}")
         if wrong:
             raise ConfigError(
                 "the subnets do not match cluster.yaml",
@@ -335,7 +307,7 @@ class AwsPlatform(TerraformPlatform):
         return tagged or printed
 
     def route_vip(self, vip: str, address: str, *, is_rollback: bool) -> bool:
-        zone_address = ZoneAddress(self._ec2, self._settings, cluster=self._cluster, vip=vip)
+        zone_address = ZoneAddress(self._ec2, self.settings, cluster=self.cluster, vip=vip)
         zone_address.route_to(address, is_rollback=is_rollback)
         return True
 
@@ -359,14 +331,14 @@ class AwsPlatform(TerraformPlatform):
             host = self._start_trial(name, image.digest, group)
             started.append(host.identity)
             self._wait_started(host.identity, image.name)
-            trial = AwsTrial(self._ssh(), host)
+            trial = AwsTrial(self.ssh(), host)
             self._wait_booted(
                 trial,
                 image.name,
                 # The instance shuts itself down in case onebaton is killed.
                 query=f"systemd-run --quiet --on-active={LIFETIME_S} --unit=onebaton-trial-end "
                 "poweroff 2>/dev/null; systemctl is-system-running",
-                timeout_s=self._settings.timeouts.trial_s,
+                timeout_s=self.settings.timeouts.trial_s,
                 resolution="Check that platform.access.operators includes this machine's address "
                 "and that the subnet is reachable, then bake again.",
             )
@@ -381,8 +353,8 @@ class AwsPlatform(TerraformPlatform):
             "create a security group for a trial",
             lambda client: client.create_security_group(
                 GroupName=name,
-                Description=f"Trial of an image of the zone {self._cluster}",
-                VpcId=self._settings.vpc_id,
+                Description=f"Trial of an image of the zone {self.cluster}",
+                VpcId=self.settings.vpc_id,
                 TagSpecifications=self._trial_tags(name, "security-group"),
             ),
         )["GroupId"]
@@ -390,9 +362,9 @@ class AwsPlatform(TerraformPlatform):
     def _admit_operators(self, group: str) -> None:
         ssh: IpPermissionTypeDef = {
             "IpProtocol": "tcp",
-            "FromPort": self._ssh_port,
-            "ToPort": self._ssh_port,
-            "IpRanges": [{"CidrIp": str(cidr)} for cidr in self._settings.access.operators],
+            "FromPort": self.ssh_port,
+            "ToPort": self.ssh_port,
+            "IpRanges": [{"CidrIp": str(cidr)} for cidr in self.settings.access.operators],
         }
         self._changes.call(
             f"allow ssh in {group}",
@@ -402,7 +374,7 @@ class AwsPlatform(TerraformPlatform):
 
     def _start_trial(self, name: str, ami: str, group: str) -> SshTarget:
         """Start an instance with the files that a node's first boot needs."""
-        settings = self._settings
+        settings = self.settings
         disk = {
             "VolumeSize": TRIAL_DATA_GIB,
             "VolumeType": "gp3",
@@ -422,7 +394,7 @@ class AwsPlatform(TerraformPlatform):
                 SecurityGroupIds=[group],
                 InstanceInitiatedShutdownBehavior="terminate",
                 MetadataOptions={"HttpTokens": "required", "HttpPutResponseHopLimit": 1},
-                UserData=user_data(name, self._authorized_key),
+                UserData=user_data(name, self.authorized_key),
                 BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item] # a plain dict with boto3's keys
                 TagSpecifications=self._trial_tags(name, "instance", "volume", "network-interface"),
             )["Instances"]
@@ -431,7 +403,7 @@ class AwsPlatform(TerraformPlatform):
         return self._changes.call(f"boot {ami} for a trial", run, despite=(*NO_GROUP, *NO_IMAGE))
 
     def _trial_tags(self, name: str, *kinds: ResourceTypeType) -> list[TagSpecificationTypeDef]:
-        tags = {**self._settings.tags, "Name": name, TRIAL: self._cluster}
+        tags = {**self.settings.tags, "Name": name, TRIAL: self.cluster}
         shown: list[TagTypeDef] = [{"Key": key, "Value": value} for key, value in tags.items()]
         return [{"ResourceType": kind, "Tags": shown} for kind in kinds]
 
@@ -451,12 +423,12 @@ class AwsPlatform(TerraformPlatform):
                 )
             return None if state == "running" else Pending(reason)
 
-        timeout_s = self._settings.timeouts.trial_s
+        timeout_s = self.settings.timeouts.trial_s
         wait_for(
             f"the image {image} to start",
             poll,
-            self._clock,
-            self._reporter,
+            self.clock,
+            self.reporter,
             timeout_s=timeout_s,
             interval_s=3,
             resolution=resolution,
@@ -468,7 +440,7 @@ class AwsPlatform(TerraformPlatform):
         :param started: ids of instances that EC2 may not list yet.
         :param created: likewise, the id of a security group.
         """
-        filters = named(f"tag:{TRIAL}", self._cluster)
+        filters = named(f"tag:{TRIAL}", self.cluster)
 
         def list_trials(client: EC2Client) -> tuple[list[str], list[str]]:
             machines = find_instances(client, filters)
@@ -483,7 +455,7 @@ class AwsPlatform(TerraformPlatform):
             for group in sorted({*groups, *([created] if created else [])}):
                 delete_group(self._changes, group, must_exist=group == created)
         except OnebatonError as error:
-            self._reporter.warn(f"{error.message}; the next trial cleans up")
+            self.reporter.warn(f"{error.message}; the next trial cleans up")
 
     def _image_problem(self, name: str, digest: str) -> str | None:
         found = self._images.find(digest)
@@ -497,7 +469,7 @@ class AwsPlatform(TerraformPlatform):
         found, wrong = {}, {}
         for spec in desired:
             address = IPv4Address(spec.address)
-            subnet = next((s for s in self._settings.subnets if address in s.cidr), None)
+            subnet = next((s for s in self.settings.subnets if address in s.cidr), None)
             if subnet is None:
                 wrong[spec.address] = "is in none of platform.subnets"
             else:
@@ -507,13 +479,13 @@ class AwsPlatform(TerraformPlatform):
 
     def _variables(self) -> dict[str, object]:
         return {
-            "authorized_keys": self._authorized_key,
-            "settings": self._settings.model_dump(mode="json"),
-            "ssh_port": self._ssh_port,
-            "oned_port": self._oned_port,
-            "packages": self._packages,
-            "ports": self._ports,
-            "reaches": [str(cidr) for cidr in self._fence.reaches] if self._fence else None,
+            "authorized_keys": self.authorized_key,
+            "settings": self.settings.model_dump(mode="json"),
+            "ssh_port": self.ssh_port,
+            "oned_port": self.oned_port,
+            "packages": self.packages,
+            "ports": self.ports,
+            "reaches": [str(cidr) for cidr in self.fence.reaches] if self.fence else None,
         }
 
     def _inventory(self) -> Inventory:
@@ -521,7 +493,7 @@ class AwsPlatform(TerraformPlatform):
 
     @property
     def _node_filters(self) -> list[FilterTypeDef]:
-        return [named(f"tag:{CLUSTER}", self._cluster), named("tag-key", NODE)]
+        return [named(f"tag:{CLUSTER}", self.cluster), named("tag-key", NODE)]
 
     def _read_inventory(self, records: Sequence[Resource] = ()) -> Inventory:
         filters = self._node_filters
@@ -547,10 +519,10 @@ class AwsPlatform(TerraformPlatform):
         All route tables of the VPC count, not only those of the clone's subnets: a NAT
         gateway forwards packets by the table of its own subnet.
         """
-        fence = self._fence
+        fence = self.fence
         if fence is None or not desired:
             return
-        vpc = self._settings.vpc_id
+        vpc = self.settings.vpc_id
         wrong = [
             f"{table['RouteTableId']}: {line}"
             for table in self._ec2.call("list the routes", lambda ec2: list_route_tables(ec2, vpc))
@@ -565,18 +537,18 @@ class AwsPlatform(TerraformPlatform):
             )
 
     def _shared(self) -> dict[str, str]:
-        name = f"onebaton-{self._cluster}"
+        name = f"onebaton-{self.cluster}"
         filters = [
-            named(f"tag:{CLUSTER}", self._cluster),
+            named(f"tag:{CLUSTER}", self.cluster),
             named("group-name", name),
-            named("vpc-id", self._settings.vpc_id),
+            named("vpc-id", self.settings.vpc_id),
         ]
         groups = self._ec2.call(
             "find the security group", lambda ec2: ec2.describe_security_groups(Filters=filters)
         )["SecurityGroups"]
         found = {"aws_security_group.nodes[0]": groups[0]["GroupId"]} if groups else {}
-        if self._settings.instance_profile is None:
-            found |= self._role(f"{name}-{self._settings.region}")
+        if self.settings.instance_profile is None:
+            found |= self._role(f"{name}-{self.settings.region}")
         return found
 
     def _role(self, role: str) -> dict[str, str]:

@@ -27,36 +27,26 @@ def make_platform(
     fence = clone if clone is not None and clone.fence == "platform" else None
     if isinstance(settings, PodmanConfig):
         return PodmanPlatform(
-            cluster=config.zone.name,
             network=config.network,
             settings=settings,
-            state=config.local_directory,
-            authorized_key=_read_public_key(config),
-            program=config.terraform,
             podman=Podman(config.local_directory / "podman"),
-            reporter=reporter,
-            clock=clock,
             fenced=fence is not None,
+            **_common_arguments(config, reporter, clock),
         )
     if not isinstance(settings, AwsConfig):
         return make_module_platform(config, settings, reporter, clock)
     from onebaton.platform.aws import AwsPlatform
 
     return AwsPlatform(
-        cluster=config.zone.name,
         settings=settings,
         oned_port=config.zone.port,
         ssh_port=config.ssh.port,
         packages=config.image.packages,
         ports=config.fates.declared.ports,
-        state=config.local_directory,
         backend=_choose_backend(config, settings.kind, settings.region),
-        authorized_key=_read_public_key(config),
-        program=config.terraform,
         fence=fence,
         ssh=ssh,
-        reporter=reporter,
-        clock=clock,
+        **_common_arguments(config, reporter, clock),
     )
 
 
@@ -64,22 +54,17 @@ def make_module_platform(
     config: ClusterConfig, settings: ModuleConfig | KvmConfig, reporter: Reporter, clock: Clock
 ) -> ModulePlatform:
     common: dict[str, Any] = {
-        "cluster": config.zone.name,
         "network": config.network,
         "ssh_port": config.ssh.port,
-        "state": config.local_directory,
         "backend": _choose_backend(config, settings.kind),
-        "authorized_key": _read_public_key(config),
-        "program": config.terraform,
         "podman": Podman(config.local_directory / "podman"),
         "qemu": Qemu.find(),
-        "reporter": reporter,
-        "clock": clock,
+        **_common_arguments(config, reporter, clock),
     }
     if isinstance(settings, ModuleConfig):
         return ModulePlatform(settings=settings, interface=config.zone.vip.interface, **common)
     return KvmPlatform(
-        settings=settings,
+        kvm=settings,
         vip_interfaces=[vip.interface for vip in config.zone.vips],
         deadline_factor=config.deadline_factor,
         **common,
@@ -107,6 +92,13 @@ def _choose_backend(
     return S3Backend(config.state, f"terraform/{kind}.tfstate", config.s3, region=region)
 
 
-def _read_public_key(config: ClusterConfig) -> str:
+def _common_arguments(config: ClusterConfig, reporter: Reporter, clock: Clock) -> dict[str, Any]:
     key = config.ssh.key
-    return key.with_name(f"{key.name}.pub").read_text().strip()
+    return {
+        "cluster": config.zone.name,
+        "state": config.local_directory,
+        "authorized_key": key.with_name(f"{key.name}.pub").read_text().strip(),
+        "program": config.terraform,
+        "reporter": reporter,
+        "clock": clock,
+    }

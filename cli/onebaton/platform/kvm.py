@@ -10,9 +10,8 @@ import shlex
 import threading
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
 
 from onebaton import process
 from onebaton.config import schema
@@ -62,41 +61,37 @@ def _tag_shares(settings: KvmConfig) -> dict[str, KvmShare]:
     return {f"share{number}": share for number, share in enumerate(settings.shares)}
 
 
+@dataclass(kw_only=True)
 class KvmPlatform(ModulePlatform):
     """Nodes on libvirt hosts.
 
     :param vip_interfaces: the interfaces that the virtual IPs need on each node.
-    :param common: the other parameters of :class:`ModulePlatform`.
     """
 
     kind = "kvm"
     _has_seed_archive = True
 
-    def __init__(
-        self,
-        *,
-        settings: KvmConfig,
-        vip_interfaces: Sequence[str] = (),
-        deadline_factor: float = 1.0,
-        **common: Any,  # noqa: ANN401 - typed there
-    ) -> None:
-        module = schema.ModuleConfig(
+    kvm: KvmConfig
+    vip_interfaces: Sequence[str] = ()
+    deadline_factor: float = 1.0
+    settings: schema.ModuleConfig = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.settings = schema.ModuleConfig(
             kind="module",
             module=part("terraform", "kvm"),
-            settings={"disk_gib": settings.disk_gib},
-            apply_s=settings.apply_s,
+            settings={"disk_gib": self.kvm.disk_gib},
+            apply_s=self.kvm.apply_s,
         )
-        super().__init__(settings=module, interface="eth0", **common)
-        self._kvm = settings
-        self._vip_interfaces = vip_interfaces
-        self._libvirt = partial(Libvirt, deadline_factor=deadline_factor)
+        super().__post_init__()
+        self._libvirt = partial(Libvirt, deadline_factor=self.deadline_factor)
         # Two surveys of a directory would get in each other's way.
         self._surveying = threading.Lock()
         #: What the module needs to create each node of the latest difference, by name.
         self._new_machines: Mapping[str, object] = {}
 
     def _environment(self) -> dict[str, str]:
-        return {"KVM_HOSTS": " ".join(self._kvm.hosts)}
+        return {"KVM_HOSTS": " ".join(self.kvm.hosts)}
 
     def check(self) -> None:
         """Check the tools. A host that is down matters only to a change that needs it."""
@@ -139,13 +134,13 @@ class KvmPlatform(ModulePlatform):
         uri_of, names = self._recorded_hosts(), {spec.name for spec in desired}
         nodes = [machine.node for name, machine in inventory.machines.items() if name in names]
         existing = {node.spec: uri_of[node.spec.name] for node in nodes}
-        chosen = choose_hosts(self._kvm.hosts, existing, new, self._places)
+        chosen = choose_hosts(self.kvm.hosts, existing, new, self._places)
         running = (n.spec for n in nodes if n.state is NodeState.RUNNING)
         replaced = Counter(existing[spec] for spec in running if spec.name in chosen)
         added = Counter(chosen.values())
         with self._surveying:
             answers = call_each(
-                {uri: partial(self._libvirt(uri).survey, self._kvm) for uri in added}
+                {uri: partial(self._libvirt(uri).survey, self.kvm) for uri in added}
             )
         facts = {uri: found for uri, found in answers.items() if isinstance(found, HostFacts)}
         problems = [*self._check_interfaces()] if new else []
@@ -154,14 +149,14 @@ class KvmPlatform(ModulePlatform):
                 problems.append(_no_access(uri, found))
             else:
                 problems += Preflight(
-                    self._kvm, uri, found, added[uri], replaced[uri]
+                    self.kvm, uri, found, added[uri], replaced[uri]
                 ).find_problems()
         uris = {spec.name: uri for spec, uri in existing.items()} | chosen
         placement = Placement(
             host_of={name: host_name(uri) for name, uri in sorted(uris.items())},
             new=tuple(chosen),
             hostnames={host_name(uri): found.hostname for uri, found in facts.items()},
-            memory_mib=self._kvm.memory_mib,
+            memory_mib=self.kvm.memory_mib,
             problems=tuple(problems),
         )
         machines = {
@@ -172,8 +167,8 @@ class KvmPlatform(ModulePlatform):
         return placement, machines
 
     def _check_interfaces(self) -> Iterator[Finding]:
-        names = self._kvm.interface_names
-        for missing in sorted({*self._vip_interfaces} - {*names}):
+        names = self.kvm.interface_names
+        for missing in sorted({*self.vip_interfaces} - {*names}):
             yield Requirement.NETWORK.unmet(
                 "vip-interface",
                 f"new nodes have no interface {missing} for a virtual IP",
@@ -196,7 +191,7 @@ class KvmPlatform(ModulePlatform):
         return inventory, replace(todo, hosts={n: placement.host_of[n] for n in placement.new})
 
     def _describe_machine(self, spec: NodeSpec, uri: str, facts: HostFacts) -> object:
-        pool, own_directory = self._kvm.pool, ""
+        pool, own_directory = self.kvm.pool, ""
         if pool.startswith("/"):
             pool, own_directory = self._own_pool, f"{pool.rstrip('/')}/{self._own_pool}"
         directory = own_directory or (facts.pool.path if facts.pool else "")
@@ -206,13 +201,13 @@ class KvmPlatform(ModulePlatform):
             "directory": own_directory,
             "owner": facts.qemu_ids[0],
             "group": facts.qemu_ids[1],
-            "domain": render_domain(self._kvm, self._cluster, spec, directory, uri),
+            "domain": render_domain(self.kvm, self.cluster, spec, directory, uri),
         }
 
     @property
     def _own_pool(self) -> str:
         """The name of the zone's pool in a configured directory, and of its subdirectory."""
-        return f"onebaton-{self._cluster}"
+        return f"onebaton-{self.cluster}"
 
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:
         return {
@@ -222,7 +217,7 @@ class KvmPlatform(ModulePlatform):
         }
 
     def _first_boot(self, spec: NodeSpec) -> FirstBoot:
-        basic, settings = super()._first_boot(spec), self._kvm
+        basic, settings = super()._first_boot(spec), self.kvm
         links = [replace(basic.links[0], mtu=settings.mtu)]
         # An existing node needs no data, and may be at an address that is no longer configured.
         if spec.name in self._new_machines:
@@ -233,7 +228,7 @@ class KvmPlatform(ModulePlatform):
         return replace(basic, links=links, shares=shares)
 
     def _generation_at(self, address: str) -> str:
-        for name, addresses in self._network.generations:
+        for name, addresses in self.network.generations:
             if address in map(str, addresses):
                 return name
         raise ConfigError(
@@ -253,8 +248,8 @@ class KvmPlatform(ModulePlatform):
         removed from the configuration.
         """
         uri_of = {name: uri for name, uri in self._recorded_hosts().items() if name in nodes}
-        uris = (*self._kvm.hosts, *uri_of.values())
-        calls = {uri: partial(self._libvirt(uri).list_machines, self._cluster) for uri in uris}
+        uris = (*self.kvm.hosts, *uri_of.values())
+        calls = {uri: partial(self._libvirt(uri).list_machines, self.cluster) for uri in uris}
         found: dict[str, Seen] = {}
         for uri, answer in call_each(calls).items():
             if not isinstance(answer, OnebatonError):
@@ -263,8 +258,8 @@ class KvmPlatform(ModulePlatform):
                         found[name] = machine
                     else:
                         self._warn_of_twin(name, uri, machine)
-            elif uri in self._kvm.hosts:
-                self._reporter.warn(
+            elif uri in self.kvm.hosts:
+                self.reporter.warn(
                     f"the machines on {host_name(uri)} were not checked: {_reason(answer)}"
                 )
                 hosted = (nodes[name] for name, place in uri_of.items() if place == uri)
@@ -274,14 +269,14 @@ class KvmPlatform(ModulePlatform):
     def _warn_of_twin(self, name: str, uri: str, machine: Seen) -> None:
         """A host that was given up has returned, with a node that has been replaced since."""
         commands = f"destroy {machine.instance}; undefine {machine.instance}"
-        self._reporter.warn(
+        self.reporter.warn(
             f"{host_name(uri)} has a former machine of {name}, which can take its address and "
             f"disturb the zone. Remove it: {shlex.join(['virsh', '-c', uri, commands])}"
         )
 
     def _remove_shared(self) -> None:
         """Close the zone's own pools. They are not stored, and end with a reboot anyway."""
-        for uri in self._kvm.hosts if self._kvm.pool.startswith("/") else ():
+        for uri in self.kvm.hosts if self.kvm.pool.startswith("/") else ():
             with contextlib.suppress(OnebatonError):
                 self._libvirt(uri).run(["pool-destroy", self._own_pool])
 

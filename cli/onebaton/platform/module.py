@@ -40,8 +40,8 @@ from onebaton.platform.nodes import (
 from onebaton.platform.podman import boot_container
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
 from onebaton.platform.seed_disk import FirstBoot, Link
-from onebaton.platform.terraform import S3Backend, SavedPlan, find_executable
-from onebaton.ports import Clock, Reporter, TrialNode
+from onebaton.platform.terraform import SavedPlan, find_executable
+from onebaton.ports import TrialNode
 
 #: The checkable rules of the contract, as in docs/platforms.md.
 RULES = {
@@ -153,6 +153,7 @@ def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name:
         )
 
 
+@dataclass(kw_only=True)
 class ModulePlatform(TerraformPlatform):
     """Nodes created by a custom module. ``qemu`` boots trial images, or else ``podman``."""
 
@@ -162,41 +163,17 @@ class ModulePlatform(TerraformPlatform):
     #: Nodes get their first-boot data as plain files too.
     _has_seed_archive = False
 
-    def __init__(
-        self,
-        *,
-        cluster: str,
-        settings: schema.ModuleConfig,
-        network: schema.NetworkConfig,
-        interface: str,
-        ssh_port: int,
-        state: Path,
-        backend: S3Backend | None,
-        authorized_key: str,
-        program: str = "terraform",
-        podman: Podman,
-        qemu: Qemu | None = None,
-        reporter: Reporter,
-        clock: Clock,
-    ) -> None:
-        super().__init__(
-            cluster,
-            authorized_key,
-            module=settings.module,
-            state=state,
-            backend=backend,
-            apply_s=settings.apply_s,
-            program=program,
-            reporter=reporter,
-            clock=clock,
-        )
-        self._settings = settings
-        self._network = network
-        self._interface = interface
-        self._ssh_port = ssh_port
-        self._images = state / disks.DIRECTORY
-        self._podman = podman
-        self._qemu = qemu
+    settings: schema.ModuleConfig
+    network: schema.NetworkConfig
+    interface: str = "eth0"
+    ssh_port: int
+    podman: Podman
+    qemu: Qemu | None = None
+
+    def __post_init__(self) -> None:
+        self.module = self.settings.module
+        self._apply_s = self.settings.apply_s
+        self._images = self.state / disks.DIRECTORY
         self._vanished: tuple[float, frozenset[str]] | None = None
 
     def check(self) -> None:
@@ -207,10 +184,10 @@ class ModulePlatform(TerraformPlatform):
         self.check()
         existing = [machine.node.spec for machine in self._inventory().machines.values()]
         taken = {spec.address for spec in existing}
-        free = (str(a) for _, group in self._network.generations for a in group)
-        address = next((a for a in free if a not in taken), str(self._network.subnet[-2]))
+        free = (str(a) for _, group in self.network.generations for a in group)
+        address = next((a for a in free if a not in taken), str(self.network.subnet[-2]))
         digest = f"sha256:{hashlib.sha256().hexdigest()}"
-        new = NodeSpec(f"{self._cluster}-check", address, NO_IMAGE, digest, "check")
+        new = NodeSpec(f"{self.cluster}-check", address, NO_IMAGE, digest, "check")
         self._terraform.prepare()
         try:
             with self._plan(dict.fromkeys([*existing, new], "")) as plan:
@@ -226,9 +203,9 @@ class ModulePlatform(TerraformPlatform):
             raise
 
     def host_key(self, machine: str) -> str:
-        if not self._settings.host_key:
+        if not self.settings.host_key:
             return ""
-        key = self._run_command("host key", [*self._settings.host_key, machine]).strip()
+        key = self._run_command("host key", [*self.settings.host_key, machine]).strip()
         if not key.startswith("ssh-"):
             raise UnavailableError(
                 f"the ssh host key of {machine} is not known yet",
@@ -255,9 +232,7 @@ class ModulePlatform(TerraformPlatform):
         """Boot the disk; without QEMU, the container that it was built from."""
         self._require_image(image.name, image.digest)
         boot = (
-            self._boot_container(image)
-            if self._qemu is None
-            else self._boot_disk(self._qemu, image)
+            self._boot_container(image) if self.qemu is None else self._boot_disk(self.qemu, image)
         )
         with boot as trial:
             yield trial
@@ -266,14 +241,14 @@ class ModulePlatform(TerraformPlatform):
     @contextlib.contextmanager
     def _boot_disk(self, qemu: Qemu, image: Image) -> Iterator[TrialNode]:
         if not qemu.has_kvm:
-            self._reporter.note("this machine has no KVM: the emulated trial takes minutes")
+            self.reporter.note("this machine has no KVM: the emulated trial takes minutes")
         with boot_disk(
             qemu,
             self._images / image.name,
-            self._authorized_key,
+            self.authorized_key,
             by_archive=self._has_seed_archive,
-            clock=self._clock,
-            reporter=self._reporter,
+            clock=self.clock,
+            reporter=self.reporter,
         ) as trial:
             try:
                 timeout_s = TRIAL_BOOT_S * trial.deadline_factor
@@ -286,12 +261,12 @@ class ModulePlatform(TerraformPlatform):
 
     @contextlib.contextmanager
     def _boot_container(self, image: Image) -> Iterator[TrialNode]:
-        self._reporter.warn(
+        self.reporter.warn(
             "the disk is not booted, only its files as a container: to test its kernel and its "
             "first boot, install the Debian package qemu-system-x86"
         )
         container = f"{IMAGE_REPOSITORY}:{Path(image.name).stem}"
-        with boot_container(self._podman, container, cluster=self._cluster) as trial:
+        with boot_container(self.podman, container, cluster=self.cluster) as trial:
             self._wait_booted(
                 trial, image.name, timeout_s=TRIAL_BOOT_S, interval_s=0.3, resolution=REBAKE
             )
@@ -299,7 +274,7 @@ class ModulePlatform(TerraformPlatform):
 
     def _remove_container_image(self, image: Image) -> None:
         name = f"{IMAGE_REPOSITORY}:{Path(image.name).stem}"
-        self._podman.run(["image", "rm", name], timeout_s=CHANGE_TIMEOUT_S, check=False)
+        self.podman.run(["image", "rm", name], timeout_s=CHANGE_TIMEOUT_S, check=False)
 
     def _image_problem(self, name: str, digest: str) -> str | None:
         if digest.startswith(NAMED):
@@ -315,18 +290,18 @@ class ModulePlatform(TerraformPlatform):
         return {}
 
     def _variables(self) -> dict[str, object]:
-        return {"settings": self._settings.model_dump(mode="json")["settings"]}
+        return {"settings": self.settings.model_dump(mode="json")["settings"]}
 
     @property
     def _places(self) -> dict[str, int]:
         """The position of each address in its generation."""
-        return {str(a): i for _, group in self._network.generations for i, a in enumerate(group)}
+        return {str(a): i for _, group in self.network.generations for i, a in enumerate(group)}
 
     def _first_boot(self, spec: NodeSpec) -> FirstBoot:
-        network = self._network
+        network = self.network
         gateway = network.gateway_address
-        link = Link(self._interface, f"{spec.address}/{network.subnet.prefixlen}", str(gateway))
-        return FirstBoot(spec.name, self._authorized_key, [link], [*map(str, network.nameservers)])
+        link = Link(self.interface, f"{spec.address}/{network.subnet.prefixlen}", str(gateway))
+        return FirstBoot(spec.name, self.authorized_key, [link], [*map(str, network.nameservers)])
 
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:  # noqa: ARG002 - the subnet is the configured one
         first_boot, is_named = self._first_boot(spec), spec.image_digest.startswith(NAMED)
@@ -373,7 +348,7 @@ class ModulePlatform(TerraformPlatform):
         )
 
     def _is_node_name(self, key: str) -> bool:
-        return key.startswith(f"{self._cluster}-")
+        return key.startswith(f"{self.cluster}-")
 
     def _node(self, name: str, outputs: Mapping[str, str]) -> Node:
         address, image, digest, generation = (str(outputs[key]) for key in REPEATED)
@@ -384,15 +359,15 @@ class ModulePlatform(TerraformPlatform):
 
     def _find_machines(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:
         """Find the machines that exist; ``nodes`` are the recorded ones."""
-        if self._settings.inventory:
-            output = self._run_command("inventory", [*self._settings.inventory, self._cluster])
+        if self.settings.inventory:
+            output = self._run_command("inventory", [*self.settings.inventory, self.cluster])
             return parse_machines(output)
         gone = self._find_vanished(nodes) if nodes else frozenset()
         return {n: Seen(node.instance, node.state) for n, node in nodes.items() if n not in gone}
 
     def _run_command(self, what: str, argv: Sequence[str]) -> str:
         """Run an operator's command in the module's directory, and return its output."""
-        directory, timeout_s = self._settings.module, self._settings.inventory_s
+        directory, timeout_s = self.settings.module, self.settings.inventory_s
         try:
             return process.run(argv, cwd=directory, timeout_s=timeout_s).stdout
         except process.ProgramError as error:
@@ -404,7 +379,7 @@ class ModulePlatform(TerraformPlatform):
 
     def _find_vanished(self, nodes: Mapping[str, Node]) -> frozenset[str]:
         """Ask the provider for lost nodes. If it fails, none is lost: never duplicate a machine."""
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         if self._vanished is None or now - self._vanished[0] > CACHE_S:
             found: frozenset[str] = frozenset()
             self._terraform.prepare()
@@ -413,7 +388,7 @@ class ModulePlatform(TerraformPlatform):
                 with self._plan(specs, read_only=True) as plan:
                     found = frozenset(map(node_of, plan.vanished()))
             except OnebatonError as error:
-                self._reporter.warn(f"cannot check for lost machines: {error.message}")
+                self.reporter.warn(f"cannot check for lost machines: {error.message}")
             self._vanished = (now, found)
         return self._vanished[1]
 
@@ -425,7 +400,7 @@ class ModulePlatform(TerraformPlatform):
                 "the zone has machines that Terraform's state does not record",
                 details=[f"{name} exists" for name in inventory.unknown],
                 resolution="Restore Terraform's state from a backup, or add the machines with "
-                f"{find_executable(self._program)} -chdir={self._directory} import. Remove them if "
+                f"{find_executable(self.program)} -chdir={self._directory} import. Remove them if "
                 "they are unused.",
             )
         # An inventory may be wrong, and reusing a running node's address would be fatal.
@@ -444,7 +419,7 @@ class ModulePlatform(TerraformPlatform):
 
     def _has_ssh_server(self, host: SshTarget) -> bool:
         with contextlib.suppress(OSError):
-            place = host.address, self._ssh_port
+            place = host.address, self.ssh_port
             with socket.create_connection(place, timeout=CONNECT_TIMEOUT_S) as connection:
                 return connection.recv(4) == b"SSH-"
         return False

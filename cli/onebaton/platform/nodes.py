@@ -36,6 +36,7 @@ from onebaton.model import (
 from onebaton.model.hosts import Placement
 from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
 from onebaton.ports import Clock, Reporter, TrialNode
+from onebaton.templates import part
 from onebaton.waiting import Pending, wait_for
 
 QUERY_TIMEOUT_S = 30.0
@@ -305,49 +306,42 @@ def require_import_only(changes: Iterable[RecordedChange], parts: Sequence[str])
         )
 
 
+@dataclass(kw_only=True)
 class TerraformPlatform(ABC):
     """Implements :class:`~onebaton.ports.Platform` with a Terraform module.
 
     :cvar shown_s: how long the platform may take to list a new machine.
     :param state: the cluster's local directory. It holds Terraform's state unless ``backend`` is
         set.
+    :param module: by default, the platform's own.
     """
 
     kind: ClassVar[str]
     shown_s: ClassVar[float] = 0.0
 
-    def __init__(
-        self,
-        cluster: str,
-        authorized_key: str,
-        *,
-        module: Path,
-        state: Path,
-        backend: S3Backend | None = None,
-        apply_s: float,
-        program: str,
-        reporter: Reporter,
-        clock: Clock,
-    ) -> None:
-        self._cluster = cluster
-        self._authorized_key = authorized_key.strip()
-        self._module = module
-        self._directory = state / "terraform" / self.kind
-        self._backend = backend
-        self._reporter = reporter
-        self._clock = clock
-        self._apply_s = apply_s
-        self._program = program
+    cluster: str
+    authorized_key: str
+    state: Path
+    reporter: Reporter
+    clock: Clock
+    backend: S3Backend | None = None
+    program: str = "terraform"
+    module: Path | None = None
+    _apply_s: float = field(init=False)
+
+    @cached_property
+    def _directory(self) -> Path:
+        return self.state / "terraform" / self.kind
 
     @cached_property
     def _terraform(self) -> Terraform:
         return Terraform(
-            module=self._module,
+            module=self.module or part("terraform", self.kind),
             folder=self._directory,
-            reporter=self._reporter,
-            program=self._program,
+            reporter=self.reporter,
+            program=self.program,
             env=self._environment(),
-            backend=self._backend,
+            backend=self.backend,
         )
 
     def _environment(self) -> dict[str, str]:
@@ -440,7 +434,7 @@ class TerraformPlatform(ABC):
             self._remove_shared()
         self._verify(desired, todo)
         for line in lines:
-            self._reporter.note(f"done: {line}")
+            self.reporter.note(f"done: {line}")
 
     def image_present(self, image: Image) -> bool:
         return self._image_problem(image.name, image.digest) is None
@@ -520,7 +514,7 @@ class TerraformPlatform(ABC):
     ) -> AbstractContextManager[SavedPlan]:
         """Plan exactly these nodes; ``nodes`` maps each to its subnet."""
         variables = {
-            "cluster": self._cluster,
+            "cluster": self.cluster,
             "nodes": {spec.name: self._describe(spec, nodes[spec]) for spec in nodes},
             **self._variables(),
         }
@@ -533,7 +527,7 @@ class TerraformPlatform(ABC):
 
     def _remove_leftovers(self, inventory: Inventory) -> None:
         for name, identity in inventory.leftovers.items():
-            self._reporter.progress(f"removing {identity}, a leftover of node {name}")
+            self.reporter.progress(f"removing {identity}, a leftover of node {name}")
             self._remove_leftover(identity)
 
     def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
@@ -559,8 +553,8 @@ class TerraformPlatform(ABC):
         wait_for(
             what,
             settled,
-            self._clock,
-            self._reporter,
+            self.clock,
+            self.reporter,
             timeout_s=self.shown_s,
             interval_s=3,
             error=StepFailedError,
@@ -588,8 +582,8 @@ class TerraformPlatform(ABC):
         wait_for(
             f"the image {image} to boot",
             poll,
-            self._clock,
-            self._reporter,
+            self.clock,
+            self.reporter,
             timeout_s=timeout_s,
             interval_s=interval_s,
             resolution=resolution,

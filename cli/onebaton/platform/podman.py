@@ -24,8 +24,6 @@ from onebaton.platform.nodes import (
 )
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, QUERY_TIMEOUT_S, Podman
 from onebaton.platform.terraform import Resource
-from onebaton.ports import Clock, Reporter
-from onebaton.templates import part
 
 APPLY_TIMEOUT_S = 900.0
 BOOT_TIMEOUT_S = 120.0
@@ -252,20 +250,20 @@ class DesiredNetwork:
                 )
 
 
+@dataclass(frozen=True, slots=True)
 class PodmanTrial:
     """Implements :class:`~onebaton.ports.TrialNode` on a container."""
 
-    def __init__(self, podman: Podman, name: str) -> None:
-        self._podman = podman
-        self._name = name
+    podman: Podman
+    name: str
 
     def run(self, script: str, *, timeout_s: float) -> tuple[int, str]:
-        completed = self._podman.run(
-            ["exec", "--interactive", self._name, "/bin/sh", "-c", "exec /bin/sh -s 2>&1"],
+        completed = self.podman.run(
+            ["exec", "--interactive", self.name, "/bin/sh", "-c", "exec /bin/sh -s 2>&1"],
             stdin=script,
             timeout_s=timeout_s,
             check=False,
-            what=f"a script on {self._name}",
+            what=f"a script on {self.name}",
         )
         return completed.status, completed.stdout + completed.stderr
 
@@ -293,42 +291,23 @@ def boot_container(
         podman.remove(name, check=False)
 
 
+@dataclass(kw_only=True)
 class PodmanPlatform(TerraformPlatform):
     """Nodes of one cluster in podman. If ``fenced``, their network has no egress."""
 
     kind = "podman"
+    _apply_s = APPLY_TIMEOUT_S
 
-    def __init__(
-        self,
-        *,
-        cluster: str,
-        network: schema.NetworkConfig,
-        settings: schema.PodmanConfig,
-        state: Path,
-        authorized_key: str,
-        program: str = "terraform",
-        podman: Podman,
-        reporter: Reporter,
-        clock: Clock,
-        fenced: bool = False,
-        module: Path | None = None,
-    ) -> None:
-        super().__init__(
-            cluster,
-            authorized_key,
-            module=module or part("terraform", self.kind),
-            state=state,
-            apply_s=APPLY_TIMEOUT_S,
-            program=program,
-            reporter=reporter,
-            clock=clock,
-        )
-        self._network = DesiredNetwork(cluster, network.subnet, fenced)
-        self._settings = settings
-        self._podman = podman
+    network: schema.NetworkConfig
+    settings: schema.PodmanConfig
+    podman: Podman
+    fenced: bool = False
+
+    def __post_init__(self) -> None:
+        self._network = DesiredNetwork(self.cluster, self.network.subnet, self.fenced)
 
     def _environment(self) -> dict[str, str]:
-        return {**self._podman.env, "PODMAN": self._podman.program}
+        return {**self.podman.env, "PODMAN": self.podman.program}
 
     def check(self) -> None:
         if os.geteuid() != 0:
@@ -336,14 +315,14 @@ class PodmanPlatform(TerraformPlatform):
                 "podman runs without root here: this machine could not reach its nodes",
                 resolution="Run the same command as root.",
             )
-        _ = self._podman.version
+        _ = self.podman.version
         self._terraform.check()
 
     def host_key(self, machine: str) -> str:
         by_instance = f"label={LABEL}instance={machine}"
         listed = ["ps", "--all", "--format={{.Names}}", "--filter", by_instance]
-        name = self._podman.run(listed, timeout_s=QUERY_TIMEOUT_S).stdout.strip()
-        shown = self._podman.run(
+        name = self.podman.run(listed, timeout_s=QUERY_TIMEOUT_S).stdout.strip()
+        shown = self.podman.run(
             ["exec", name, "cat", "/etc/ssh/ssh_host_ed25519_key.pub"],
             timeout_s=QUERY_TIMEOUT_S,
             check=False,
@@ -359,9 +338,7 @@ class PodmanPlatform(TerraformPlatform):
     def remove_image(self, image: Image) -> None:
         if not self.image_present(image):
             return
-        done = self._podman.run(
-            ["image", "rm", image.name], timeout_s=CHANGE_TIMEOUT_S, check=False
-        )
+        done = self.podman.run(["image", "rm", image.name], timeout_s=CHANGE_TIMEOUT_S, check=False)
         # Status 2: the image has children or is used by a container (podman-image-rm(1)).
         if done.status == 2:
             raise RefusedError(
@@ -380,7 +357,7 @@ class PodmanPlatform(TerraformPlatform):
     def boot_trial(self, image: Image) -> Iterator[PodmanTrial]:
         self._require_image(image.name, image.digest)
         with boot_container(
-            self._podman, image.name, cluster=self._cluster, memory_mib=self._memory_mib
+            self.podman, image.name, cluster=self.cluster, memory_mib=self._memory_mib
         ) as trial:
             self._wait_booted(
                 trial,
@@ -393,41 +370,41 @@ class PodmanPlatform(TerraformPlatform):
 
     @property
     def _memory_mib(self) -> int:
-        return self._settings.memory_mib if self._podman.can_limit_memory else 0
+        return self.settings.memory_mib if self.podman.can_limit_memory else 0
 
     def _variables(self) -> dict[str, object]:
         return {
-            "authorized_keys": self._authorized_key,
+            "authorized_keys": self.authorized_key,
             "network": self._network.name,
             "subnet": str(self._network.subnet),
             "internal": self._network.fenced,
             "memory_mib": self._memory_mib,
-            "volumes": list(self._settings.volumes),
+            "volumes": list(self.settings.volumes),
         }
 
     def _containers(self) -> tuple[Container, ...]:
-        shown = self._podman.run(["ps", "--all", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
+        shown = self.podman.run(["ps", "--all", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
         return parse_containers(shown.stdout)
 
     def _networks(self) -> tuple[PodmanNetwork, ...]:
-        shown = self._podman.run(["network", "ls", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
+        shown = self.podman.run(["network", "ls", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
         return parse_networks(shown.stdout)
 
     def nodes(self) -> tuple[Node, ...]:
         # Every observation calls this, and needs no networks.
         resources, containers = self._terraform.resources(), self._containers()
-        return take_inventory(resources, containers, (), cluster=self._cluster).nodes()
+        return take_inventory(resources, containers, (), cluster=self.cluster).nodes()
 
     def _inventory(self) -> Inventory:
         return take_inventory(
             self._terraform.resources(),
             self._containers(),
             self._networks(),
-            cluster=self._cluster,
+            cluster=self.cluster,
         )
 
     def _image_problem(self, name: str, digest: str) -> str | None:
-        shown = self._podman.run(["image", "inspect", name], timeout_s=QUERY_TIMEOUT_S, check=False)
+        shown = self.podman.run(["image", "inspect", name], timeout_s=QUERY_TIMEOUT_S, check=False)
         if shown.status != 0:
             return "is not on this machine"
         found = json.loads(shown.stdout)[0]
@@ -451,7 +428,7 @@ class PodmanPlatform(TerraformPlatform):
                 parse_routes(ROUTES.read_text("ascii")),
                 has_nodes=bool(inventory.nodes()),
             )
-        foreign = [c for c in containers if not is_ours(c.labels, self._cluster)]
+        foreign = [c for c in containers if not is_ours(c.labels, self.cluster)]
         for container in foreign:
             if container.name in todo.made:
                 raise RefusedError(
@@ -474,7 +451,7 @@ class PodmanPlatform(TerraformPlatform):
         """Container names by their address on the cluster's network."""
         found = {}
         for guest in guests:
-            shown = self._podman.run(
+            shown = self.podman.run(
                 ["container", "inspect", guest.id], timeout_s=QUERY_TIMEOUT_S, check=False
             )
             if shown.status == 0:  # otherwise the container was removed meanwhile
@@ -485,13 +462,13 @@ class PodmanPlatform(TerraformPlatform):
         return found
 
     def _remove_leftover(self, identity: str) -> None:
-        self._podman.remove(identity)
+        self.podman.remove(identity)
 
     def _remove_shared(self) -> None:
         """The network stays while adopted front-ends or hypervisors use it."""
         is_used = any(self._network.name in found.networks for found in self._containers())
-        if not is_used and any(is_ours(net.labels, self._cluster) for net in self._networks()):
-            self._podman.run(
+        if not is_used and any(is_ours(net.labels, self.cluster) for net in self._networks()):
+            self.podman.run(
                 ["network", "rm", self._network.name],
                 timeout_s=CHANGE_TIMEOUT_S,
                 what=f"removing the network {self._network.name}",
