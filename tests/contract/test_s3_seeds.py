@@ -34,9 +34,7 @@ def config(objects: ObjectStore, **settings) -> S3Config:
 
 
 def passage(objects: ObjectStore, **settings) -> S3Staging:
-    return S3Staging(
-        S3Service(PLACE, config(objects, **settings), patience=RetryPolicy(attempts=3))
-    )
+    return S3Staging(S3Service(PLACE, config(objects, **settings), retries=RetryPolicy(attempts=3)))
 
 
 def send(request: SignedRequest, content: bytes = CONTENT) -> None:

@@ -41,10 +41,10 @@ USUAL = RetryPolicy()
 
 
 def store(
-    objects: ObjectStore, place: str = PLACE, *, patience: RetryPolicy = USUAL, **settings
+    objects: ObjectStore, place: str = PLACE, *, retries: RetryPolicy = USUAL, **settings
 ) -> S3Store:
     config = S3Config(**({"endpoint_url": objects.url, "region": "us-east-1"} | settings))
-    return S3Store(place, config, patience=patience)
+    return S3Store(place, config, retries=retries)
 
 
 def proven(objects: ObjectStore, **said) -> S3Store:
@@ -153,7 +153,7 @@ def test_one_condition_unheeded_is_enough(objects, header, named):
 @pytest.mark.parametrize("status", ["501 Not Implemented", "304 Not Modified"])
 def test_a_store_that_knows_no_conditions_is_told(objects, status):
     objects.faults = repeat(answers(status, "NotImplemented"))
-    there = store(objects, patience=RetryPolicy(attempts=1))
+    there = store(objects, retries=RetryPolicy(attempts=1))
     with pytest.raises(UnavailableError, match="lacks a required feature") as refused:
         there.create("lock", b"mine")
     assert "conditional writes" in (refused.value.resolution or "")
@@ -284,7 +284,7 @@ def test_a_service_that_recovers_is_waited_for(objects, fault):
     ],
 )
 def test_a_service_that_does_not_recover_is_told(objects, fault, words, code):
-    there = store(objects, patience=RetryPolicy(attempts=3))
+    there = store(objects, retries=RetryPolicy(attempts=3))
     objects.faults = repeat(fault)
     with pytest.raises(UnavailableError, match=words) as raised:
         there.write("lock.json", b"")
@@ -300,7 +300,7 @@ def test_a_service_that_does_not_recover_is_told(objects, fault, words, code):
 @pytest.mark.parametrize("fault", [hangs, drips])
 @pytest.mark.parametrize("change", ["read", "write", "keys"])
 def test_no_call_takes_longer_than_it_may(objects, fault, change):
-    there = store(objects, patience=RetryPolicy(read_s=0.4, attempts=50), timeout_s=1.2)
+    there = store(objects, retries=RetryPolicy(read_s=0.4, attempts=50), timeout_s=1.2)
     objects.faults = repeat(fault(objects))
     with pytest.raises(UnavailableError):
         {
@@ -318,7 +318,7 @@ def test_no_call_takes_longer_than_it_may(objects, fault, change):
 
 
 def test_a_closed_port_is_told(objects):
-    there = store(objects, endpoint_url="http://127.0.0.1:9", patience=RetryPolicy(attempts=2))
+    there = store(objects, endpoint_url="http://127.0.0.1:9", retries=RetryPolicy(attempts=2))
     with pytest.raises(UnavailableError, match="cannot be reached") as raised:
         there.read("a")
     assert "127.0.0.1:9" in said(raised.value)
@@ -386,7 +386,7 @@ def test_no_secret_gets_out(objects, monkeypatch, caplog):
         for fault in (SLOW_DOWN, answers("403 Forbidden", "SignatureDoesNotMatch")):
             objects.faults = repeat(fault)
             with pytest.raises(UnavailableError) as raised:
-                store(objects, patience=RetryPolicy(attempts=1)).write("a", b"")
+                store(objects, retries=RetryPolicy(attempts=1)).write("a", b"")
             text = said(raised.value) + "".join(traceback.format_exception(raised.value))
             for secret in (ACCESS_KEY, SECRET_KEY, "t0ken", "Signature="):
                 assert secret not in text + caplog.text

@@ -7,7 +7,7 @@ import shutil
 from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
@@ -73,6 +73,7 @@ _FORBIDDEN = {
 _REQUIRED = re.compile(r"^Required (shared|local) version:\s*(\S+)\s*$", re.MULTILINE)
 
 
+@dataclass(repr=False)  # the repository's URL holds the login
 class PackerBuilder:
     """Bakes images for one platform, in build directories under ``directory``.
 
@@ -80,23 +81,17 @@ class PackerBuilder:
     :param login: of the package repository, as ``USER:PASSWORD``.
     """
 
-    def __init__(
-        self,
-        image: ImageConfig,
-        platform: PlatformBuild,
-        directory: Path,
-        reporter: Reporter,
-        clock: Clock,
-        *,
-        fates: InventoryConfig | None = None,
-        login: Secret | None = None,
-    ) -> None:
-        self._image = image.model_copy(update={"repository": with_login(image.repository, login)})
-        self._fates = fates or InventoryConfig()
-        self._platform = platform
-        self._directory = directory.absolute()
-        self._reporter = reporter
-        self._clock = clock
+    image: ImageConfig
+    platform: PlatformBuild
+    directory: Path
+    reporter: Reporter
+    clock: Clock
+    fates: InventoryConfig = field(default_factory=InventoryConfig)
+    login: Secret | None = None
+
+    def __post_init__(self) -> None:
+        repository = with_login(self.image.repository, self.login)
+        self.image = self.image.model_copy(update={"repository": repository})
 
     def recipe(self) -> Recipe:
         """List everything that would go into the image. Changes nothing."""
@@ -110,25 +105,25 @@ class PackerBuilder:
                 "the package repository, the base or a script changed while the bake began",
                 resolution="Run the same command again.",
             )
-        packer = self._platform.packer()
-        built_at = datetime.fromtimestamp(self._clock.now(), UTC).replace(microsecond=0)
+        packer = self.platform.packer()
+        built_at = datetime.fromtimestamp(self.clock.now(), UTC).replace(microsecond=0)
         short = recipe.digest.removeprefix("sha256:")[:12]
         # A reused tag would take the name from an earlier image that nodes still run. The random
         # part separates clusters that bake in the same second.
         tag = f"{recipe.version}-{built_at:%Y%m%d%H%M%S}-{short}-{secrets.token_hex(2)}"
-        directory = self._directory / short
-        variables = dict(self._platform.variables(recipe, tag))
-        if is_local(self._image.repository):
-            variables["package_folder"] = str(local_directory(self._image.repository))
+        directory = self.directory.absolute() / short
+        variables = dict(self.platform.variables(recipe, tag))
+        if is_local(self.image.repository):
+            variables["package_folder"] = str(local_directory(self.image.repository))
         self._stage(directory, recipe, files, packer)
         try:
             packer.validate(directory, variables)
-            self._platform.prepare()
-            artifact = packer.build(directory, variables, self._reporter, timeout_s=BUILD_TIMEOUT_S)
+            self.platform.prepare()
+            artifact = packer.build(directory, variables, self.reporter, timeout_s=BUILD_TIMEOUT_S)
         finally:
             (directory / "apt" / "auth.conf").unlink(missing_ok=True)
-            self._platform.clear(tag)
-        name, digest = self._platform.built(artifact, tag)
+            self.platform.clear(tag)
+        name, digest = self.platform.built(artifact, tag)
         return Image(
             name=name,
             digest=digest,
@@ -143,12 +138,12 @@ class PackerBuilder:
 
     def _prepare(self) -> tuple[Recipe, Mapping[str, bytes]]:
         """Return the recipe, and its files by their paths in the build directory."""
-        image, platform = self._image, self._platform
+        image, platform = self.image, self.platform
         # Check Packer first, so that a missing tool is reported without waiting for the network.
         _ = platform.packer().version
         base = platform.base()
-        own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self._fates)}
-        self._reporter.progress(f"reading the package repository {public_url(image.repository)}")
+        own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self.fates)}
+        self.reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(image.repository, image.packages, image.version)
         desired = tuple((package.name, package.version) for package in selection.desired)
         distribution = image.distribution_of(base)
@@ -176,14 +171,14 @@ class PackerBuilder:
         if packer.has_plugins:
             # Packer 1.7+ gets a longer template. It builds the same image, so the digest stays.
             staged[TEMPLATE] = node_template(
-                self._image, recipe.platform, recipe.packages, script_order(files), plugins=True
+                self.image, recipe.platform, recipe.packages, script_order(files), plugins=True
             )
-            staged["plugins.pkr.hcl"] = plugin_file(*self._platform.plugin)
+            staged["plugins.pkr.hcl"] = plugin_file(*self.platform.plugin)
         for name, content in staged.items():
             path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
-        login = render_auth_conf(self._image.repository)
+        login = render_auth_conf(self.image.repository)
         if login is not None:
             path = directory / "apt" / "auth.conf"
             path.touch(mode=0o600)

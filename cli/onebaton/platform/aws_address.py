@@ -5,6 +5,7 @@ onebaton makes these calls with the operator's credentials, so that machine need
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from onebaton.config.aws import AwsConfig
@@ -17,16 +18,14 @@ if TYPE_CHECKING:
     from mypy_boto3_ec2.type_defs import FilterTypeDef, NetworkInterfaceTypeDef
 
 
+@dataclass(frozen=True, slots=True)
 class ZoneAddress:
     """The zone's address ``vip`` in EC2: a secondary private address, or an Elastic IP."""
 
-    def __init__(
-        self, ec2: Service[EC2Client], settings: AwsConfig, *, cluster: str, vip: str
-    ) -> None:
-        self._ec2 = ec2
-        self._settings = settings
-        self._cluster = cluster
-        self._vip = vip
+    ec2: Service[EC2Client]
+    settings: AwsConfig
+    cluster: str
+    vip: str
 
     def route_to(self, address: str, *, is_rollback: bool) -> None:
         """Move the zone's address to the interface that has the private ``address``.
@@ -36,31 +35,31 @@ class ZoneAddress:
         target = self._find_by_address(address)
         if target is None:
             raise RefusedError(
-                f"no network interface in {self._settings.vpc_id} has the address {address}",
-                details=[f"EC2 can route {self._vip} only to a machine in that VPC"],
+                f"no network interface in {self.settings.vpc_id} has the address {address}",
+                details=[f"EC2 can route {self.vip} only to a machine in that VPC"],
                 resolution="Check zone.single_server and platform.vpc_id in cluster.yaml.",
             )
-        if (allocation := self._settings.address.allocation_id) is None:
+        if (allocation := self.settings.address.allocation_id) is None:
             self._assign(target, is_rollback=is_rollback)
         else:
             self._associate(target, allocation, is_rollback=is_rollback)
 
     def _assign(self, target: NetworkInterfaceTypeDef, *, is_rollback: bool) -> None:
-        identity, subnet = target["NetworkInterfaceId"], self._settings.subnets[0].id
+        identity, subnet = target["NetworkInterfaceId"], self.settings.subnets[0].id
         if target["SubnetId"] != subnet:
             raise RefusedError(
-                f"the single front-end is in {target['SubnetId']}, and {self._vip} in {subnet}",
+                f"the single front-end is in {target['SubnetId']}, and {self.vip} in {subnet}",
                 details=["a private address cannot move between subnets"],
                 resolution="Put the nodes in its subnet, or use platform.address.via elastic-ip.",
             )
-        holder = self._find_by_address(self._vip)
+        holder = self._find_by_address(self.vip)
         if holder is not None:
             self._require_own(holder["NetworkInterfaceId"], identity)
-        self._ec2.call(
-            f"assign {self._vip} to {identity}",
+        self.ec2.call(
+            f"assign {self.vip} to {identity}",
             lambda ec2: ec2.assign_private_ip_addresses(
                 NetworkInterfaceId=identity,
-                PrivateIpAddresses=[self._vip],
+                PrivateIpAddresses=[self.vip],
                 AllowReassignment=is_rollback or holder is not None,
             ),
         )
@@ -69,26 +68,26 @@ class ZoneAddress:
         self, target: NetworkInterfaceTypeDef, allocation: str, *, is_rollback: bool
     ) -> None:
         identity = target["NetworkInterfaceId"]
-        (elastic,) = self._ec2.call(
+        (elastic,) = self.ec2.call(
             f"describe {allocation}", lambda ec2: ec2.describe_addresses(AllocationIds=[allocation])
         )["Addresses"]
-        if elastic["PublicIp"] != self._vip:
+        if elastic["PublicIp"] != self.vip:
             raise ConfigError(
-                f"the Elastic IP {allocation} is {elastic['PublicIp']}, not {self._vip}",
+                f"the Elastic IP {allocation} is {elastic['PublicIp']}, not {self.vip}",
                 resolution="Correct zone.vip.address or platform.address in cluster.yaml.",
             )
         # After the cut, EC2 may have given the machine a new public address, which nobody uses.
         public = target.get("Association", {}).get("PublicIp")
-        if public and public != self._vip and not is_rollback:
+        if public and public != self.vip and not is_rollback:
             raise RefusedError(
-                f"the single front-end would lose its public address {public} to {self._vip}",
+                f"the single front-end would lose its public address {public} to {self.vip}",
                 resolution="If that is an Elastic IP, make it the zone's address. Otherwise "
                 f"associate {allocation} with {identity} yourself once no client needs {public}.",
             )
         if holder := elastic.get("NetworkInterfaceId"):
             self._require_own(holder, identity)
-        self._ec2.call(
-            f"associate {self._vip} with {identity}",
+        self.ec2.call(
+            f"associate {self.vip} with {identity}",
             lambda ec2: ec2.associate_address(
                 AllocationId=allocation,
                 NetworkInterfaceId=identity,
@@ -99,10 +98,10 @@ class ZoneAddress:
     def _require_own(self, holder: str, target: str) -> None:
         """Refuse to take the address from anything but a node of this zone."""
         if holder != target and not self._find(
-            named("network-interface-id", holder), named(f"tag:{CLUSTER}", self._cluster)
+            named("network-interface-id", holder), named(f"tag:{CLUSTER}", self.cluster)
         ):
             raise RefusedError(
-                f"the virtual IP {self._vip} belongs to {holder}, which is not of this zone",
+                f"the virtual IP {self.vip} belongs to {holder}, which is not of this zone",
                 resolution="Choose a free address for zone.vip, or remove it from that interface.",
             )
 
@@ -112,8 +111,8 @@ class ZoneAddress:
     def _find(self, *filters: FilterTypeDef) -> NetworkInterfaceTypeDef | None:
         def find(ec2: EC2Client) -> NetworkInterfaceTypeDef | None:
             pages = ec2.get_paginator("describe_network_interfaces").paginate(
-                Filters=[named("vpc-id", self._settings.vpc_id), *filters]
+                Filters=[named("vpc-id", self.settings.vpc_id), *filters]
             )
             return next(pages.search("NetworkInterfaces[]"), None)
 
-        return self._ec2.call("find a network interface", find)
+        return self.ec2.call("find a network interface", find)

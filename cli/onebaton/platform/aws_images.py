@@ -8,6 +8,7 @@ interrupted one.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -77,13 +78,12 @@ def is_new(image: Image) -> bool:
     return image.schema == UNKNOWN_SCHEMA
 
 
+@dataclass(frozen=True, slots=True)
 class AwsImages:
     """The AMIs of one cluster, which are tagged with its name."""
 
-    def __init__(self, changes: Ec2Changes, *, cluster: str) -> None:
-        self._changes = changes
-        self._ec2 = changes.ec2
-        self._cluster = cluster
+    changes: Ec2Changes
+    cluster: str
 
     def find(self, ami: str) -> str | None:
         """The name of an AMI of this account; ``None`` if it is missing or unavailable."""
@@ -98,7 +98,7 @@ class AwsImages:
             state = found.get("State", "not listed")
             return found if state == "available" else Pending(f"it is {state}")
 
-        return self._changes.call(f"show {ami}", poll)
+        return self.changes.call(f"show {ami}", poll)
 
     def label(self, image: Image) -> None:
         """Tag a new AMI and its snapshots with the schema that its ``oned`` requires."""
@@ -114,7 +114,7 @@ class AwsImages:
         found = self.wait_available(ami) if is_new(image) else self._describe(ami)
         removed = []
         if found is not None and found.get("Name") == image.name:
-            users = self._ec2.call(f"list users of {ami}", lambda ec2: _users_of(ec2, ami))
+            users = self.changes.ec2.call(f"list users of {ami}", lambda ec2: _users_of(ec2, ami))
             if users:
                 raise RefusedError(
                     f"the image {image.name} is still in use in this account",
@@ -122,26 +122,26 @@ class AwsImages:
                     resolution="Terminate or change these resources, then run the same command "
                     "again.",
                 )
-            self._tag(found, {CLUSTER: self._cluster, REMOVED_WITH: ami})
-            self._changes.call(
+            self._tag(found, {CLUSTER: self.cluster, REMOVED_WITH: ami})
+            self.changes.call(
                 f"deregister {ami}",
                 lambda ec2: ec2.deregister_image(ImageId=ami),
                 despite=("InvalidAMIID.NotFound",),
             )
             removed.append(found)
-        orphans = self._ec2.call(
+        orphans = self.changes.ec2.call(
             "list snapshots of removed AMIs", lambda ec2: self._find_orphans(ec2, removed)
         )
         for snapshot in orphans:
             self._delete_snapshot(snapshot)
 
     def _describe(self, ami: str) -> ImageTypeDef | None:
-        return self._ec2.call(f"find {ami}", lambda ec2: _image(ec2, ami))
+        return self.changes.ec2.call(f"find {ami}", lambda ec2: _image(ec2, ami))
 
     def _tag(self, image: ImageTypeDef, values: Mapping[str, str]) -> None:
         resources = [image["ImageId"], *_snapshots_of(image)]
         tags: list[TagTypeDef] = [{"Key": key, "Value": value} for key, value in values.items()]
-        self._changes.call(
+        self.changes.call(
             f"tag {image['ImageId']}",
             lambda ec2: ec2.create_tags(Resources=resources, Tags=tags),
             despite=NO_IMAGE,
@@ -154,7 +154,7 @@ class AwsImages:
         """
         pages = ec2.get_paginator("describe_snapshots").paginate(
             OwnerIds=["self"],
-            Filters=[named(f"tag:{CLUSTER}", self._cluster), named("tag-key", REMOVED_WITH)],
+            Filters=[named(f"tag:{CLUSTER}", self.cluster), named("tag-key", REMOVED_WITH)],
         )
         marked = {id_ for image in removed for id_ in _snapshots_of(image)}
         marked.update(pages.search("Snapshots[].SnapshotId"))
@@ -165,7 +165,7 @@ class AwsImages:
         return sorted(marked - {id_ for image in others for id_ in _snapshots_of(image)})
 
     def _delete_snapshot(self, snapshot: str) -> None:
-        self._changes.delete(
+        self.changes.delete(
             f"the snapshot {snapshot}", lambda ec2: ec2.delete_snapshot(SnapshotId=snapshot)
         )
 

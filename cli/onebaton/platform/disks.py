@@ -4,12 +4,12 @@ The recipe is the container recipe plus ``packer/platforms/vm``, so the build ne
 """
 
 import hashlib
+from dataclasses import dataclass
 from pathlib import Path
 
 from onebaton import process
 from onebaton.errors import UnavailableError
-from onebaton.platform.podman_images import Podman, PodmanBuild
-from onebaton.ports import Reporter
+from onebaton.platform.podman_images import PodmanBuild
 from onebaton.shell import script
 
 #: Directory of the disks under ``local``. The catalogue may use ``images`` there.
@@ -30,22 +30,11 @@ TOOLS = {
 }
 
 
+@dataclass(kw_only=True)
 class DiskBuild(PodmanBuild):
     """Implements :class:`~onebaton.image.packer.PlatformBuild` for VM disks in ``images``."""
 
-    def __init__(
-        self,
-        base: str,
-        podman: Podman,
-        directory: Path,
-        reporter: Reporter,
-        *,
-        kind: str,
-        images: Path,
-    ) -> None:
-        super().__init__(base, podman, directory, reporter)
-        self.kind = kind
-        self._images = images
+    images: Path
 
     def base(self) -> str:
         """Name the base as configured, and check that all tools are installed."""
@@ -61,10 +50,10 @@ class DiskBuild(PodmanBuild):
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
         """Build the disk; return its file name and SHA-256."""
         image, _ = super().built(artifact, tag)
-        self._images.mkdir(parents=True, exist_ok=True)
-        disk = self._images / f"{tag}.qcow2"
-        mounted = self._podman.run(["image", "mount", image], timeout_s=MOUNT_TIMEOUT_S)
-        self._reporter.progress(f"building the disk {disk.name}")
+        self.images.mkdir(parents=True, exist_ok=True)
+        disk = self.images / f"{tag}.qcow2"
+        mounted = self.podman.run(["image", "mount", image], timeout_s=MOUNT_TIMEOUT_S)
+        self.reporter.progress(f"building the disk {disk.name}")
         try:
             text = script("platform/make_disk.sh", tree=mounted.stdout.strip(), disk=str(disk))
             process.run(
@@ -73,6 +62,6 @@ class DiskBuild(PodmanBuild):
                 what="building a disk from the image",
             )
         finally:
-            self._podman.run(["image", "unmount", image], timeout_s=MOUNT_TIMEOUT_S, check=False)
+            self.podman.run(["image", "unmount", image], timeout_s=MOUNT_TIMEOUT_S, check=False)
         with disk.open("rb") as content:
             return disk.name, f"sha256:{hashlib.file_digest(content, 'sha256').hexdigest()}"

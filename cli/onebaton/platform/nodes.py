@@ -337,7 +337,7 @@ class TerraformPlatform(ABC):
     def _terraform(self) -> Terraform:
         return Terraform(
             module=self.module or part("terraform", self.kind),
-            folder=self._directory,
+            directory=self._directory,
             reporter=self.reporter,
             program=self.program,
             env=self._environment(),

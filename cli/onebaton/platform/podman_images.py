@@ -14,6 +14,7 @@ import resource
 import tempfile
 import tomllib
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -56,11 +57,11 @@ _HOOKS = (
 )
 
 
+@dataclass(frozen=True)
 class Podman:
     """Starts podman with the settings that this host needs, written to ``directory``."""
 
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
+    directory: Path
 
     def remove(self, container: str, *, check: bool = True) -> None:
         """Remove a container with its volumes; no error if it does not exist."""
@@ -121,11 +122,11 @@ class Podman:
         for path in _system_files():
             merge(merged, _toml(path))
         merge(merged, settings)
-        store, name = DirectoryStore(self._directory), "containers.conf"
+        store, name = DirectoryStore(self.directory), "containers.conf"
         text = tomli_w.dumps(merged).encode()
         if store.read(name) != text:
             store.write(name, text)
-        return {"CONTAINERS_CONF": str((self._directory / name).absolute())}
+        return {"CONTAINERS_CONF": str((self.directory / name).absolute())}
 
     def run(
         self,
@@ -224,44 +225,47 @@ def _toml(path: Path) -> dict[str, Any]:
         ) from error
 
 
+@dataclass
 class PodmanBuild:
     """Implements :class:`~onebaton.image.packer.PlatformBuild` with Packer's docker builder.
 
-    :param base: ``mmdebstrap:SUITE``, or the name of a container image.
+    :param source: of the base: ``mmdebstrap:SUITE``, or the name of a container image.
     :param directory: e.g. ``STATE/bake``; building a base there briefly needs about 1 GB.
     """
 
-    kind = "podman"
     plugin = ("docker", ">= 1.0.8")
 
-    def __init__(self, base: str, podman: Podman, directory: Path, reporter: Reporter) -> None:
-        self._base = base
-        self._distribution = named_by_base(base)
-        self._podman = podman
-        self._directory = directory.absolute()
-        self._reporter = reporter
+    source: str
+    podman: Podman
+    directory: Path
+    reporter: Reporter
+    kind: str = "podman"
+
+    def __post_init__(self) -> None:
+        self.directory = self.directory.absolute()
+        self._distribution = named_by_base(self.source)
 
     def packer(self) -> Packer:
         """Return Packer with a PATH where ``docker``, which its builder runs, is podman."""
         from onebaton.image.packer import Packer
 
-        links = self._directory / "bin"
+        links = self.directory / "bin"
         links.mkdir(parents=True, exist_ok=True)
         link = links / "docker"
-        target = Path(self._podman.program).absolute()
+        target = Path(self.podman.program).absolute()
         if not link.is_symlink() or link.readlink() != target:
             link.unlink(missing_ok=True)
             link.symlink_to(target)
         path = f"{links}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
-        return Packer({**self._podman.env, "PATH": path})
+        return Packer({**self.podman.env, "PATH": path})
 
     def base(self) -> str:
         """Name the base as configured; a changed image under the same name is not noticed."""
-        _ = self._podman.version
+        _ = self.podman.version
         if self._suite is not None and not self._has_base():
             _require_mmdebstrap()
             self._require_keyring()
-        return self._base
+        return self.source
 
     def variables(self, recipe: Recipe, tag: str) -> Mapping[str, str]:
         return {
@@ -279,13 +283,13 @@ class PodmanBuild:
         if self._suite is not None:
             self._bootstrap(self._suite)
             return
-        self._reporter.progress(f"podman pulls the base image {self._base}")
-        completed = self._podman.run(
-            ["pull", "--quiet", self._base], timeout_s=PULL_TIMEOUT_S, check=False
+        self.reporter.progress(f"podman pulls the base image {self.source}")
+        completed = self.podman.run(
+            ["pull", "--quiet", self.source], timeout_s=PULL_TIMEOUT_S, check=False
         )
         if completed.status != 0:
             raise StepFailedError(
-                f"the base image {self._base} cannot be pulled",
+                f"the base image {self.source} cannot be pulled",
                 details=completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
                 resolution="Correct `image.base` in cluster.yaml, or use `mmdebstrap:SUITE`, "
                 "which needs a Debian mirror only.",
@@ -293,11 +297,11 @@ class PodmanBuild:
 
     def clear(self, tag: str) -> None:
         """Remove the container; Packer does this itself unless it was killed."""
-        self._podman.remove(f"onebaton-bake-{tag}", check=False)
+        self.podman.remove(f"onebaton-bake-{tag}", check=False)
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:  # noqa: ARG002 - the tag is its name
         name = f"{IMAGE_REPOSITORY}:{tag}"
-        shown = self._podman.run(
+        shown = self.podman.run(
             ["image", "inspect", "--format={{.Id}}", name],
             timeout_s=QUERY_TIMEOUT_S,
             what=f"looking for the image {name}, which packer reported,",
@@ -308,7 +312,7 @@ class PodmanBuild:
     def reference(self) -> str:
         """Name of the base image in podman's storage."""
         if self._suite is None:
-            return self._base
+            return self.source
         # A change of packages, hooks or mirrors changes the name, which triggers a new base.
         content = "\n".join([*self._packages, *_HOOKS, *self._sources])
         digest = hashlib.sha256(content.encode()).hexdigest()
@@ -329,19 +333,19 @@ class PodmanBuild:
     @property
     def _suite(self) -> str | None:
         """The base's Debian suite; ``None`` if the base is a container image."""
-        if not self._base.startswith(SCHEME):
+        if not self.source.startswith(SCHEME):
             return None
-        suite = self._base.removeprefix(SCHEME)
+        suite = self.source.removeprefix(SCHEME)
         if not _SUITE.fullmatch(suite):
             raise ConfigError(
-                f"image.base {self._base!r} names no Debian suite",
+                f"image.base {self.source!r} names no Debian suite",
                 resolution="Write e.g. `base: mmdebstrap:trixie`.",
             )
         return suite
 
     def _has_base(self) -> bool:
         args = ["image", "exists", self.reference]
-        return self._podman.run(args, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
+        return self.podman.run(args, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
 
     def _require_keyring(self) -> None:
         known = self._distribution
@@ -355,10 +359,10 @@ class PodmanBuild:
     def _bootstrap(self, suite: str) -> None:
         program = _require_mmdebstrap()
         name = self._distribution.name if self._distribution else f"Debian {suite}"
-        self._reporter.note(f"base image: {name}, built once")
-        self._reporter.progress(f"mmdebstrap fetches and unpacks {name} (half a minute or more)")
-        self._directory.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix="base-", dir=self._directory) as directory:
+        self.reporter.note(f"base image: {name}, built once")
+        self.reporter.progress(f"mmdebstrap fetches and unpacks {name} (half a minute or more)")
+        self.directory.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix="base-", dir=self.directory) as directory:
             archive = Path(directory) / "base.tar"
             process.run(
                 [
@@ -373,8 +377,8 @@ class PodmanBuild:
                 timeout_s=BOOTSTRAP_TIMEOUT_S,
                 what=f"bootstrapping {name}",
             )
-            self._reporter.progress("podman imports the base image")
-            self._podman.run(
+            self.reporter.progress("podman imports the base image")
+            self.podman.run(
                 ["import", "--quiet", str(archive), self.reference],
                 timeout_s=IMPORT_TIMEOUT_S,
                 what="importing the base image",

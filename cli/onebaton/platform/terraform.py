@@ -13,7 +13,7 @@ import re
 import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -125,30 +125,24 @@ class SavedPlan:
         return frozenset(c["address"] for c in drift if c["change"]["actions"] == ["delete"])
 
 
+@dataclass(kw_only=True)
 class Terraform:
     """Runs Terraform with one module.
 
     :param module: the module's directory, which is copied and never written to.
-    :param folder: the working directory: the copy, and Terraform's state if there is no backend.
+    :param directory: the working directory: the copy, and Terraform's state if there is no backend.
     :param program: Terraform itself, or another program with its command line, such as OpenTofu.
     :param env: added to this process's environment for Terraform and its provisioners.
     """
 
-    def __init__(
-        self,
-        *,
-        module: Path,
-        folder: Path,
-        reporter: Reporter,
-        program: str = "terraform",
-        env: Mapping[str, str] | None = None,
-        backend: S3Backend | None = None,
-    ) -> None:
-        self._name = program
-        self._module = module
-        self._directory = folder
-        self._reporter = reporter
-        self._backend = backend
+    module: Path
+    directory: Path
+    reporter: Reporter
+    program: str = "terraform"
+    env: Mapping[str, str] = field(default_factory=dict)
+    backend: S3Backend | None = None
+
+    def __post_init__(self) -> None:
         self._prepared = False
         self._is_checked = False
         #: What ``state pull`` printed, by the content of the local state file at that time.
@@ -156,7 +150,7 @@ class Terraform:
         # Empty variables override those that the user may have set for other projects.
         # CHECKPOINT_DISABLE keeps Terraform from looking for new versions.
         self._env = {
-            **(env or {}),
+            **self.env,
             "TF_IN_AUTOMATION": "1",
             "TF_INPUT": "0",
             "TF_WORKSPACE": "",
@@ -166,26 +160,26 @@ class Terraform:
         }
 
     @cached_property
-    def _program(self) -> str:
-        return process.require_program(find_executable(self._name), package=HOW_TO_INSTALL)
+    def _executable(self) -> str:
+        return process.require_program(find_executable(self.program), package=HOW_TO_INSTALL)
 
     def check(self) -> None:
         """Check that Terraform is installed and new enough; raises UnavailableError if not."""
         if self._is_checked:
             return
-        argv = [self._program, "version", "-json"]
+        argv = [self._executable, "version", "-json"]
         shown = process.run(argv, timeout_s=QUERY_TIMEOUT_S, env=self._env)
-        require_version(shown.stdout, locks=self._backend is not None)
+        require_version(shown.stdout, locks=self.backend is not None)
         self._is_checked = True
 
     def prepare(self) -> None:
         """Copy the module to the working directory, and run ``terraform init`` there once."""
-        is_initialised = self._prepared and self._directory.is_dir()
+        is_initialised = self._prepared and self.directory.is_dir()
         self._copy_module()
         if is_initialised:
             return
-        if (self._module / LOCK_FILE).is_file():
-            shutil.copy(self._module / LOCK_FILE, self._directory)
+        if (self.module / LOCK_FILE).is_file():
+            shutil.copy(self.module / LOCK_FILE, self.directory)
         try:
             # ``reconfigure``: use the configured backend, even if another one was used before.
             self._run("init", timeout_s=PLAN_TIMEOUT_S, input=False, reconfigure=_FLAG)
@@ -200,20 +194,20 @@ class Terraform:
         self._prepared = True
 
     def _copy_module(self) -> None:
-        self._directory.mkdir(parents=True, exist_ok=True)
-        delivered = _files_below(self._module)
+        self.directory.mkdir(parents=True, exist_ok=True)
+        delivered = _files_below(self.module)
         # Another run may be using the copy, so unchanged files are left alone.
-        kept = {Path(BACKEND)} if self._backend is not None else set()
-        for name in _files_below(self._directory) - delivered - kept:
-            (self._directory / name).unlink(missing_ok=True)
+        kept = {Path(BACKEND)} if self.backend is not None else set()
+        for name in _files_below(self.directory) - delivered - kept:
+            (self.directory / name).unlink(missing_ok=True)
         for name in delivered:
-            source, target = self._module / name, self._directory / name
+            source, target = self.module / name, self.directory / name
             if not target.is_file() or target.read_bytes() != source.read_bytes():
                 target.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(source, target)
-        if self._backend is not None:
-            settings = json.dumps(self._backend.settings())
-            (self._directory / BACKEND).write_text(settings, "utf-8")
+        if self.backend is not None:
+            settings = json.dumps(self.backend.settings())
+            (self.directory / BACKEND).write_text(settings, "utf-8")
 
     def resources(self) -> tuple[Resource, ...]:
         """Parse the stored state: ``terraform show`` would start the provider (seconds on AWS)."""
@@ -231,12 +225,12 @@ class Terraform:
     def _stored(self) -> str:
         # Terraform caches its backend here, and would keep reading the old one after a change in
         # cluster.yaml, so it is initialised again.
-        backend_file = self._directory / ".terraform" / "terraform.tfstate"
-        if self._backend is not None or backend_file.exists():
+        backend_file = self.directory / ".terraform" / "terraform.tfstate"
+        if self.backend is not None or backend_file.exists():
             self.prepare()
             return self._pull()
         try:
-            content = (self._directory / "terraform.tfstate").read_bytes()
+            content = (self.directory / "terraform.tfstate").read_bytes()
         except FileNotFoundError:
             return ""
         # Every observation reads the state. OpenTofu may have encrypted the file.
@@ -266,7 +260,7 @@ class Terraform:
         :param read_only: the plan is never applied, so it takes no lock.
         :raises LockedError: if another run holds the state's lock.
         """
-        blocks = self._directory / "imports.tf.json"
+        blocks = self.directory / "imports.tf.json"
         with tempfile.TemporaryDirectory(prefix="onebaton-plan-") as temporary:
             # Both files hold the variables; the temporary directory is private.
             file = Path(temporary) / "plan"
@@ -276,7 +270,7 @@ class Terraform:
                 if imports:
                     listed = [{"to": address, "id": id_} for address, id_ in imports.items()]
                     blocks.write_text(json.dumps({"import": listed}), "utf-8")
-                self._reporter.progress("terraform: planning")
+                self.reporter.progress("terraform: planning")
                 # Not with -refresh-only: outputs could not name a machine that is gone.
                 lock_option = {"lock": False} if read_only else {}
                 self._follow(
@@ -299,7 +293,7 @@ class Terraform:
 
     def _argv(self, command: str, *args: str, **options: object) -> list[str]:
         builder = python_terraform.Terraform(
-            terraform_bin_path=self._program,
+            terraform_bin_path=self._executable,
             # Without a path the library reads a state in the current directory; this one cannot
             # exist.
             state=os.path.join(os.devnull, "none"),  # noqa: PTH118 - the library wants text
@@ -319,7 +313,7 @@ class Terraform:
                 self._argv(command, *args, no_color=_FLAG, **options),
                 timeout_s=timeout_s,
                 env=self._env,
-                cwd=self._directory,
+                cwd=self.directory,
                 what=f"terraform {command}",
                 on_line=on_line,
             )
@@ -338,7 +332,7 @@ class Terraform:
             if (error := reported_error(event)) is not None:
                 errors.append(error)
             if (text := describe(event)) is not None:
-                self._reporter.progress(f"terraform: {text}")
+                self.reporter.progress(f"terraform: {text}")
 
         more = {"json": _FLAG, "input": False, "lock_timeout": LOCK_TIMEOUT, **options}
         try:
@@ -353,7 +347,7 @@ class Terraform:
 
     def _locked(self, text: str) -> LockedError:
         # A local state's lock ends with its process, and never needs removal.
-        return locked(text, None if self._backend is None else self._directory)
+        return locked(text, None if self.backend is None else self.directory)
 
 
 def _files_below(directory: Path) -> set[Path]:

@@ -8,7 +8,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 import boto3
@@ -295,49 +295,42 @@ def catch_codes(work: Callable[[C], T], codes: Collection[str]) -> Callable[[C],
     return answer
 
 
+@dataclass
 class Service(Generic[C]):
     """One AWS service.
 
     :param make: creates the client, within the first call's deadline: boto3 may fetch credentials
         over the network.
     :param timeout_s: for one call with all its retries.
-    :param words: messages by fault name; "wrong" is the fallback.
-    :param late: the error to raise on a timeout.
+    :param messages: by fault name; "wrong" is the fallback.
     """
 
-    def __init__(
-        self,
-        name: str,
-        make: Callable[[], C],
-        *,
-        timeout_s: float,
-        words: Mapping[str, FaultMessage] = _PLATFORM_MESSAGES,
-        late: type[OnebatonError] = UnavailableError,
-    ) -> None:
-        self.name = name
-        self._make = make
-        self._timeout_s = timeout_s
-        self._common_messages = words
-        self._late = late
+    name: str
+    make: Callable[[], C]
+    timeout_s: float
+    messages: Mapping[str, FaultMessage] = field(default_factory=_PLATFORM_MESSAGES.copy)
+    timeout_error: type[OnebatonError] = UnavailableError
+
+    def __post_init__(self) -> None:
         self._client_lock = threading.Lock()
         self._cached_client: C | None = None
         self._deadline = threading.local()
 
     def call(self, verb: str, work: Callable[[C], T]) -> T:
         """Call ``work`` with the client, within the deadline; errors read "cannot ``verb``: …"."""
-        at = time.monotonic() + self._timeout_s
+        at = time.monotonic() + self.timeout_s
 
         def bounded() -> T:
             self._deadline.at = at
             return work(self._client())
 
         try:
-            return within(self._timeout_s, bounded, name=self.name)
+            return within(self.timeout_s, bounded, name=self.name)
         except TimeoutError:
-            raise self._late(
-                f"cannot {verb}: timed out after {self._timeout_s:g} s",
+            raise self.timeout_error(
+                f"cannot {verb}: timed out after {self.timeout_s:g} s",
                 details=[self.name],
-                resolution=self._common_messages["unreached"].resolution,
+                resolution=self.messages["unreached"].resolution,
             ) from None
         except (ClientError, BotoCoreError, ResponseParserError, KeyError) as error:
             raise self._explain(error, verb) from None
@@ -347,20 +340,20 @@ class Service(Generic[C]):
         return self.call(verb, ignore_missing(work))
 
     def _explain(self, error: Exception, verb: str) -> OnebatonError:
-        words = self._common_messages.get(_fault(error), self._common_messages["wrong"])
+        fault = self.messages.get(_fault(error), self.messages["wrong"])
         detail = type(error).__name__
         if isinstance(error, ClientError):
             tries = retries_of(error) + 1
             times = f", after {tries} attempts" if tries > 1 else ""
             detail = f"it answered {code_of(error)} (HTTP status {status_of(error)}){times}"
-        return words.error(
-            f"cannot {verb}: {words.what}", details=[self.name, detail], resolution=words.resolution
+        return fault.error(
+            f"cannot {verb}: {fault.what}", details=[self.name, detail], resolution=fault.resolution
         )
 
     def _client(self) -> C:
         with self._client_lock:
             if self._cached_client is None:
-                self._cached_client = self._make()
+                self._cached_client = self.make()
                 # Each client of boto3 has its own hooks, which its types do not declare.
                 self._cached_client.meta.events.register("before-send", self._require_time_left)  # type: ignore[attr-defined] # see above
             return self._cached_client
@@ -402,7 +395,12 @@ def iam(settings: AwsConfig) -> Service["IAMClient"]:
 
 def secret_service(kind: Literal["ssm", "secretsmanager"], settings: SecretsConfig) -> Service[Any]:
     return _service(
-        kind, settings, settings.timeout_s, USUAL, words=_SECRET_MESSAGES, late=DeadlineError
+        kind,
+        settings,
+        settings.timeout_s,
+        USUAL,
+        messages=_SECRET_MESSAGES,
+        timeout_error=DeadlineError,
     )
 
 
@@ -428,17 +426,17 @@ def _service(
 class S3Service:
     """S3 or a compatible store, for the objects under ``s3://bucket/prefix``."""
 
-    def __init__(self, place: str, config: S3Config, *, patience: RetryPolicy = USUAL) -> None:
+    def __init__(self, place: str, config: S3Config, *, retries: RetryPolicy = USUAL) -> None:
         self.place = place
         self.bucket, prefix = bucket_and_prefix(place)
         self.prefix = f"{prefix}/" if prefix else ""
         self.config = config
-        self.patience = patience
+        self.retries = retries
         self._service = Service(
             f"bucket {self.bucket} at {config.endpoint_url or 'AWS'}",
             self._make,
             timeout_s=config.timeout_s,
-            words=_S3_MESSAGES,
+            messages=_S3_MESSAGES,
         )
 
     def call(self, verb: str, key: str, work: "Callable[[S3Client], T]") -> T:
@@ -464,5 +462,5 @@ class S3Service:
             "s3",
             endpoint_url=config.endpoint_url,
             region_name=config.region,
-            config=_config(config.timeout_s, self.patience).merge(more),
+            config=_config(config.timeout_s, self.retries).merge(more),
         )

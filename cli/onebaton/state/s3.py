@@ -49,8 +49,8 @@ class S3Store:
     RefusedError if the store ignores the conditions of writes.
     """
 
-    def __init__(self, place: str, config: S3Config, *, patience: RetryPolicy = USUAL) -> None:
-        self._service = S3Service(place, config, patience=patience)
+    def __init__(self, place: str, config: S3Config, *, retries: RetryPolicy = USUAL) -> None:
+        self._service = S3Service(place, config, retries=retries)
         self._bucket = self._service.bucket
         self._prefix = self._service.prefix
         self._test_lock = threading.Lock()
@@ -113,7 +113,7 @@ class S3Store:
 
     def _get(self, name: str, client: "S3Client") -> tuple[bytes, str] | None:
         """Return an object's content and entity tag; ``None`` if there is no such object."""
-        tries = self._service.patience.attempts
+        tries = self._service.retries.attempts
         while True:
             tries -= 1
             try:

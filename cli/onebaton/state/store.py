@@ -9,6 +9,7 @@ import os
 import re
 import tempfile
 from collections.abc import Iterator
+from dataclasses import KW_ONLY, dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -136,6 +137,7 @@ T = TypeVar("T")
 FORMAT = 1
 
 
+@dataclass
 class Note(Generic[T]):
     """A dataclass value in its own file, as ``{"format": 1, "note": ...}``.
 
@@ -143,56 +145,48 @@ class Note(Generic[T]):
     :param field: replaces the name ``note``; ``None`` puts the value's fields beside ``format``.
     """
 
-    def __init__(
-        self,
-        store: Store,
-        kind: type[T],
-        *,
-        key: str,
-        about: str,
-        resolution: str,
-        field: str | None = "note",
-    ) -> None:
-        self._store = store
-        self._kind: Any = kind
-        self._key = key
-        self._what = f"{about} ({key} under `state`)"
-        self._resolution = resolution
-        self._field = field
+    store: Store
+    kind: type[T]
+    _: KW_ONLY
+    key: str
+    about: str
+    resolution: str
+    field: str | None = "note"
 
     def load(self) -> T | None:
         """Read the value; ``None`` if there is none. Raises UnreadableError if it is damaged."""
-        content = self._store.read(self._key)
+        content = self.store.read(self.key)
         if content is None:
             return None
-        file = read_json(content, dict[str, object], what=self._what, resolution=self._resolution)
+        what = f"{self.about} ({self.key} under `state`)"
+        file = read_json(content, dict[str, object], what=what, resolution=self.resolution)
         if file.get("format") != FORMAT:
             raise UnreadableError(
-                f"{self._what} cannot be read",
+                f"{what} cannot be read",
                 details=[f"format {file.get('format')}; this version reads {FORMAT}"],
-                resolution=self._resolution,
+                resolution=self.resolution,
             )
         del file["format"]
-        name = self._field or "note"
-        value = json.dumps({name: None, **file} if self._field else {name: file}).encode()
+        name = self.field or "note"
+        value = json.dumps({name: None, **file} if self.field else {name: file}).encode()
         read: dict[str, T] = read_json(
             value,
-            dict[str, self._kind],  # type: ignore[name-defined] # known at run time alone
-            what=self._what,
-            resolution=self._resolution,
+            dict[str, self.kind],  # type: ignore[name-defined] # known at run time alone
+            what=what,
+            resolution=self.resolution,
             known_keys=True,
         )
         return read[name]
 
     def save(self, value: T) -> None:
         """Write the value; it is durable when this returns."""
-        plain = _adapter(self._kind).dump_python(value, mode="json")
-        file = {"format": FORMAT, **({self._field: plain} if self._field else plain)}
-        self._store.write(self._key, json.dumps(file, indent=1).encode() + b"\n")
+        plain = _adapter(self.kind).dump_python(value, mode="json")  # type: ignore[arg-type] # types can be hashed
+        file = {"format": FORMAT, **({self.field: plain} if self.field else plain)}
+        self.store.write(self.key, json.dumps(file, indent=1).encode() + b"\n")
 
     def forget(self) -> None:
         """Remove the file, if it exists."""
-        self._store.delete(self._key)
+        self.store.delete(self.key)
 
 
 def read_json(

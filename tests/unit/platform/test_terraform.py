@@ -40,12 +40,12 @@ def test_refuses_others_and_says_what_to_install(text: str):
 def test_missing_terraform_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(UnavailableError) as caught:
-        Terraform(module=tmp_path, folder=tmp_path / "f", reporter=ListReporter()).check()
+        Terraform(module=tmp_path, directory=tmp_path / "f", reporter=ListReporter()).check()
     assert "1.5" in (caught.value.resolution or "")
 
 
 def test_there_is_nothing_before_the_first_run(tmp_path: Path):
-    never = Terraform(module=tmp_path, folder=tmp_path / "f", reporter=ListReporter())
+    never = Terraform(module=tmp_path, directory=tmp_path / "f", reporter=ListReporter())
     assert never.resources() == ()
     assert never.recorded() is None
 
@@ -61,7 +61,7 @@ def test_the_module_is_brought_up_to_date_and_initialised_once(
     program.write_text(f'#!/bin/sh\necho "$1" >>{asked}\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:/usr/bin:/bin")
-    terraform = Terraform(module=module, folder=folder, reporter=ListReporter())
+    terraform = Terraform(module=module, directory=folder, reporter=ListReporter())
     terraform.prepare()
     # Another run may have left another module there.
     (folder / "main.tf").write_text("# other")
@@ -83,7 +83,7 @@ def test_a_state_that_moved_from_a_store_to_the_directory_is_read_there(
     (folder / ".terraform").mkdir(parents=True)
     (folder / ".terraform" / "terraform.tfstate").touch()
     (folder / "backend.tf.json").write_text("{}")
-    here = Terraform(module=tmp_path / "module", folder=folder, reporter=ListReporter())
+    here = Terraform(module=tmp_path / "module", directory=folder, reporter=ListReporter())
     assert here.resources() == ()
     assert (tmp_path / "f.log").read_text().split() == ["init", "state"]
 
