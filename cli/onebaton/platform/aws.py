@@ -47,8 +47,8 @@ from onebaton.platform.nodes import (
     address_of,
     require_addresses,
     spec_from,
-    user_data,
 )
+from onebaton.platform.seed_disk import FirstBoot
 from onebaton.platform.terraform import Resource
 from onebaton.process import Completed
 from onebaton.shell import script
@@ -59,7 +59,6 @@ if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client
     from mypy_boto3_ec2.literals import ResourceTypeType
     from mypy_boto3_ec2.type_defs import (
-        FilterTypeDef,
         InstanceTypeDef,
         IpPermissionTypeDef,
         NetworkInterfaceTypeDef,
@@ -250,10 +249,11 @@ class AwsPlatform(TerraformPlatform):
         self._iam = aws_session.iam(self.settings)
         self._changes = Ec2Changes(self._ec2, self.reporter, self.clock)
         self._images = AwsImages(self._changes, cluster=self.cluster)
+        self._node_filters = [named(f"tag:{CLUSTER}", self.cluster), named("tag-key", NODE)]
 
     def check(self) -> None:
         """Check Terraform, and that the subnets have the configured ranges and VPC."""
-        self._terraform.check()
+        super().check()
         ids = [subnet.id for subnet in self.settings.subnets]
         answer = self._ec2.call(
             "describe the subnets", lambda client: client.describe_subnets(SubnetIds=ids)
@@ -394,7 +394,7 @@ class AwsPlatform(TerraformPlatform):
                 SecurityGroupIds=[group],
                 InstanceInitiatedShutdownBehavior="terminate",
                 MetadataOptions={"HttpTokens": "required", "HttpPutResponseHopLimit": 1},
-                UserData=user_data(name, self.authorized_key),
+                UserData=FirstBoot(name, self.authorized_key).user_data,
                 BlockDeviceMappings=[{"DeviceName": "/dev/sdf", "Ebs": disk}],  # type: ignore[typeddict-item] # a plain dict with boto3's keys
                 TagSpecifications=self._trial_tags(name, "instance", "volume", "network-interface"),
             )["Instances"]
@@ -490,10 +490,6 @@ class AwsPlatform(TerraformPlatform):
 
     def _inventory(self) -> Inventory:
         return self._read_inventory(self._terraform.resources())
-
-    @property
-    def _node_filters(self) -> list[FilterTypeDef]:
-        return [named(f"tag:{CLUSTER}", self.cluster), named("tag-key", NODE)]
 
     def _read_inventory(self, records: Sequence[Resource] = ()) -> Inventory:
         filters = self._node_filters

@@ -251,11 +251,20 @@ class AwsBuild:
 
     def prepare(self) -> None:
         """Clean up after a killed bake. The lock guarantees that no other bake is running."""
-        self._clear()
+        filters = (
+            named(f"tag:{CLUSTER}", self._cluster),
+            named("tag-key", BAKE),
+            named("instance-state-name", *_ACTIVE, "shutting-down"),
+        )
+        left = self._ec2.call("list bake instances", lambda ec2: find_instances(ec2, *filters))
+        if left:
+            terminate_and_wait(self._changes, [instance["InstanceId"] for instance in left])
+        for instance in left:
+            self._delete_packer_resources(instance)
 
     def clear(self, tag: str) -> None:  # noqa: ARG002 - one bake of a cluster at a time
         try:
-            self._clear()
+            self.prepare()
         except OnebatonError as error:
             self._reporter.warn(f"cannot remove the bake's leftovers on AWS: {error.message}")
 
@@ -300,19 +309,6 @@ class AwsBuild:
     def _name(self, tag: str) -> str:
         """AMI names must be unique within an account and region."""
         return f"onebaton-{self._cluster}-{tag}"
-
-    def _clear(self) -> None:
-        """Terminate leftover bake instances, then delete Packer's resources for them."""
-        filters = (
-            named(f"tag:{CLUSTER}", self._cluster),
-            named("tag-key", BAKE),
-            named("instance-state-name", *_ACTIVE, "shutting-down"),
-        )
-        left = self._ec2.call("list bake instances", lambda ec2: find_instances(ec2, *filters))
-        if left:
-            terminate_and_wait(self._changes, [instance["InstanceId"] for instance in left])
-        for instance in left:
-            self._delete_packer_resources(instance)
 
     def _delete_packer_resources(self, instance: InstanceTypeDef) -> None:
         """Delete the key pair and security group of a build whose instance is terminated."""

@@ -35,7 +35,6 @@ from onebaton.platform.nodes import (
     Machine,
     TerraformPlatform,
     node_of,
-    require_addresses,
 )
 from onebaton.platform.podman import boot_container
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
@@ -115,14 +114,6 @@ def contract_error(number: int, details: Sequence[str], resolution: str) -> Conf
     )
 
 
-def find_actions(changes: Iterable[RecordedChange]) -> Mapping[str, frozenset[str]]:
-    """A plan's actions by node name."""
-    found: dict[str, frozenset[str]] = defaultdict(frozenset)
-    for change in changes:
-        found[node_of(change.address)] |= frozenset(change.actions) - {"read"}
-    return found
-
-
 def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name: str) -> None:
     """Check the plan (``terraform show -json``) for a new node against the contract.
 
@@ -176,9 +167,6 @@ class ModulePlatform(TerraformPlatform):
         self._images = self.state / disks.DIRECTORY
         self._vanished: tuple[float, frozenset[str]] | None = None
 
-    def check(self) -> None:
-        self._terraform.check()
-
     def check_contract(self) -> None:
         """Check the contract on a plan that adds one node. Creates nothing; raises ConfigError."""
         self.check()
@@ -190,7 +178,7 @@ class ModulePlatform(TerraformPlatform):
         new = NodeSpec(f"{self.cluster}-check", address, NO_IMAGE, digest, "check")
         self._terraform.prepare()
         try:
-            with self._plan(dict.fromkeys([*existing, new], "")) as plan:
+            with self._terraform.plan(self._inputs(dict.fromkeys([*existing, new], ""))) as plan:
                 require_contract(plan.shown, self._describe(new, ""), new.name)
                 self._require_actions(
                     plan.changes, {new.name: "create"}, [s.name for s in existing]
@@ -231,9 +219,7 @@ class ModulePlatform(TerraformPlatform):
     def boot_trial(self, image: Image) -> Iterator[TrialNode]:
         """Boot the disk; without QEMU, the container that it was built from."""
         self._require_image(image.name, image.digest)
-        boot = (
-            self._boot_container(image) if self.qemu is None else self._boot_disk(self.qemu, image)
-        )
+        boot = self._boot_disk(self.qemu, image) if self.qemu else self._boot_container(image)
         with boot as trial:
             yield trial
         self._remove_container_image(image)
@@ -285,10 +271,6 @@ class ModulePlatform(TerraformPlatform):
         found = _digest(file, file.stat().st_mtime_ns)
         return None if found == digest else f"is not the selected image; its digest is {found}"
 
-    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
-        require_addresses(desired, {})
-        return {}
-
     def _variables(self) -> dict[str, object]:
         return {"settings": self.settings.model_dump(mode="json")["settings"]}
 
@@ -337,7 +319,7 @@ class ModulePlatform(TerraformPlatform):
                 machines[name] = Machine(found, parts={})
                 if machine.instance not in {node.instance, *recorded[name]}:
                     unknown.add(name)
-        ours = {name for name in recorded if name in nodes or self._is_node_name(name)}
+        ours = {name for name in recorded if name in nodes or name.startswith(f"{self.cluster}-")}
         return Inventory(
             parts=("",),
             sees_losses=True,
@@ -346,9 +328,6 @@ class ModulePlatform(TerraformPlatform):
             recorded={r.address: r for r in resources if node_of(r.address) in ours},
             unknown=tuple(sorted(unknown)),
         )
-
-    def _is_node_name(self, key: str) -> bool:
-        return key.startswith(f"{self.cluster}-")
 
     def _node(self, name: str, outputs: Mapping[str, str]) -> Node:
         address, image, digest, generation = (str(outputs[key]) for key in REPEATED)
@@ -385,7 +364,7 @@ class ModulePlatform(TerraformPlatform):
             self._terraform.prepare()
             specs = dict.fromkeys((node.spec for node in nodes.values()), "")
             try:
-                with self._plan(specs, read_only=True) as plan:
+                with self._terraform.plan(self._inputs(specs), read_only=True) as plan:
                     found = frozenset(map(node_of, plan.vanished()))
             except OnebatonError as error:
                 self.reporter.warn(f"cannot check for lost machines: {error.message}")
@@ -442,15 +421,17 @@ class ModulePlatform(TerraformPlatform):
         existing: Iterable[str],
     ) -> None:
         """Check that a plan has each node's announced action, and touches no other node."""
-        actions = find_actions(changes)
-        idle = [name for name, action in announced.items() if action not in actions.get(name, ())]
+        actions: dict[str, set[str]] = defaultdict(set)
+        for change in changes:
+            actions[node_of(change.address)] |= set(change.actions) - {"read"}
+        idle = [name for name, action in announced.items() if action not in actions[name]]
         if idle:
             raise contract_error(
                 1,
                 [f"Terraform would {announced[name]} no resource of {name}" for name in idle],
                 "Nothing was changed. Give the machine for_each = var.nodes.",
             )
-        touched = [n for n in existing if n not in announced and actions.get(n)]
+        touched = [n for n in existing if n not in announced and actions[n]]
         if touched:
             raise contract_error(
                 3,

@@ -4,7 +4,6 @@ The module's variable ``nodes`` holds exactly the desired nodes, each resource o
 node's name as its ``for_each`` key, and a changed specification replaces the node.
 """
 
-import json
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -13,7 +12,6 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Address
 from pathlib import Path
-from types import MappingProxyType
 from typing import ClassVar
 
 from onebaton.errors import (
@@ -115,23 +113,6 @@ def spec_from(labels: Mapping[str, str], prefix: str) -> NodeSpec:
     """Read a node's specification from its labels or tags."""
     keys = ("node", "address", "image", "image-digest", "generation")
     return NodeSpec(*(labels.get(f"{prefix}{key}", "") for key in keys))
-
-
-def first_boot_files(name: str, authorized_key: str) -> dict[str, str]:
-    """What ``onebaton-first-boot.service`` reads, by path."""
-    return {
-        "/etc/onebaton/first-boot.env": f"NODE_NAME={name}\n",
-        "/etc/onebaton/authorized_keys": f"{authorized_key}\n",
-    }
-
-
-def user_data(
-    name: str, authorized_key: str, more: Mapping[str, str] = MappingProxyType({})
-) -> str:
-    """Render cloud-init user data: first-boot files and ``more`` (by path), but no script."""
-    files = {**first_boot_files(name, authorized_key), **more}
-    listed = [{"path": p, "permissions": "0644", "content": text} for p, text in files.items()]
-    return f"#cloud-config\n{json.dumps({'write_files': listed})}\n"
 
 
 def address_of(resource: str, name: str) -> str:
@@ -347,17 +328,17 @@ class TerraformPlatform(ABC):
     def _environment(self) -> dict[str, str]:
         return {}
 
-    @abstractmethod
     def check(self) -> None:
-        """See ``Platform.check``."""
+        self._terraform.check()
 
     @abstractmethod
     def _inventory(self) -> Inventory:
         """Query the platform for existing nodes, and Terraform for its state."""
 
-    @abstractmethod
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
         """Map the desired addresses to subnets; raises ConfigError for unusable addresses."""
+        require_addresses(desired, {})
+        return {}
 
     @abstractmethod
     def _require_no_conflicts(
@@ -489,7 +470,7 @@ class TerraformPlatform(ABC):
                 self._terraform.forget(address)
         shared = {at: id_ for at, id_ in self._shared().items() if at not in inventory.recorded}
         adopted = {machine.node.spec: machine.subnet for machine in inventory.machines.values()}
-        with self._plan(adopted, imports={**imports, **shared}) as plan:
+        with self._terraform.plan(self._inputs(adopted), imports={**imports, **shared}) as plan:
             require_import_only(plan.changes, inventory.parts)
             self._terraform.apply(plan, timeout_s=self._apply_s)
 
@@ -499,28 +480,16 @@ class TerraformPlatform(ABC):
         subnets = self._subnets(desired)
         self._terraform.prepare()
         missing = inventory.missing if desired else ()
-        return self._plan(
-            {spec: subnets.get(spec.address, "") for spec in desired},
-            replace=[*self._replaced(inventory, todo), *missing],
-        )
+        inputs = self._inputs({spec: subnets.get(spec.address, "") for spec in desired})
+        return self._terraform.plan(inputs, replace=[*self._replaced(inventory, todo), *missing])
 
-    def _plan(
-        self,
-        nodes: Mapping[NodeSpec, str],
-        *,
-        replace: Sequence[str] = (),
-        imports: Mapping[str, str] | None = None,
-        read_only: bool = False,
-    ) -> AbstractContextManager[SavedPlan]:
-        """Plan exactly these nodes; ``nodes`` maps each to its subnet."""
-        variables = {
+    def _inputs(self, nodes: Mapping[NodeSpec, str]) -> dict[str, object]:
+        """The module's variables for exactly these nodes; ``nodes`` maps each to its subnet."""
+        return {
             "cluster": self.cluster,
             "nodes": {spec.name: self._describe(spec, nodes[spec]) for spec in nodes},
             **self._variables(),
         }
-        return self._terraform.plan(
-            variables, replace=replace, imports=imports, read_only=read_only
-        )
 
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:
         return asdict(spec) | {"subnet_id": subnet}

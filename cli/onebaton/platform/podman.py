@@ -22,7 +22,7 @@ from onebaton.platform.nodes import (
     require_addresses,
     spec_from,
 )
-from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, QUERY_TIMEOUT_S, Podman
+from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, Podman
 from onebaton.platform.terraform import Resource
 
 APPLY_TIMEOUT_S = 900.0
@@ -316,16 +316,14 @@ class PodmanPlatform(TerraformPlatform):
                 resolution="Run the same command as root.",
             )
         _ = self.podman.version
-        self._terraform.check()
+        super().check()
 
     def host_key(self, machine: str) -> str:
         by_instance = f"label={LABEL}instance={machine}"
         listed = ["ps", "--all", "--format={{.Names}}", "--filter", by_instance]
-        name = self.podman.run(listed, timeout_s=QUERY_TIMEOUT_S).stdout.strip()
+        name = self.podman.run(listed).stdout.strip()
         shown = self.podman.run(
-            ["exec", name, "cat", "/etc/ssh/ssh_host_ed25519_key.pub"],
-            timeout_s=QUERY_TIMEOUT_S,
-            check=False,
+            ["exec", name, "cat", "/etc/ssh/ssh_host_ed25519_key.pub"], check=False
         )
         if shown.status != 0:
             raise UnavailableError(
@@ -383,12 +381,10 @@ class PodmanPlatform(TerraformPlatform):
         }
 
     def _containers(self) -> tuple[Container, ...]:
-        shown = self.podman.run(["ps", "--all", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
-        return parse_containers(shown.stdout)
+        return parse_containers(self.podman.run(["ps", "--all", "--format", "json"]).stdout)
 
     def _networks(self) -> tuple[PodmanNetwork, ...]:
-        shown = self.podman.run(["network", "ls", "--format", "json"], timeout_s=QUERY_TIMEOUT_S)
-        return parse_networks(shown.stdout)
+        return parse_networks(self.podman.run(["network", "ls", "--format", "json"]).stdout)
 
     def nodes(self) -> tuple[Node, ...]:
         # Every observation calls this, and needs no networks.
@@ -404,7 +400,7 @@ class PodmanPlatform(TerraformPlatform):
         )
 
     def _image_problem(self, name: str, digest: str) -> str | None:
-        shown = self.podman.run(["image", "inspect", name], timeout_s=QUERY_TIMEOUT_S, check=False)
+        shown = self.podman.run(["image", "inspect", name], check=False)
         if shown.status != 0:
             return "is not on this machine"
         found = json.loads(shown.stdout)[0]
@@ -451,9 +447,7 @@ class PodmanPlatform(TerraformPlatform):
         """Container names by their address on the cluster's network."""
         found = {}
         for guest in guests:
-            shown = self.podman.run(
-                ["container", "inspect", guest.id], timeout_s=QUERY_TIMEOUT_S, check=False
-            )
+            shown = self.podman.run(["container", "inspect", guest.id], check=False)
             if shown.status == 0:  # otherwise the container was removed meanwhile
                 attached = json.loads(shown.stdout)[0]["NetworkSettings"]["Networks"] or {}
                 address = attached.get(self._network.name, {}).get("IPAddress", "")

@@ -79,9 +79,7 @@ class Podman:
     @cached_property
     def version(self) -> str:
         """podman's version, e.g. ``4.3.1``; raises UnavailableError if it is broken or too old."""
-        shown = self.run(
-            ["info", "--format", "{{.Version.Version}}"], timeout_s=QUERY_TIMEOUT_S, check=False
-        )
+        shown = self.run(["info", "--format", "{{.Version.Version}}"], check=False)
         if shown.status != 0:
             raise UnavailableError(
                 "podman does not work on this host",
@@ -132,7 +130,7 @@ class Podman:
         self,
         args: Sequence[str],
         *,
-        timeout_s: float,
+        timeout_s: float = QUERY_TIMEOUT_S,
         stdin: str | bytes | None = None,
         check: bool = True,
         what: str | None = None,
@@ -303,7 +301,6 @@ class PodmanBuild:
         name = f"{IMAGE_REPOSITORY}:{tag}"
         shown = self.podman.run(
             ["image", "inspect", "--format={{.Id}}", name],
-            timeout_s=QUERY_TIMEOUT_S,
             what=f"looking for the image {name}, which packer reported,",
         )
         return name, f"sha256:{shown.stdout.strip().removeprefix('sha256:')}"
@@ -345,7 +342,7 @@ class PodmanBuild:
 
     def _has_base(self) -> bool:
         args = ["image", "exists", self.reference]
-        return self.podman.run(args, timeout_s=QUERY_TIMEOUT_S, check=False).status == 0
+        return self.podman.run(args, check=False).status == 0
 
     def _require_keyring(self) -> None:
         known = self._distribution

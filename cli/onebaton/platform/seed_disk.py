@@ -5,14 +5,12 @@ cloud-init (``install-seed`` in ``packer/platforms/vm``). Older images have only
 """
 
 import base64
-import io
 import json
-import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from onebaton.config.inventory import Mount
-from onebaton.platform.nodes import first_boot_files, user_data
+from onebaton.node.configuration import File, pack_files
 
 SERIAL = "onebaton-seed"
 
@@ -36,13 +34,16 @@ class FirstBoot:
 
     name: str
     authorized_key: str
-    links: Sequence[Link]
+    links: Sequence[Link] = ()
     nameservers: Sequence[str] = ()
     shares: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def user_data(self) -> str:
-        return user_data(self.name, self.authorized_key, self._resolver)
+        """cloud-init's user data: files, but no script."""
+        files = self._files.items()
+        listed = [{"path": path, "permissions": "0644", "content": text} for path, text in files]
+        return f"#cloud-config\n{json.dumps({'write_files': listed})}\n"
 
     @property
     def network_data(self) -> str:
@@ -65,8 +66,7 @@ class FirstBoot:
             for tag, path in self.shares.items()
         )
         files = {
-            **first_boot_files(self.name, self.authorized_key),
-            **self._resolver,
+            **self._files,
             **{
                 f"/etc/systemd/network/10-onebaton-{n.name}.network": self._unit(n)
                 for n in self.links
@@ -74,18 +74,21 @@ class FirstBoot:
             "/etc/onebaton/shares": "".join(f"{mount.fstab_line}\n" for mount in mounts),
             "/etc/cloud/cloud-init.disabled": "",
         }
-        packed = io.BytesIO()
-        with tarfile.open(fileobj=packed, mode="w") as tar:
-            for path, text in files.items():
-                member = tarfile.TarInfo(path.removeprefix("/"))
-                member.size = len(text.encode())
-                tar.addfile(member, io.BytesIO(text.encode()))
-        return base64.b64encode(packed.getvalue()).decode()
+        members = {
+            path.removeprefix("/"): File(text.encode(), 0o644, owner="", group="")
+            for path, text in files.items()
+        }
+        return base64.b64encode(pack_files(members)).decode()
 
     @property
-    def _resolver(self) -> dict[str, str]:
-        text = "".join(f"nameserver {server}\n" for server in self.nameservers)
-        return {"/etc/resolv.conf": text} if text else {}
+    def _files(self) -> dict[str, str]:
+        """What ``onebaton-first-boot.service`` and the resolver read, by path."""
+        resolver = "".join(f"nameserver {server}\n" for server in self.nameservers)
+        return {
+            "/etc/onebaton/first-boot.env": f"NODE_NAME={self.name}\n",
+            "/etc/onebaton/authorized_keys": f"{self.authorized_key}\n",
+            **({"/etc/resolv.conf": resolver} if resolver else {}),
+        }
 
     def _unit(self, link: Link) -> str:
         """An interface's file of systemd.network(5)."""

@@ -228,22 +228,19 @@ class Terraform:
         backend_file = self.directory / ".terraform" / "terraform.tfstate"
         if self.backend is not None or backend_file.exists():
             self.prepare()
-            return self._pull()
+            return self._run("state pull")
         try:
             content = (self.directory / "terraform.tfstate").read_bytes()
         except FileNotFoundError:
             return ""
         # Every observation reads the state. OpenTofu may have encrypted the file.
-        pulled = self._pulled.get(content) or self._pull()
+        pulled = self._pulled.get(content) or self._run("state pull")
         self._pulled = {content: pulled}
         return pulled
 
-    def _pull(self) -> str:
-        return self._run("state pull", timeout_s=QUERY_TIMEOUT_S).stdout
-
     def forget(self, address: str) -> None:
         """Remove a resource from Terraform's state only."""
-        self._run("state rm", address, timeout_s=QUERY_TIMEOUT_S)
+        self._run("state rm", address)
 
     @contextlib.contextmanager
     def plan(
@@ -281,7 +278,7 @@ class Terraform:
                     replace=list(replace),
                     **lock_option,
                 )
-                shown = self._run("show", str(file), timeout_s=QUERY_TIMEOUT_S, json=_FLAG).stdout
+                shown = self._run("show", str(file), json=_FLAG)
                 yield SavedPlan(file, recorded_changes(shown), json.loads(shown))
             finally:
                 blocks.unlink(missing_ok=True)
@@ -291,32 +288,27 @@ class Terraform:
         if plan.changes:
             self._follow("apply", str(plan.file), timeout_s=timeout_s)
 
-    def _argv(self, command: str, *args: str, **options: object) -> list[str]:
-        builder = python_terraform.Terraform(
-            terraform_bin_path=self._executable,
-            # Without a path the library reads a state in the current directory; this one cannot
-            # exist.
-            state=os.path.join(os.devnull, "none"),  # noqa: PTH118 - the library wants text
-        )
-        return [str(word) for word in builder.generate_cmd_string(command, *args, **options)]
-
     def _run(
         self,
         command: str,
         *args: str,
-        timeout_s: float,
+        timeout_s: float = QUERY_TIMEOUT_S,
         on_line: process.LineHandler | None = None,
         **options: object,
-    ) -> process.Completed:
+    ) -> str:
+        # Without a path the library reads a state in the current directory; this one cannot exist.
+        no_state = f"{os.devnull}/none"
+        builder = python_terraform.Terraform(terraform_bin_path=self._executable, state=no_state)
+        words = builder.generate_cmd_string(command, *args, no_color=_FLAG, **options)
         try:
             return process.run(
-                self._argv(command, *args, no_color=_FLAG, **options),
+                [str(word) for word in words],
                 timeout_s=timeout_s,
                 env=self._env,
                 cwd=self.directory,
                 what=f"terraform {command}",
                 on_line=on_line,
-            )
+            ).stdout
         except process.ProgramError as error:
             text = error.completed.stderr
             if LOCK_SUMMARY in text:
@@ -364,12 +356,10 @@ def recorded_changes(text: str) -> tuple[RecordedChange, ...]:
     found = []
     for item in json.loads(text).get("resource_changes") or []:
         change = item["change"]
-        actions = tuple(change["actions"])
-        importing = bool(change.get("importing"))
-        if actions == ("no-op",) and not importing:
-            continue
-        words = (*(["import"] if importing else []), *(a for a in actions if a != "no-op"))
-        found.append(RecordedChange(item["address"], words, _content(change)))
+        actions = ["import"] if change.get("importing") else []
+        actions += [action for action in change["actions"] if action != "no-op"]
+        if actions:
+            found.append(RecordedChange(item["address"], tuple(actions), _content(change)))
     return tuple(sorted(found, key=lambda change: change.address))
 
 
