@@ -17,7 +17,7 @@ from onebaton.config.schema import ImageConfig
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.image import baked
 from onebaton.image.catalogue import Catalogue
-from onebaton.image.packer import SHOWN_LINES, Packer, PlatformBuild
+from onebaton.image.packer import SHOWN_LINES, Packer, PlatformBuild, Template
 from onebaton.image.recipe import (
     TEMPLATE,
     Recipe,
@@ -105,7 +105,7 @@ class PackerBuilder:
                 "the package repository, the base or a script changed while the bake began",
                 resolution="Run the same command again.",
             )
-        packer = self.platform.packer()
+        packer = Packer(self.platform.environment())
         built_at = datetime.fromtimestamp(self.clock.now(), UTC).replace(microsecond=0)
         short = recipe.digest.removeprefix("sha256:")[:12]
         # A reused tag would take the name from an earlier image that nodes still run. The random
@@ -116,10 +116,11 @@ class PackerBuilder:
         if is_local(self.image.repository):
             variables["package_folder"] = str(local_directory(self.image.repository))
         self._stage(directory, recipe, files, packer)
+        template = Template(packer, directory, variables)
         try:
-            packer.validate(directory, variables)
+            template.validate()
             self.platform.prepare()
-            artifact = packer.build(directory, variables, self.reporter, timeout_s=BUILD_TIMEOUT_S)
+            artifact = template.build(self.reporter, timeout_s=BUILD_TIMEOUT_S)
         finally:
             (directory / "apt" / "auth.conf").unlink(missing_ok=True)
             self.platform.clear(tag)
@@ -140,7 +141,7 @@ class PackerBuilder:
         """Return the recipe, and its files by their paths in the build directory."""
         image, platform = self.image, self.platform
         # Check Packer first, so that a missing tool is reported without waiting for the network.
-        _ = platform.packer().version
+        _ = Packer(platform.environment()).version
         base = platform.base()
         own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self.fates)}
         self.reporter.progress(f"reading the package repository {public_url(image.repository)}")

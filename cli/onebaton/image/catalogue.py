@@ -7,7 +7,6 @@ name, and channels and revocations are separate entries.
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
-from types import MappingProxyType
 from typing import TypeVar
 from urllib.parse import quote
 
@@ -17,7 +16,6 @@ from onebaton.ports import Store
 from onebaton.state.store import Note
 
 T = TypeVar("T")
-NO_PACKAGES: Mapping[str, str] = MappingProxyType({})
 
 IMAGES = "images/"
 CONFIGURATIONS = "configurations/"
@@ -97,7 +95,7 @@ class Catalogue:
         self._store = store
 
     def add(
-        self, image: Image, configuration: bytes = b"", packages: Mapping[str, str] = NO_PACKAGES
+        self, image: Image, configuration: bytes = b"", packages: Mapping[str, str] | None = None
     ) -> None:
         """Add a tested image, with its configuration archive and package versions."""
         if image.schema == UNKNOWN_SCHEMA:
@@ -133,7 +131,7 @@ class Catalogue:
         matches = matches or [
             image
             for image in images
-            if typed and any(name.startswith(typed) for name in _names(image))
+            if typed and any(name.startswith(typed) for name in _aliases(image))
         ]
         if len(matches) == 1:
             return matches[0]
@@ -227,8 +225,7 @@ class Catalogue:
         )
 
 
-def _names(image: Image) -> tuple[str, ...]:
-    """An image's aliases."""
+def _aliases(image: Image) -> tuple[str, ...]:
     return image.short, image.short.rpartition("-")[2], image.digest.removeprefix("sha256:")
 
 

@@ -103,26 +103,26 @@ class Packer:
     def __init__(self, env: Mapping[str, str]) -> None:
         # CHECKPOINT_DISABLE keeps Packer from asking the vendor's server for new versions.
         path = os.environ.get("PATH", os.defpath)
-        self._env = {"CHECKPOINT_DISABLE": "1", "PACKER_NO_COLOR": "1", "PATH": path, **env}
+        self.env = {"CHECKPOINT_DISABLE": "1", "PACKER_NO_COLOR": "1", "PATH": path, **env}
 
     @cached_property
-    def _program(self) -> str:
+    def program(self) -> str:
         return process.require_program("packer", package="the Debian package packer")
 
     @cached_property
     def version(self) -> str:
         """Packer's version, e.g. ``1.6.6``; raises UnavailableError if this is not Packer."""
         completed = process.run(
-            [self._program, "version"],
+            [self.program, "version"],
             timeout_s=VERSION_TIMEOUT_S,
-            env=self._env,
+            env=self.env,
             check=False,
             what="packer version",
         )
         found = _VERSION.search(completed.stdout)
         if completed.status != 0 or found is None:
             raise UnavailableError(
-                f"{self._program} is not HashiCorp's Packer",
+                f"{self.program} is not HashiCorp's Packer",
                 details=(completed.stdout + completed.stderr).strip().splitlines()[:3],
                 resolution="Install the Debian package packer, or put it first in PATH.",
             )
@@ -134,48 +134,39 @@ class Packer:
         major, minor, _ = map(int, self.version.split("."))
         return (major, minor) >= PLUGINS_SINCE
 
-    def validate(self, directory: Path, variables: Mapping[str, str]) -> None:
-        """Fetch plugins and validate the template; raises StepFailedError."""
-        if self.has_plugins:
-            self._run("init", directory, variables, INIT_TIMEOUT_S)
-        self._run("validate", directory, variables, VALIDATE_TIMEOUT_S)
 
-    def build(
-        self,
-        directory: Path,
-        variables: Mapping[str, str],
-        reporter: Reporter,
-        *,
-        timeout_s: float,
-    ) -> str:
+@dataclass(frozen=True, slots=True)
+class Template:
+    """The template in a build directory, with the values of its variables."""
+
+    packer: Packer
+    directory: Path
+    variables: Mapping[str, str]
+
+    def validate(self) -> None:
+        """Fetch plugins and validate the template; raises StepFailedError."""
+        if self.packer.has_plugins:
+            self._require_success("init", INIT_TIMEOUT_S)
+        self._require_success("validate", VALIDATE_TIMEOUT_S)
+
+    def build(self, reporter: Reporter, *, timeout_s: float) -> str:
         """Return the artifact's id; without one, raise StepFailedError whatever the status."""
-        manifest = directory / MANIFEST
+        manifest = self.directory / MANIFEST
         manifest.unlink(missing_ok=True)
         log = BuildLog(reporter)
-        argv = [self._program, "build", "-machine-readable", "."]
         try:
-            completed = process.run(
-                argv,
-                timeout_s=timeout_s,
-                env=self._environment(variables),
-                cwd=directory,
-                check=False,
-                what="packer build",
-                on_line=log.feed,
-            )
+            completed = self._run(["build", "-machine-readable"], timeout_s, log.feed)
         finally:
-            (directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
+            (self.directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
         for line in completed.stderr.splitlines():
             log.feed(line)
         artifact = None if completed.status else _artifact(manifest)
         if artifact is None:
-            raise self._failed(directory, variables, log, completed.status)
+            raise self._failed(log, completed.status)
         return artifact
 
-    def _failed(
-        self, directory: Path, variables: Mapping[str, str], log: BuildLog, status: int
-    ) -> StepFailedError:
-        again = self._rerun_command(directory, variables, "build")
+    def _failed(self, log: BuildLog, status: int) -> StepFailedError:
+        again = self._rerun_command("build")
         if log.findings:
             return StepFailedError(
                 "the image would contain forbidden files",
@@ -186,45 +177,43 @@ class Packer:
         what = f"failed with status {status}" if status else "produced no image"
         return StepFailedError(
             f"packer build {what}",
-            details=[*log.last_meaningful, f"full log: {directory / LOG}", again],
+            details=[*log.last_meaningful, f"full log: {self.directory / LOG}", again],
             resolution="Fix the errors above; the bake left nothing behind.",
         )
 
-    def _run(
-        self, command: str, directory: Path, variables: Mapping[str, str], timeout_s: float
-    ) -> None:
-        completed = process.run(
-            [self._program, command, "."],
-            timeout_s=timeout_s,
-            env=self._environment(variables),
-            cwd=directory,
-            check=False,
-            what=f"packer {command}",
-        )
+    def _require_success(self, command: str, timeout_s: float) -> None:
+        completed = self._run([command], timeout_s)
         if completed.status != 0:
             text = (completed.stdout + completed.stderr).strip().splitlines()
             raise StepFailedError(
                 f"packer {command} failed with status {completed.status}",
-                details=[
-                    *text[-SHOWN_LINES:],
-                    self._rerun_command(directory, variables, command),
-                ],
+                details=[*text[-SHOWN_LINES:], self._rerun_command(command)],
                 resolution="Correct the template, or install a Packer that understands it.",
             )
 
-    def _environment(self, variables: Mapping[str, str]) -> dict[str, str]:
-        return {**self._env, **{f"PKR_VAR_{key}": value for key, value in variables.items()}}
+    def _run(
+        self, args: list[str], timeout_s: float, on_line: process.LineHandler | None = None
+    ) -> process.Completed:
+        return process.run(
+            [self.packer.program, *args, "."],
+            timeout_s=timeout_s,
+            env=self._env(),
+            cwd=self.directory,
+            check=False,
+            what=f"packer {args[0]}",
+            on_line=on_line,
+        )
 
-    def _rerun_command(self, directory: Path, variables: Mapping[str, str], command: str) -> str:
+    def _env(self) -> dict[str, str]:
+        return self.packer.env | {f"PKR_VAR_{key}": value for key, value in self.variables.items()}
+
+    def _rerun_command(self, command: str) -> str:
         """Write a rerun script (the environment fills a page), and return the command for it."""
-        exports = [
-            f"export {key}={shlex.quote(value)}\n"
-            for key, value in self._environment(variables).items()
-        ]
-        script = directory / AGAIN
+        exports = [f"export {key}={shlex.quote(value)}\n" for key, value in self._env().items()]
+        script = self.directory / AGAIN
         script.write_text(
-            f"cd {shlex.quote(str(directory))} || exit 1\n{''.join(exports)}"
-            f'exec {shlex.quote(self._program)} "$@" .\n',
+            f"cd {shlex.quote(str(self.directory))} || exit 1\n{''.join(exports)}"
+            f'exec {shlex.quote(self.packer.program)} "$@" .\n',
             "utf-8",
         )
         return f"run: sh {shlex.quote(str(script))} {command}"
@@ -253,8 +242,8 @@ class PlatformBuild(Protocol):
     kind: str
     plugin: tuple[str, str]
 
-    def packer(self) -> Packer:
-        """Return Packer with the environment that the builder needs. Starts nothing."""
+    def environment(self) -> Mapping[str, str]:
+        """What the builder needs in Packer's environment. Starts nothing."""
 
     def base(self) -> str:
         """Name the base image; the name should change with its content.

@@ -190,11 +190,8 @@ def read_index(repository: RepositoryConfig) -> tuple[Package, ...]:
             resolution="Set `image.repository.url` in cluster.yaml to a directory with a Debian "
             "package repository, or to its https address.",
         )
-    return tuple(
-        package
-        for directory in _index_directories(repository)
-        for package in _parse(repository, *_find(repository, directory))
-    )
+    directories = _index_directories(repository)
+    return tuple(package for at in directories for package in _read_packages(repository, at))
 
 
 def _index_directories(repository: RepositoryConfig) -> list[str]:
@@ -216,13 +213,13 @@ def _index_directories(repository: RepositoryConfig) -> list[str]:
     ]
 
 
-def _find(repository: RepositoryConfig, directory: str) -> tuple[str, bytes]:
+def _read_packages(repository: RepositoryConfig, directory: str) -> list[Package]:
     fetch = _read if is_local(repository) else _download
     for suffix in _UNPACK:
         name = f"{directory}Packages{suffix}"
         content = fetch(repository, name)
         if content is not None:
-            return name, content
+            return _parse(repository, name, content)
     raise ConfigError(
         f"the package repository {public_url(repository)} has no index",
         details=[f"looked for {directory}Packages, .gz and .xz"],
@@ -318,8 +315,9 @@ def ingredients(
     """Collect the build directory's files, except the template and the operator's scripts."""
     files: dict[str, bytes] = {}
     for directory in _directories(platform):
-        files |= _files_below(directory / "files", "files")
-        files |= _files_below(directory / "provision", "provision")
+        for path in sorted([*directory.glob("files/**/*"), *directory.glob("provision/**/*")]):
+            if path.is_file():
+                files[path.relative_to(directory).as_posix()] = path.read_bytes()
     distribution = distribution or image.distribution_of(image.base)
     for scope in _scopes(platform):
         files |= {name: text.encode() for name, text in distribution.files.get(scope, {}).items()}
@@ -411,14 +409,6 @@ def _package_list(platform: str, distribution: Distribution) -> str:
     lines = [line for path in lists for line in path.read_text("utf-8").splitlines()]
     lines += [name for scope in _scopes(platform) for name in distribution.packages.get(scope, ())]
     return "".join(f"{distribution.renamed.get(line, line)}\n" for line in lines)
-
-
-def _files_below(directory: Path, prefix: str) -> dict[str, bytes]:
-    return {
-        f"{prefix}/{path.relative_to(directory).as_posix()}": path.read_bytes()
-        for path in sorted(directory.rglob("*"))
-        if path.is_file()
-    }
 
 
 def _apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:

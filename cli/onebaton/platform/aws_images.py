@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, StepFailedError
-from onebaton.image.packer import Packer
 from onebaton.image.recipe import Recipe
 from onebaton.model import UNKNOWN_SCHEMA, Image
 from onebaton.platform.aws_changes import NO_GROUP, NO_IMAGE, NO_INSTANCE, Ec2Changes
@@ -217,9 +216,8 @@ class AwsBuild:
         self._cluster = cluster
         self._reporter = reporter
 
-    def packer(self) -> Packer:
-        """Return Packer, which finds AWS credentials in the same places as boto3."""
-        return Packer({})
+    def environment(self) -> Mapping[str, str]:
+        return {}  # Packer finds AWS credentials in the same places as boto3
 
     def base(self) -> str:
         """Name the source AMI with its id, so that a newer source AMI changes the recipe."""

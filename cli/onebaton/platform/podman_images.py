@@ -28,7 +28,6 @@ from onebaton.ports import Reporter
 from onebaton.state.store import DirectoryStore
 
 if TYPE_CHECKING:
-    from onebaton.image.packer import Packer
     from onebaton.image.recipe import Recipe
 
 MINIMUM_VERSION = 4
@@ -243,10 +242,8 @@ class PodmanBuild:
         self.directory = self.directory.absolute()
         self._distribution = named_by_base(self.source)
 
-    def packer(self) -> Packer:
-        """Return Packer with a PATH where ``docker``, which its builder runs, is podman."""
-        from onebaton.image.packer import Packer
-
+    def environment(self) -> Mapping[str, str]:
+        """A PATH where ``docker``, which the builder runs, is podman."""
         links = self.directory / "bin"
         links.mkdir(parents=True, exist_ok=True)
         link = links / "docker"
@@ -255,7 +252,7 @@ class PodmanBuild:
             link.unlink(missing_ok=True)
             link.symlink_to(target)
         path = f"{links}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
-        return Packer({**self.podman.env, "PATH": path})
+        return {**self.podman.env, "PATH": path}
 
     def base(self) -> str:
         """Name the base as configured; a changed image under the same name is not noticed."""
