@@ -93,7 +93,7 @@ def read_backups(snapshots: Sequence[Snapshot]) -> tuple[Backup, ...]:
     found = []
     for name in sorted({item.tags.get(NAME, "") for item in snapshots} - {""}):
         own = {item.path: item for item in snapshots if item.tags.get(NAME) == name}
-        log = tuple(_continuous(_log_parts(own.values())))
+        log = tuple(_continuous_log(own.values()))
         if DATABASE in own and FILES in own and log:
             found.append(Backup(name, own[DATABASE], own[FILES], log))
     return tuple(found)
@@ -117,21 +117,16 @@ def choose_outdated(
     )
 
 
-def _log_parts(snapshots: Iterable[Snapshot]) -> Iterator[LogPart]:
-    for snapshot in snapshots:
-        if snapshot.path.startswith("/log-"):
-            _, first, last = snapshot.path.removesuffix(".sql").split("-")
-            yield LogPart(snapshot, int(first), int(last))
-
-
-def _continuous(parts: Iterable[LogPart]) -> Iterator[LogPart]:
-    """The parts in the order in which they were stored, up to a gap."""
+def _continuous_log(snapshots: Iterable[Snapshot]) -> Iterator[LogPart]:
+    """The log's parts in the order in which they were stored, up to a gap."""
     reached = None
-    for part in sorted(parts, key=lambda part: part.snapshot.at):
-        if reached is not None and part.first > reached:
-            return
-        reached = part.last
-        yield part
+    for snapshot in sorted(snapshots, key=lambda item: item.at):
+        if snapshot.path.startswith("/log-"):
+            first, last = map(int, snapshot.path.removesuffix(".sql").split("-")[1:])
+            if reached is not None and first > reached:
+                return
+            reached = last
+            yield LogPart(snapshot, first, last)
 
 
 @dataclass(frozen=True, slots=True)

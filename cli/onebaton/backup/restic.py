@@ -7,14 +7,13 @@ backups are also readable without onebaton (docs/backups.md).
 import contextlib
 import json
 import os
-import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import IO, Literal
+from typing import IO, Any, Literal
 
 from onebaton import process
 from onebaton.errors import StepFailedError, UnavailableError
@@ -83,8 +82,7 @@ class Restic:
             self._query("cat", "config", what="opening the backup repository")
         except UnavailableError:
             # This is safe: restic never overwrites a repository that exists.
-            created = self._try("init", timeout_s=SHORT_TIMEOUT_S)
-            if created.status != 0:
+            if self._try("init").status != 0:
                 raise
 
     def snapshots(self) -> tuple[Snapshot, ...]:
@@ -198,22 +196,13 @@ class Restic:
     def _query(self, *args: str, what: str) -> str:
         """Run a restic command that only reads, and ignore the locks of other runs."""
         with self._explained(what):
-            done = self._try("--no-lock", *args, timeout_s=SHORT_TIMEOUT_S)
-            if done.status != 0:
-                raise ProgramError(done, what=what)
-            return done.stdout
+            return self._run("--no-lock", *args, what=what)
 
     def _change(self, *args: str, what: str) -> None:
         """Run a restic command that needs an exclusive lock on the repository."""
+        self._when_unlocked(what, lambda: self._run(*args, what=what, timeout_s=LONG_TIMEOUT_S))
 
-        def change() -> None:
-            done = self._try(*args, timeout_s=LONG_TIMEOUT_S)
-            if done.status != 0:
-                raise ProgramError(done, what=what)
-
-        self._when_unlocked(what, change)
-
-    def _when_unlocked(self, what: str, work: Callable[[], None]) -> None:
+    def _when_unlocked(self, what: str, work: Callable[[], object]) -> object:
         """Retry ``work`` for up to ``LOCKED_S`` while the repository is locked."""
         until = time.monotonic() + LOCKED_S
         with self._explained(what):
@@ -225,10 +214,16 @@ class Restic:
                         raise
                 self.reporter.progress(f"{what}: waiting for another run to unlock the repository")
                 # Only locks of dead runs are removed.
-                self._try("unlock", timeout_s=SHORT_TIMEOUT_S)
+                self._try("unlock")
                 time.sleep(PAUSE_S)
 
-    def _try(self, *args: str, timeout_s: float) -> process.Completed:
+    def _run(self, *args: str, what: str, timeout_s: float = SHORT_TIMEOUT_S) -> str:
+        done = self._try(*args, timeout_s=timeout_s)
+        if done.status != 0:
+            raise ProgramError(done, what=what)
+        return done.stdout
+
+    def _try(self, *args: str, timeout_s: float = SHORT_TIMEOUT_S) -> process.Completed:
         argv = self._argv(*args)
         return process.run(argv, timeout_s=timeout_s, env=self._environment(), check=False)
 
@@ -268,16 +263,7 @@ class Restic:
             raise
 
 
-def _read_snapshot(output: Mapping[str, object]) -> Snapshot:
-    # restic prints nanoseconds; Python reads microseconds at most.
-    moment = re.sub(r"(\.\d{6})\d+", r"\1", str(output["time"])).replace("Z", "+00:00")
-    tags = output.get("tags")
-    (path,) = output["paths"] if isinstance(output["paths"], list) else ("",)
-    return Snapshot(
-        id=str(output["id"]),
-        at=datetime.fromisoformat(moment).timestamp(),
-        path=path,
-        tags=dict(
-            str(tag).split("=", 1) for tag in (tags if isinstance(tags, list) else ()) if "=" in tag
-        ),
-    )
+def _read_snapshot(output: Mapping[str, Any]) -> Snapshot:
+    tags = dict(tag.split("=", 1) for tag in output.get("tags") or () if "=" in tag)
+    (path,) = output["paths"] or ("",)
+    return Snapshot(output["id"], datetime.fromisoformat(output["time"]).timestamp(), path, tags)

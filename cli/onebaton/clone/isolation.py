@@ -5,7 +5,6 @@ by a different method, and any remaining production data is reported.
 """
 
 import base64
-import os
 import re
 import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -217,8 +216,8 @@ class CloneNodes:
         facts = scrub.read_production(self._db(target), key)
         if not isinstance(source, SshTarget):
             return facts
-        files = _secrets_in(self._files(self.production, source))
-        digests = facts.digests | {scrub.digest(key, secret) for secret in files}
+        files = self._files(self.production, source)
+        digests = facts.digests.union(*(_digest_secrets(key, *file) for file in files))
         # The clone's nodes may not know the names of hypervisors.
         found = self.production.run(
             source,
@@ -270,8 +269,7 @@ class CloneNodes:
             *find_production_data(self._db(target), identity, rules, production, started=started)
         ]
         for name, content in self._files(self.ssh, target):
-            digests = {scrub.digest(production.key, s) for s in _secrets_in([(name, content)])}
-            if digests & production.digests:
+            if _digest_secrets(production.key, name, content) & production.digests:
                 problems.append(f"/var/lib/one/{name} holds a secret of production")
         return tuple(problems)
 
@@ -286,14 +284,12 @@ class CloneNodes:
         """Names and contents of files below ``/var/lib/one`` that may hold secrets."""
         # A pipe, because a run's output may appear in a message.
         what = "reading the node's secrets"
-        parts: list[bytes] = []
         with ssh.pipe(
             host, shell.script("clone/read_secrets.sh"), stdin=False, timeout_s=SHORT_TIMEOUT_S
         ) as pipe:
-            while part := os.read(pipe.stdout.fileno(), 1 << 20):
-                parts.append(part)
+            output = pipe.stdout.read()
             pipe.finish(timeout_s=SHORT_TIMEOUT_S, what=f"{what} on {host.name}")
-        pairs = (line.split(b" ") for line in b"".join(parts).splitlines())
+        pairs = (line.split(b" ") for line in output.splitlines())
         return [
             (base64.b64decode(name).decode("utf-8", "replace").strip(), base64.b64decode(content))
             for name, content in pairs
@@ -303,16 +299,14 @@ class CloneNodes:
         return NodeDatabase(self.ssh, host, self.database)
 
 
-def _secrets_in(files: Sequence[tuple[str, bytes]]) -> list[bytes]:
-    """Secrets in these files, in every form in which they may appear elsewhere."""
-    found: list[bytes] = []
-    for name, content in files:
-        text = content.strip()
-        if name.startswith(".ssh/"):
-            found += [text] if text.startswith(_PRIVATE_KEY) else []
-        elif name.endswith("_auth"):
-            password = text.partition(b":")[2]
-            found += [password, scrub.stored(password.decode("utf-8", "replace")).encode()]
-        else:
-            found.append(text)
-    return [secret for secret in found if secret]
+def _digest_secrets(key: str, name: str, content: bytes) -> set[str]:
+    """Digests of a file's secret, in every form in which it may appear elsewhere."""
+    text = content.strip()
+    if name.startswith(".ssh/"):
+        found = [text] if text.startswith(_PRIVATE_KEY) else []
+    elif name.endswith("_auth"):
+        password = text.partition(b":")[2]
+        found = [password, scrub.stored(scrub.readable(password)).encode()]
+    else:
+        found = [text]
+    return {scrub.digest(key, secret) for secret in found if secret}

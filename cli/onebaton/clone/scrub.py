@@ -17,6 +17,7 @@ import secrets
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Literal, Self
 from urllib.parse import urlsplit
@@ -162,8 +163,7 @@ class TableChange:
 
 def is_credential(path: str) -> bool:
     """Whether an element below a TEMPLATE holds a credential."""
-    _, found, name = path.rpartition("/")
-    return bool(found) and "/TEMPLATE/" in path and _CREDENTIAL_NAME.search(name) is not None
+    return "/TEMPLATE/" in path and _CREDENTIAL_NAME.search(path.rpartition("/")[2]) is not None
 
 
 def stored(password: str) -> str:
@@ -262,24 +262,9 @@ def compile_rules(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[st
     :param key: for the digests of ``hash``; equal texts stay equal.
     """
     kept = KEPT_NAMES | {user.encode()}
-    by_table: dict[str, list[ScrubRule]] = {}
-    for rule in rules:
-        if rule.action != "keep":
-            by_table.setdefault(rule.table, []).append(rule)
+    editing = [rule for rule in rules if rule.action != "keep"]
 
-    def of(own: Sequence[ScrubRule]) -> Body:
-        def scrub(oid: int, body: bytes) -> bytes:
-            return edited(body, [(selector(r.element), _scrubbed(r, oid, key, kept)) for r in own])
-
-        return scrub
-
-    return {table: of(own) for table, own in by_table.items()}
-
-
-def _scrubbed(
-    rule: ScrubRule, oid: int, key: str, kept: frozenset[bytes]
-) -> Callable[[Element], New]:
-    def transform(element: Element) -> New:
+    def transform(rule: ScrubRule, oid: int, element: Element) -> New:
         text = element.text
         if element.name in _NAMING and text in kept:
             return text
@@ -289,7 +274,11 @@ def _scrubbed(
             return (rule.text or "").replace("{id}", str(oid)).encode()
         return digest(key, text)[:16].encode() if text else b""
 
-    return transform
+    def scrub(table: str, oid: int, body: bytes) -> bytes:
+        own = (rule for rule in editing if rule.table == table)
+        return edited(body, [(selector(r.element), partial(transform, r, oid)) for r in own])
+
+    return {rule.table: partial(scrub, rule.table) for rule in editing}
 
 
 def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
@@ -413,13 +402,11 @@ class Copy:
             done += len(statements)
         return done
 
-    def change(self, statement: str) -> None:
-        self._session.rows(statement, what="scrubbing the copy", private=True)
+    def change(self, statement: str) -> Sequence[Sequence[str]]:
+        return self._session.rows(statement, what="scrubbing the copy", private=True)
 
     def count_changed(self, statement: str) -> int:
-        ((count,),) = self._session.rows(
-            f"{statement};\nSELECT ROW_COUNT()", what="scrubbing the copy", private=True
-        )
+        ((count,),) = self.change(f"{statement};\nSELECT ROW_COUNT()")
         return int(count)
 
     def count_rows(self, table: str, where: str) -> int:

@@ -47,17 +47,13 @@ class Journal:
 
 
 def read(store: Store, run: str) -> Iterator[Entry]:
-    for key in store.keys(f"journal/{run}/"):
-        content = store.read(key)
-        if content is not None:
-            yield _entry(key, content)
+    return filter(None, (_read_entry(store, key) for key in store.keys(f"journal/{run}/")))
 
 
 def current_step(store: Store, *, since: float) -> str:
     """Describe the step in progress, if any; entries before ``since`` belong to earlier runs."""
     key = max(store.keys("journal/"), default="")
-    content = store.read(key) if key else None
-    entry = _entry(key, content) if content is not None else None
+    entry = _read_entry(store, key) if key else None
     if entry is None or entry.event != "started" or entry.at < since:
         return ""
     return entry.text
@@ -67,7 +63,9 @@ def runs(store: Store) -> tuple[str, ...]:
     return tuple(dict.fromkeys(key.split("/")[1] for key in store.keys("journal/")))
 
 
-def _entry(key: str, content: bytes) -> Entry:
+def _read_entry(store: Store, key: str) -> Entry | None:
+    if (content := store.read(key)) is None:
+        return None
     return read_json(
         content,
         Entry,

@@ -23,7 +23,7 @@ from botocore.exceptions import (
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, UsageError
 from onebaton.state.aws_session import USUAL, RetryPolicy, S3Service, code_of, retries_of, status_of
-from onebaton.state.store import split_key
+from onebaton.state.store import is_key, require_key
 
 if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
@@ -85,17 +85,24 @@ class S3Store:
 
     def keys(self, prefix: str) -> Iterator[str]:
         found: list[str] = []
-        token: str | None = None
-        while True:
-            # Each page has its own deadline, because a long journal has many pages.
-            names, token = self._service.call("list", prefix, partial(self._page, prefix, token))
-            found += [name.removeprefix(self._prefix) for name in names]
-            if token is None:
-                break
-        yield from sorted(key for key in found if _is_key(key))
+        request: ListObjectsV2RequestTypeDef = {
+            "Bucket": self._bucket,
+            "Prefix": self._prefix + prefix,
+        }
+
+        def read_page(client: "S3Client") -> str | None:
+            page = client.list_objects_v2(**request)
+            found.extend(o["Key"].removeprefix(self._prefix) for o in page.get("Contents", []))
+            return page["NextContinuationToken"] if page["IsTruncated"] else None
+
+        # Each page has its own deadline, because a long journal has many pages.
+        while (token := self._service.call("list", prefix, read_page)) is not None:
+            request["ContinuationToken"] = token
+        # A console's directory markers and the test object are no keys.
+        yield from sorted(filter(is_key, found))
 
     def _name(self, key: str) -> str:
-        return self._prefix + "/".join(split_key(key))
+        return self._prefix + require_key(key)
 
     def _request(self, name: str, content: bytes) -> "PutObjectRequestTypeDef":
         request: PutObjectRequestTypeDef = {
@@ -127,20 +134,6 @@ class S3Store:
                 # boto3 does not retry if the connection breaks during the body.
                 if not tries:
                     raise
-
-    def _page(
-        self, prefix: str, token: str | None, client: "S3Client"
-    ) -> tuple[list[str], str | None]:
-        """Return the names on one page, and the token to ask for the next page."""
-        request: ListObjectsV2RequestTypeDef = {
-            "Bucket": self._bucket,
-            "Prefix": self._prefix + prefix,
-        }
-        if token is not None:
-            request["ContinuationToken"] = token
-        answer = client.list_objects_v2(**request)
-        names = [entry["Key"] for entry in answer.get("Contents", [])]
-        return names, answer["NextContinuationToken"] if answer["IsTruncated"] else None
 
     def _require_conditional_writes(self) -> None:
         """Test once that the store honours conditional writes.
@@ -196,15 +189,6 @@ def _is_ours(request: "PutObjectRequestTypeDef", client: "S3Client") -> bool:
     return head["Metadata"].get(WRITER) == request["Metadata"][WRITER]
 
 
-def _is_key(name: str) -> bool:
-    """Whether a name is a key, and not a console's directory marker or the test object."""
-    try:
-        split_key(name)
-    except ValueError:
-        return False
-    return True
-
-
 CHUNK_BYTES = 1 << 20
 
 
@@ -231,6 +215,5 @@ def _download(bucket: str, name: str, into: Path, client: "S3Client") -> bool:
         return False
     handle = os.open(into, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(handle, "wb") as file:
-        for chunk in body.iter_chunks(CHUNK_BYTES):
-            file.write(chunk)
+        file.writelines(body.iter_chunks(CHUNK_BYTES))
     return True

@@ -52,7 +52,7 @@ def resolve(
 
     :param key: the setting's name for messages, e.g. ``zone.credentials.password``.
     """
-    place, text = _read(source, key, reporter, aws)
+    place, text = _read(source, key, reporter, aws or SecretsConfig())
     secret = text if whole else text.partition("\n")[0].strip()
     if not secret.strip():
         where = "there" if whole else "on its first line"
@@ -64,7 +64,7 @@ def resolve(
 
 
 def _read(
-    source: SecretSource, key: str, reporter: Reporter, aws: SecretsConfig | None = None
+    source: SecretSource, key: str, reporter: Reporter, aws: SecretsConfig
 ) -> tuple[str, str]:
     """Return a description of the source, and the text that it holds."""
     if source.file is not None:
@@ -74,10 +74,9 @@ def _read(
     if source.command is not None:
         return f"the output of {source.command[0]}", _run_command(source.command, key)
     if source.ssm is not None:
-        text = _read_parameter(source.ssm, key, aws or SecretsConfig())
-        return f"the parameter {source.ssm}", text
+        return f"the parameter {source.ssm}", _read_parameter(source.ssm, key, aws)
     name = source.secretsmanager or ""
-    return f"the secret {name}", _read_secret(name, key, aws or SecretsConfig())
+    return f"the secret {name}", _read_secret(name, key, aws)
 
 
 def withhold_secret_env(*sources: SecretSource | None) -> None:

@@ -26,12 +26,14 @@ _TEMPORARY = ".writing-"
 _GUARD = ".guard"
 
 
-def split_key(key: str) -> list[str]:
-    """Split a key at its slashes; raises ValueError if it is not a valid key."""
-    parts = key.split("/")
-    if not all(_PART.fullmatch(part) for part in parts):
+def is_key(name: str) -> bool:
+    return all(_PART.fullmatch(part) for part in name.split("/"))
+
+
+def require_key(key: str) -> str:
+    if not is_key(key):
         raise ValueError(f"not a key: {key!r}")
-    return parts
+    return key
 
 
 class DirectoryStore:
@@ -92,7 +94,7 @@ class DirectoryStore:
         yield from sorted(key for key in found if key.startswith(prefix))
 
     def _path(self, key: str) -> Path:
-        return self._root.joinpath(*split_key(key))
+        return self._root / require_key(key)
 
     @contextlib.contextmanager
     def _temporary(self, path: Path, content: bytes) -> Iterator[Path]:
