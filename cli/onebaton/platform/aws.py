@@ -223,7 +223,7 @@ def _require_disk_and_interface(trial: AwsTrial) -> None:
         )
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class AwsPlatform(TerraformPlatform):
     """Nodes of one cluster on EC2.
 

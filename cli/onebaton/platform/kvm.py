@@ -61,7 +61,7 @@ def _tag_shares(settings: KvmConfig) -> dict[str, KvmShare]:
     return {f"share{number}": share for number, share in enumerate(settings.shares)}
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class KvmPlatform(ModulePlatform):
     """Nodes on libvirt hosts.
 

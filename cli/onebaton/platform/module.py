@@ -144,7 +144,7 @@ def require_contract(shown: Mapping[str, Any], node: Mapping[str, object], name:
         )
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class ModulePlatform(TerraformPlatform):
     """Nodes created by a custom module. ``qemu`` boots trial images, or else ``podman``."""
 

@@ -287,7 +287,7 @@ def require_import_only(changes: Iterable[RecordedChange], parts: Sequence[str])
         )
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class TerraformPlatform(ABC):
     """Implements :class:`~onebaton.ports.Platform` with a Terraform module.
 

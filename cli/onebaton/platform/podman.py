@@ -291,7 +291,7 @@ def boot_container(
         podman.remove(name, check=False)
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class PodmanPlatform(TerraformPlatform):
     """Nodes of one cluster in podman. If ``fenced``, their network has no egress."""
 

@@ -125,7 +125,7 @@ class SavedPlan:
         return frozenset(c["address"] for c in drift if c["change"]["actions"] == ["delete"])
 
 
-@dataclass(kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class Terraform:
     """Runs Terraform with one module.
 

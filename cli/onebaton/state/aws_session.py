@@ -295,7 +295,7 @@ def catch_codes(work: Callable[[C], T], codes: Collection[str]) -> Callable[[C],
     return answer
 
 
-@dataclass
+@dataclass(eq=False)
 class Service(Generic[C]):
     """One AWS service.
 

@@ -139,7 +139,7 @@ T = TypeVar("T")
 FORMAT = 1
 
 
-@dataclass
+@dataclass(eq=False)
 class Note(Generic[T]):
     """A dataclass value in its own file, as ``{"format": 1, "note": ...}``.
 
