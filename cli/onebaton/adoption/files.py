@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from itertools import groupby
 from pathlib import PurePosixPath
 
 from onebaton.adoption import debian
@@ -12,6 +11,7 @@ from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import SERVES_A_BRIDGE, Software
 from onebaton.config.inventory import can_move, is_below
+from onebaton.lists import grouped
 from onebaton.node.carried import debian_path, is_link_directory
 
 #: Size limits for proposing a file for git, and for a copy through memory.
@@ -62,9 +62,8 @@ class Files:
         return frozenset(self.scan.owners[path] for path in paths if path in self.scan.owners)
 
     def items(self, software: Software) -> Iterator[Item]:
-        grouped = sorted((self._group(entry.path), entry.path, entry) for entry in self._different)
-        for group, found in groupby(grouped, key=lambda row: row[0]):
-            entries = [entry for _, _, entry in found]
+        by_path = sorted(self._different, key=lambda entry: entry.path)
+        for group, entries in sorted(grouped((self._group(e.path), e) for e in by_path).items()):
             proposed = self._propose(group, entries, software)
             for entry in entries:
                 value = entry.target or self._digests.get(entry.path) or str(entry.size)

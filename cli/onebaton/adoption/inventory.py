@@ -17,6 +17,7 @@ from onebaton.config.packages import is_removed
 from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.errors import ConfigError
 from onebaton.image import baked
+from onebaton.lists import grouped, name_some
 from onebaton.model import SshTarget, Undecided, Unknown
 from onebaton.node.configuration import File, has_digest, read_files
 from onebaton.node.facts import query_each
@@ -181,10 +182,7 @@ def _outdated_copies(inventory: Inventory, config: ClusterConfig) -> Iterator[Un
 
 def by_name(items: Iterable[Item]) -> dict[str, list[Item]]:
     """Group items by their entry in ``cluster.yaml``."""
-    groups: dict[str, list[Item]] = {}
-    for item in items:
-        groups.setdefault(item.name, []).append(item)
-    return groups
+    return grouped((item.name, item) for item in items)
 
 
 def servers_of(items: Iterable[Item]) -> tuple[str, ...]:
@@ -195,5 +193,4 @@ def describe(items: Sequence[Item]) -> str:
     if len(items) == 1 and items[0].id == items[0].name:
         return items[0].what
     names = [item.id.rpartition("/")[2] for item in items if item.id != item.name]
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return f"{items[0].what}: {', '.join(names[:MAX_NAMED]) or 'empty'}{more}"
+    return f"{items[0].what}: {name_some(names, MAX_NAMED) or 'empty'}"

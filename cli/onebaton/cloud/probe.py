@@ -12,6 +12,7 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.config.schema import ClusterConfig
+from onebaton.lists import grouped
 from onebaton.model import Secret, SshTarget
 from onebaton.node.facts import understand
 from onebaton.node.oned_conf import choose_hostname
@@ -91,12 +92,8 @@ def parse_targets(output: str) -> Targets:
 
 def choose_reverse_logins(targets: Targets, reached: Iterable[str]) -> list[str]:
     """The hypervisors that log in back: a few of each cluster, the clusters taking turns."""
-    clusters: dict[str, list[str]] = {}
-    for name in reached:
-        clusters.setdefault(targets.hypervisors[name], []).append(name)
-    turns = (
-        names[turn : turn + 1] for turn in range(REVERSE_PER_CLUSTER) for names in clusters.values()
-    )
+    clusters = grouped((targets.hypervisors[name], name) for name in reached).values()
+    turns = (names[turn : turn + 1] for turn in range(REVERSE_PER_CLUSTER) for names in clusters)
     return [name for names in turns for name in names][:REVERSE_TOTAL]
 
 

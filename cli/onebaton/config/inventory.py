@@ -24,6 +24,7 @@ from onebaton.config.types import (
     Text,
     absolute,
 )
+from onebaton.lists import grouped
 
 Fate = Literal["baked", "carried", "declared", "dropped"]
 
@@ -253,10 +254,7 @@ class InventoryConfig(Section):
     @cached_property
     def declarations(self) -> Mapping[str, frozenset[str]]:
         """The declared values of each item; a host may have several addresses."""
-        found: dict[str, frozenset[str]] = {}
-        for item, value in self.declared.items():
-            found[item] = found.get(item, frozenset()) | {value}
-        return found
+        return {item: frozenset(values) for item, values in grouped(self.declared.items()).items()}
 
     def fate_of(self, item: str) -> Fate | None:
         """The fate of an item. If several entries match, the longest wins."""

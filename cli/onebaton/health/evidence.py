@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
+from onebaton.lists import grouped
 from onebaton.model import FrontEndFacts
 
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
@@ -28,9 +29,7 @@ def stays_down(facts: FrontEndFacts | None) -> str:
 
 def machines_by_value(values: Mapping[str, str | None]) -> list[list[str]]:
     """Names of the machines that agree, the largest group first."""
-    groups: dict[str | None, list[str]] = {}
-    for name, value in values.items():
-        groups.setdefault(value, []).append(name)
+    groups = grouped((value, name) for name, value in values.items())
     return sorted(groups.values(), key=len, reverse=True)
 
 

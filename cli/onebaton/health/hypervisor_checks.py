@@ -3,20 +3,19 @@
 They yield nothing about what was not surveyed: a clone's hosts, or hypervisors before a plan.
 """
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
-from typing import TypeVar
 
 from onebaton.config.inventory import is_accepted
 from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
+from onebaton.lists import grouped
 from onebaton.model import Unknown, World
 from onebaton.model.finding import Finding, Verdict
-from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware, is_older_series
+from onebaton.model.survey import CloudSurvey, HostSoftware, is_older_series
 from onebaton.plural import plural
 
-K = TypeVar("K")
 #: By package manager: the directory of its repositories, and its commands to upgrade and install.
 _MANAGERS = {
     "apt": (
@@ -103,10 +102,9 @@ def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | 
     release = world.leader.version if world.leader is not None else None
     if isinstance(survey, Unknown) or release is None:
         return None
-    asked = dict(survey.software)
-    read = {name: found for name, found in asked.items() if isinstance(found, HostSoftware)}
+    read = _answered(survey)
     old = {name: found for name, found in read.items() if is_older_series(found.release, release)}
-    silent = (asked.keys() - read.keys()) & survey.behind
+    silent = (dict(survey.software).keys() - read.keys()) & survey.behind
     if not old and not silent:
         return None
     places = [f"on {abridge(old)}"] * bool(old)
@@ -156,18 +154,13 @@ def _judge_drivers(
 ) -> Iterator[Finding]:
     """Only a driver that works today, and is in use, blocks."""
     removed, lacking = find_removed(target), find_removed(running)
-    groups: dict[str, list[DriverUser]] = {}
-    for user in survey.users:
-        for driver in sorted(d for d in user.drivers if (user.kind, d) in removed):
-            groups.setdefault(driver, []).append(user)
+    uses = ((driver, user) for user in survey.users for driver in sorted(user.drivers))
+    groups = grouped((driver, user) for driver, user in uses if (user.kind, driver) in removed)
     for driver, users in groups.items():
         key, item = (users[0].kind, driver), f"removed-driver:{driver}"
         what = f"OpenNebula {removed[key]} removed the driver {driver}"
-        names = (
-            f"{kind} {abridge(user.name for user in users if user.kind == kind)}"
-            for kind in dict.fromkeys(user.kind for user in users)
-        )
-        evidence = f"used by {'; '.join(names)}"
+        kinds = grouped((user.kind, user.name) for user in users).items()
+        evidence = "used by " + "; ".join(f"{kind} {abridge(names)}" for kind, names in kinds)
         remedy = "Move their VMs and images to ones with another driver, then delete them"
         if key in lacking or all(user.is_idle for user in users) or is_accepted(item, accepted):
             yield warning(what, evidence, f"{remedy}.")
@@ -185,7 +178,7 @@ def _judge_drivers(
 
 def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Finding]:
     systems = find_systems(target)
-    groups = _group(survey, lambda _name, found: (found.distribution, found.version))
+    groups = grouped(((s.distribution, s.version), name) for name, s in _answered(survey).items())
     supported = []
     for (distribution, version), names in groups.items():
         system, hosts = f"{distribution} {version}".strip() or "an unnamed system", abridge(names)
@@ -221,8 +214,9 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Finding]:
         package = "opennebula-node-lxc" if "lxc" in drivers[name] else "opennebula-node-kvm"
         return found.manager, package, dict(found.packages).get(package, ""), found.is_front_end
 
+    groups = grouped((key, n) for n, s in _answered(survey).items() if (key := describe(n, s)))
     current = []
-    for (manager, package, version, is_front_end), names in _group(survey, describe).items():
+    for (manager, package, version, is_front_end), names in groups.items():
         if version and numbers_of(version) >= numbers_of(target):
             current.append(f"{package} {version} on {abridge(names)}")
             continue
@@ -251,12 +245,5 @@ def _not_reached(survey: CloudSurvey) -> Iterator[Finding]:
         yield from unknown([abridge(reasons)], next(iter(reasons.values())), remedy)
 
 
-def _group(
-    survey: CloudSurvey, key_of: Callable[[str, HostSoftware], K | None]
-) -> dict[K, list[str]]:
-    """The names of the hypervisors that answered, by their key."""
-    groups: dict[K, list[str]] = {}
-    for name, found in survey.software:
-        if isinstance(found, HostSoftware) and (key := key_of(name, found)) is not None:
-            groups.setdefault(key, []).append(name)
-    return groups
+def _answered(survey: CloudSurvey) -> dict[str, HostSoftware]:
+    return {name: found for name, found in survey.software if isinstance(found, HostSoftware)}

@@ -24,6 +24,7 @@ from onebaton.health.evidence import (
     list_values,
     machines_by_value,
 )
+from onebaton.lists import name_some
 from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
 from onebaton.model.finding import Finding
 from onebaton.plural import plural
@@ -342,11 +343,9 @@ def transients(case: DoctorInputs) -> Iterator[Finding]:
         yield from unknown(["VMs and images"], "the zone did not list them")
         return
     if listed.found:
-        named = ", ".join(f"{t.kind} {t.id} ({t.name}) {t.state}" for t in listed.found[:NAMED])
-        more = len(listed.found) - NAMED
         yield warning(
             f"{len(listed.found)} operations on VMs and images are in flight",
-            f"{named} and {more} more" if more > 0 else named,
+            name_some([f"{t.kind} {t.id} ({t.name}) {t.state}" for t in listed.found], NAMED),
             "Wait until they end (`onevm list`, `oneimage list`); check again after the failover.",
         )
     if not listed.complete:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from onebaton.hypervisors.model import Host, Vm
 from onebaton.hypervisors.requirements import is_satisfied
 from onebaton.hypervisors.waves import Wave
+from onebaton.lists import grouped, name_some
 from onebaton.model.finding import Finding
 
 NO_CAPACITY = "no other host has the spare capacity"
@@ -31,9 +32,7 @@ class Capacity:
 
     def __init__(self, hosts: Iterable[Host], vms: Iterable[Vm]) -> None:
         self._hosts = {host.id: host for host in hosts}
-        self._vms = defaultdict[int, list[Vm]](list)
-        for vm in vms:
-            self._vms[vm.host].append(vm)
+        self._vms = defaultdict(list, grouped((vm.host, vm) for vm in vms))
         #: By cluster and driver. An entry is stale once its host's free memory has changed.
         self._heaps = defaultdict[tuple[int, str], list[tuple[int, int]]](list)
         for host in self._hosts.values():
@@ -88,13 +87,10 @@ class Capacity:
 
 
 def check_drains(capacity: Capacity, waves: Sequence[Wave]) -> Iterator[Finding]:
-    stuck = defaultdict[str, list[Vm]](list)
-    for move in (move for wave in waves for move in capacity.drain(wave)):
-        if isinstance(move.target, str):
-            stuck[move.target].append(move.vm)
+    moves = (move for wave in waves for move in capacity.drain(wave))
+    stuck = grouped((move.target, move.vm) for move in moves if isinstance(move.target, str))
     for reason, vms in stuck.items():
-        more = f" and {len(vms) - NAMED} more" if len(vms) > NAMED else ""
-        names = ", ".join(map(str, vms[:NAMED])) + more
+        names = name_some(vms, NAMED)
         if reason == NO_CAPACITY:
             yield Finding(
                 "no-spare-capacity",

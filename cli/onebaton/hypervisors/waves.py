@@ -11,6 +11,7 @@ from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Fleet, Host, Machine
 from onebaton.hypervisors.record import HostRecord
+from onebaton.lists import grouped
 from onebaton.model import Unknown, version_key
 from onebaton.model.survey import is_older_series
 from onebaton.options import HostRequest
@@ -159,10 +160,7 @@ def plan_waves(
         is_resumed = not all(records[work.host.id].error for work in begun)
         waves.append(Wave(begun, "an earlier run left it out of service", is_resumed=is_resumed))
         proven |= {work.group for work in begun}
-    groups: dict[tuple[str, str], list[Work]] = {}
-    for work in works:
-        if work.host.id not in records:
-            groups.setdefault(work.group, []).append(work)
+    groups = grouped((work.group, work) for work in works if work.host.id not in records)
     for (cluster, system), group in groups.items():
         if (cluster, system) not in proven:
             canary = min(group, key=lambda work: _rank_as_canary(work.host, alone))
