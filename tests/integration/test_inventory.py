@@ -180,7 +180,7 @@ def test_hooks_their_programs_and_ldap_are_compared(lab, old, new):
     )
     lab.sh(new, "rm /var/lib/one/groups.yaml")
     before, now = (probe.check_local(host, targets, ()) for host in (old, new))
-    found = {one.item: one.detail for one in find_failures("new", now, passed(before))}
+    found = {one.id: one.evidence for one in find_failures("new", now, passed(before))}
     assert "Connection refused" in found.pop("ldap:127.0.0.1")
     assert found == {
         "hook:billing": "there is no report",

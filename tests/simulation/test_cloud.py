@@ -16,13 +16,13 @@ from tests.fakes.store import MemoryStore
 from onebaton.adoption.inventory import Inventory
 from onebaton.adoption.item import Item
 from onebaton.cloud.baseline import Baseline, baselines
-from onebaton.cloud.checks import Failure
+from onebaton.cloud.checks import make_failure
 from onebaton.cloud.guard import Findings
 from onebaton.main import main
 from onebaton.model import World
 
-NO_LOGIN = Findings((Failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
-NO_PORT = Findings((Failure("port:443", "z-b1", "nothing listens"),))
+NO_LOGIN = Findings((make_failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
+NO_PORT = Findings((make_failure("port:443", "z-b1", "nothing listens"),))
 WORKS = Findings(checked=("2 ports answer",))
 OLD, NEW = ["z-a1", "z-a2", "z-a3"], ["z-b1", "z-b2", "z-b3"]
 

@@ -1,10 +1,11 @@
 """Check results of a front-end, and which of them are failures. No I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from onebaton.errors import StepFailedError
+from onebaton.lists import grouped, name_some
+from onebaton.model.finding import Finding
 
 #: How many failures a message lists.
 NAMED = 20
@@ -80,31 +81,13 @@ Key = tuple[str, str]
 Results = Mapping[Key, Result]
 
 
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """An item that fails on a node, with its failing parts, e.g. a datastore's missing files.
-
-    :param is_final: waiting would not change it.
-    """
-
-    item: str
-    node: str
-    detail: str
-    parts: frozenset[str] = frozenset({""})
-    is_final: bool = False
-
-    @property
-    def _kind_and_name(self) -> tuple[str, str]:
-        kind, _, name = self.item.partition(":")
-        return ("", self.item) if self.item.startswith("/") else (kind, name)
-
-    @property
-    def remedy(self) -> str:
-        return _MESSAGES[self._kind_and_name[0]][1]
-
-    def __str__(self) -> str:
-        kind, name = self._kind_and_name
-        return f"{_MESSAGES[kind][0].format(node=self.node, name=name)}: {self.detail}"
+def make_failure(item: str, node: str, evidence: str, parts: Iterable[str] = ("",)) -> Finding:
+    """Its id is the item. Its subjects are the node, then the failing parts, e.g. missing files."""
+    kind, _, name = ("", "", item) if item.startswith("/") else item.partition(":")
+    what, remedy = _MESSAGES[kind]
+    return Finding(
+        item, what.format(node=node, name=name), evidence, remedy, subjects=(node, *parts)
+    )
 
 
 def passed(results: Results) -> frozenset[Key]:
@@ -113,7 +96,7 @@ def passed(results: Results) -> frozenset[Key]:
 
 def find_failures(
     node: str, results: Results, before: Iterable[Key], *, strict: bool = False
-) -> list[Failure]:
+) -> list[Finding]:
     """List what worked before and fails on a node, one failure per item.
 
     A datastore file without a result is missing. Any other item without one was deleted from the
@@ -130,10 +113,7 @@ def find_failures(
     items: dict[str, dict[str, Result]] = {}
     for (item, part), result in sorted(wrong.items()):
         items.setdefault(item, {})[part] = result
-    return [
-        Failure(item, node, _explain(item, parts), frozenset(parts))
-        for item, parts in items.items()
-    ]
+    return [make_failure(item, node, _explain(item, parts), parts) for item, parts in items.items()]
 
 
 def _is_file(key: Key) -> bool:
@@ -143,47 +123,44 @@ def _is_file(key: Key) -> bool:
 def _explain(item: str, parts: Mapping[str, Result]) -> str:
     files = [part for part in parts if _is_file((item, part))]
     if files:
-        more = f" and {len(files) - 1} more" if len(files) > 1 else ""
-        return f"it lacks the file {files[0]}{more}"
+        return f"it lacks the file {name_some(files, 1)}"
     details = dict.fromkeys(result.detail for result in parts.values())
     return "; ".join(filter(None, details)) or "no answer"
 
 
-def confirmed(first: Iterable[Failure], second: Iterable[Failure]) -> list[Failure]:
+def confirmed(first: Iterable[Finding], second: Iterable[Finding]) -> list[Finding]:
     """The failures that both rounds found: files change, and logins flap."""
-    earlier = {(failure.item, failure.node): failure.parts for failure in first}
-    return [
-        failure
-        for failure in second
-        if failure.parts & earlier.get((failure.item, failure.node), frozenset())
-    ]
+    earlier = {part for failure in first for part in _failing_parts(failure)}
+    return [failure for failure in second if earlier & _failing_parts(failure)]
 
 
-def list_failures(failures: Sequence[Failure]) -> Iterator[str]:
+def _failing_parts(failure: Finding) -> set[tuple[str, str, str]]:
+    node, *parts = failure.subjects
+    return {(failure.id, node, part) for part in parts}
+
+
+def list_failures(failures: Sequence[Finding]) -> Iterator[str]:
     """One line per item; the first node stands for all."""
-    items: dict[str, list[Failure]] = {}
-    for failure in failures:
-        items.setdefault(failure.item, []).append(failure)
+    items = grouped((failure.id, failure) for failure in failures)
     for item, (first, *others) in list(items.items())[:NAMED]:
-        also = f" (also on {', '.join(failure.node for failure in others)})" if others else ""
-        yield f"{item}: {first}{also}"
+        also = f" (also on {', '.join(other.subjects[0] for other in others)})" if others else ""
+        yield f"{item}: {first.what}: {first.evidence}{also}"
     if len(items) > NAMED:
         yield f"and {len(items) - NAMED} more"
 
 
-def list_remedies(failures: Sequence[Failure]) -> str:
+def list_remedies(failures: Sequence[Finding]) -> str:
     return " ".join(dict.fromkeys(failure.remedy for failure in failures))
 
 
 class CloudError(StepFailedError):
     """The zone serves, and its cloud does not work. The message is the report's first line."""
 
-    def __init__(self, failures: Sequence[Failure], then: str) -> None:
-        lines = [*list_failures(failures)]
-        count = len({failure.item for failure in failures})
+    def __init__(self, failures: Sequence[Finding], then: str) -> None:
+        count = len({failure.id for failure in failures})
         more = f", and {count - 1} more" if count > 1 else ""
         super().__init__(
-            f"the cloud does not work: {failures[0]}{more}",
-            details=lines,
+            f"the cloud does not work: {failures[0].what}: {failures[0].evidence}{more}",
+            details=[*list_failures(failures)],
             resolution=f"{list_remedies(failures)} {then}",
         )

@@ -4,17 +4,19 @@ import socket
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import compress
+from itertools import compress, filterfalse
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
-from onebaton.cloud.checks import Failure, Key, Result, Results, confirmed, find_failures, passed
+from onebaton.cloud.checks import Result, Results, confirmed, find_failures, make_failure, passed
 from onebaton.cloud.guard import Cloud, Findings
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.survey import survey_cloud
-from onebaton.config.inventory import VerifyConfig, is_accepted
+from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
+from onebaton.lists import name_some
 from onebaton.model import Member, SshTarget, World
+from onebaton.model.finding import Finding
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.node.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
@@ -27,6 +29,8 @@ from onebaton.zone.api import OneZone
 PAUSE_S = 2.0
 CONNECT_S = 2.0
 WEB_LOGIN = ("web:fireedge", "")
+#: The failing part of a host in that state. Waiting would not change it.
+_IN_ERROR = "state ERROR"
 _EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
 
 
@@ -53,19 +57,15 @@ class SshCloud(Cloud):
         leader, *followers = inventory_sources(world, nodes) or [leader_of(world).host]
         follower = self.probe.read_services(followers[0]) if followers else None
 
-        def evaluate(seen: Seen) -> list[Failure]:
+        def evaluate(seen: Seen) -> list[Finding]:
             # The leader's own services start only with its hook.
             always = _ports(seen.services[leader]) & _ports(follower or seen.services[leader])
             before = passed(seen.results[leader]) | {(f"port:{port}", "") for port in always}
-            return [
-                failure
-                for node in nodes
-                for failure in find_failures(
-                    node.name,
-                    {**seen.results[node], **_listens(seen.services[node], always)},
-                    before,
-                )
-            ]
+            failures = []
+            for node in nodes:
+                results = {**seen.results[node], **_listens(seen.services[node], always)}
+                failures += find_failures(node.name, results, before)
+            return failures
 
         seen, failures = self._check_twice(ctx, world, leader, nodes, evaluate)
         baseline = self._record(seen, leader, seen.services[nodes[0]])
@@ -79,7 +79,7 @@ class SshCloud(Cloud):
     ) -> Findings:
         leader, *followers = inventory_sources(world) or [leader_of(world).host]
 
-        def evaluate(seen: Seen) -> list[Failure]:
+        def evaluate(seen: Seen) -> list[Finding]:
             return [
                 failure
                 for host, results in seen.results.items()
@@ -100,11 +100,11 @@ class SshCloud(Cloud):
         silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
         logins: list[Result] = []
 
-        def find_web_failure() -> list[Failure]:
+        def find_web_failure() -> list[Finding]:
             logins.append(self._log_in_to_web(ctx, leader))
             return find_failures(leader.name, {WEB_LOGIN: logins[-1]}, (), strict=True)
 
-        waits: list[tuple[str, Callable[[], list[Failure]]]] = [
+        waits: list[tuple[str, Callable[[], list[Finding]]]] = [
             ("the ports of the virtual IP", silent),
             ("the monitoring", partial(self._unmonitored, leader, hosts)),
         ]
@@ -112,10 +112,10 @@ class SshCloud(Cloud):
             waits.append(("a login to FireEdge", find_web_failure))
         for what, find in waits:
             # Once the result is known, nothing is waited for.
-            is_failed = bool(self._classify(failures, checked=()).failures)
-            failures += (
-                [f for f in find() if f.is_final] if is_failed else self._wait(ctx, what, find)
-            )
+            if all(map(self._is_warning, failures)):
+                failures += self._wait(ctx, what, find)
+            else:
+                failures += [failure for failure in find() if _IN_ERROR in failure.subjects]
         checked = [plural(len(ports), "port answers", "ports answer")]
         checked += ["a user logged in to FireEdge"] if Result("ok") in logins else []
         checked += [plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
@@ -131,16 +131,16 @@ class SshCloud(Cloud):
         world: World,
         leader: SshTarget,
         others: Sequence[SshTarget],
-        evaluate: Callable[[Seen], list[Failure]],
-    ) -> tuple[Seen, list[Failure]]:
+        evaluate: Callable[[Seen], list[Finding]],
+    ) -> tuple[Seen, list[Finding]]:
         """Check all machines; a failure counts only if it recurs on a retry."""
         targets, servers = self.probe.read_targets(leader), [s.address for s in world.zone.servers]
         seen = self._check(ctx, leader, others, targets, servers)
-        failures = [failure for failure in evaluate(seen) if self._is_required(failure.item)]
-        settled = [failure for failure in failures if failure.item.startswith("drivers:")]
-        if doubtful := [failure for failure in failures if not failure.item.startswith("drivers:")]:
+        failures = [failure for failure in evaluate(seen) if self._is_required(failure.id)]
+        settled = [failure for failure in failures if failure.id.startswith("drivers:")]
+        if doubtful := [failure for failure in failures if not failure.id.startswith("drivers:")]:
             ctx.clock.sleep(PAUSE_S)
-            names = {failure.item.partition(":")[2] for failure in doubtful}
+            names = {failure.id.partition(":")[2] for failure in doubtful}
             back = _reverse_login_hosts(seen, leader)
             targets = _narrow(self.probe.read_targets(leader), names, back)
             again = self._check(ctx, leader, others, targets, servers, back=back)
@@ -202,19 +202,17 @@ class SshCloud(Cloud):
         is_dropped = self.probe.config.fates.fate_of(item) == "dropped"
         return not is_dropped and not is_accepted(item, self.accepted)
 
-    def _classify(self, failures: Sequence[Failure], *, checked: Sequence[str]) -> Findings:
+    def _is_warning(self, failure: Finding) -> bool:
         """Hypervisors keep their old drivers, which work, unless the rollout updates them."""
-        syncs = self.probe.config.syncs_drivers
-        later = [
-            failure for failure in failures if failure.item.startswith("drivers:") and not syncs
-        ]
+        return failure.id.startswith("drivers:") and not self.probe.config.syncs_drivers
+
+    def _classify(self, failures: Sequence[Finding], *, checked: Sequence[str]) -> Findings:
         warnings = []
-        names = [*dict.fromkeys(failure.item.partition(":")[2] for failure in later)]
+        names = [*dict.fromkeys(f.id.partition(":")[2] for f in failures if self._is_warning(f))]
         # With hypervisors.upgrade, the report gives the reason for each host that was left out.
         if names and not self.probe.config.upgrades_hosts:
-            more = f" and {len(names) - 5} more" if len(names) > 5 else ""
             warnings.append(
-                f"upgrade OpenNebula's node packages on {', '.join(names[:5])}{more} now: the new "
+                f"upgrade OpenNebula's node packages on {name_some(names, 5)} now: the new "
                 "drivers cannot run there, and OpenNebula installs them on a host that was silent "
                 "for 3 minutes (`onebaton hypervisors upgrade`)"
             )
@@ -222,35 +220,30 @@ class SshCloud(Cloud):
                 warnings[-1] += (
                     f". On {old}, a rollback needs the old ones: run `onebaton finalize` first"
                 )
-        others = (
-            failure for failure in failures if syncs or not failure.item.startswith("drivers:")
-        )
-        return Findings((*others,), (*checked,), (*warnings,))
-
-    @property
-    def _settings(self) -> VerifyConfig:
-        return self.probe.config.verification
+        return Findings((*filterfalse(self._is_warning, failures),), (*checked,), (*warnings,))
 
     def _wait(
-        self, ctx: StepContext, what: str, find: Callable[[], list[Failure]]
-    ) -> list[Failure]:
+        self, ctx: StepContext, what: str, find: Callable[[], list[Finding]]
+    ) -> list[Finding]:
         """The failures that remain until the deadline, or those that are final before it."""
-        left: list[Failure] | None = None
+        left: list[Finding] = []
 
         def poll() -> bool | Pending:
             nonlocal left
             left = find()
-            if final := [failure for failure in left if failure.is_final]:
+            if final := [failure for failure in left if _IN_ERROR in failure.subjects]:
                 left = final
                 return True
-            return Pending(f"{len(left)} missing, e.g. {left[0].item}") if left else True
+            return Pending(f"{len(left)} missing, e.g. {left[0].id}") if left else True
 
         try:
-            ctx.wait_for(what, poll, timeout_s=self._settings.timeout_s, interval_s=2.0)
+            ctx.wait_for(
+                what, poll, timeout_s=self.probe.config.verification.timeout_s, interval_s=2.0
+            )
         except DeadlineError:
             if not left:
                 raise
-        return left or []
+        return left
 
     def _at_vip(self, services: Services) -> Iterator[tuple[int, str]]:
         places = (*_EVERYWHERE, *(vip.address for vip in self.probe.config.zone.vips))
@@ -278,7 +271,7 @@ class SshCloud(Cloud):
         answered: Collection[int],
         *,
         strict: bool,
-    ) -> list[Failure]:
+    ) -> list[Finding]:
         services = self.probe.read_services(leader)
         listening = {port for port, _ in self._at_vip(services)}
         outside = [port for port in ports if port in listening and port in (*answered, ctx.port)]
@@ -287,37 +280,37 @@ class SshCloud(Cloud):
         reasons |= dict.fromkeys(sorted(blocked), "it listens, but this machine gets no connection")
         down = [unit for unit in services.down if strict and self._is_required(f"unit:{unit}")]
         return [
-            *(Failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
-            *(Failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
+            *(make_failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
+            *(make_failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
         ]
 
-    def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Failure]:
+    def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Finding]:
         if not hosts:
             return []
-        timeout_s = self._settings.timeout_s
+        timeout_s = self.probe.config.verification.timeout_s
         errors = self.probe.read_monitored(leader, window_s=timeout_s)
         silent = f"no report within {timeout_s:g} s, or the host is not on"
-        return [
-            Failure(
-                f"monitoring:{name}", leader.name, f"its state is ERROR: {error}", is_final=True
-            )
-            if (error := errors.get(name))
-            else Failure(f"monitoring:{name}", leader.name, silent)
-            for name in hosts
-            if errors.get(name) != ""
-        ]
+        failures = []
+        for name in hosts:
+            failure = partial(make_failure, f"monitoring:{name}", leader.name)
+            if name not in errors:
+                failures.append(failure(silent))
+            elif errors[name]:
+                failures.append(failure(f"its state is ERROR: {errors[name]}", [_IN_ERROR]))
+        return failures
 
     def _log_in_to_web(self, ctx: StepContext, leader: SshTarget) -> Result:
         return self.probe.log_in_to_web(leader, ctx.vips[0].address, *ctx.credentials())
 
     def _run_canary(self, ctx: StepContext, leader: SshTarget, findings: Findings) -> Findings:
-        template = self._settings.template
+        settings = self.probe.config.verification
+        template = settings.template
         if template is None or not self._is_required(f"canary:{template}"):
             return findings
         try:
-            Canary(ctx, self.api, ctx.vip_endpoint, template, self._settings.timeout_s).run()
+            Canary(ctx, self.api, ctx.vip_endpoint, template, settings.timeout_s).run()
         except (StepFailedError, RefusedError) as error:
-            failure = Failure(f"canary:{template}", leader.name, error.message)
+            failure = make_failure(f"canary:{template}", leader.name, error.message)
             return replace(findings, failures=(failure,))
         return replace(findings, checked=(*findings.checked, "a canary VM ran"))
 
@@ -326,7 +319,7 @@ def _ports(services: Services) -> set[int]:
     return {port for port, _, unit in services.ports if is_operator_port(port, unit)}
 
 
-def _listens(services: Services, ports: Iterable[int]) -> dict[Key, Result]:
+def _listens(services: Services, ports: Iterable[int]) -> Results:
     own = {port for port, _, _ in services.ports}
     silent = Result("fail", "nothing listens there, as it does on the old servers")
     return {(f"port:{port}", ""): Result("ok") if port in own else silent for port in ports}

@@ -5,15 +5,16 @@ them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.checks import CloudError, Failure, list_failures, list_remedies
+from onebaton.cloud.checks import CloudError, list_failures, list_remedies
 from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model import Member, PremigrationStage, SshTarget, World
+from onebaton.model.finding import Finding
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
@@ -32,7 +33,7 @@ REDUNDANT = 3
 class Findings:
     """The checks' failures, short labels of what was checked, and warnings of future failures."""
 
-    failures: tuple[Failure, ...] = ()
+    failures: tuple[Finding, ...] = ()
     checked: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
 
@@ -116,7 +117,7 @@ class CloudGuard:
         if single is not None and single.facts is not None and single.facts.local_datastores:
             ImageCopy(self.ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()
         baseline, findings = self.cloud.compare(self.ctx, world, nodes)
-        self._warn(findings)
+        self._warn(findings.warnings)
         names = ", ".join(node.name for node in nodes)
         if findings.failures:
             raise RefusedError(
@@ -163,14 +164,12 @@ class CloudGuard:
         clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
         findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
-        self._warn(findings)
+        self._warn(findings.warnings)
         if findings.failures or findings.checked:
             proved = "" if findings.failures else ", ".join(findings.checked)
-            row = StepRow("verify:cloud", "verify the cloud", started_at, None, "done", proved)
-            outcome = "failed" if findings.failures else row.outcome
-            recorder.steps.append(
-                replace(row, duration_s=clock.monotonic() - begin, outcome=outcome)
-            )
+            took_s = clock.monotonic() - begin
+            row = StepRow("verify:cloud", "verify the cloud", started_at, took_s, "done", proved)
+            recorder.steps.append(replace(row, outcome="failed") if findings.failures else row)
         is_due = baseline is not None and baseline.is_due(world)
         if findings.failures:
             kept = "The old machines are kept. " if is_due else ""
@@ -188,10 +187,10 @@ class CloudGuard:
         nodes = [host for host in inventory_sources(world, [leader.host]) if host.identity]
         if nodes:
             _, findings = self.cloud.compare(self.ctx, world, nodes)
-            self._warn(replace(findings, warnings=(*list_failures(findings.failures),)))
+            self._warn(list_failures(findings.failures))
 
-    def _warn(self, findings: Findings) -> None:
-        for warning in findings.warnings:
+    def _warn(self, warnings: Iterable[str]) -> None:
+        for warning in warnings:
             if warning not in self.warnings:
                 self.warnings.append(warning)
                 self.ctx.reporter.warn(warning)

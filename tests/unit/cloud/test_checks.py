@@ -1,7 +1,15 @@
 """Which results of the checks are failures, and what is checked at all."""
 
-from onebaton.cloud.checks import Failure, Result, confirmed, find_failures, list_failures, passed
+from onebaton.cloud.checks import (
+    Result,
+    confirmed,
+    find_failures,
+    list_failures,
+    make_failure,
+    passed,
+)
 from onebaton.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
+from onebaton.model.finding import Finding
 
 OK, DOWN = Result("ok"), Result("fail", "No route to host")
 TARGETS = """\
@@ -18,8 +26,8 @@ hook\tbilling\tbilling.sh
 """
 
 
-def items(failures: list[Failure]) -> list[str]:
-    return [failure.item for failure in failures]
+def items(failures: list[Finding]) -> list[str]:
+    return [failure.id for failure in failures]
 
 
 def test_a_host_that_is_down_today_blocks_nothing_but_fails_a_strict_check():
@@ -33,7 +41,9 @@ def test_what_is_absent_fails_only_if_it_was_there():
     new = {("hook:billing", "jq"): Result("absent", "there is no jq")}
     assert find_failures("n1", new, (), strict=True) == []
     (failure,) = find_failures("n1", new, [*new])
-    assert str(failure) == "the hook billing cannot run on n1: there is no jq"
+    assert (failure.id, failure.subjects) == ("hook:billing", ("n1", "jq"))
+    (line,) = list_failures([failure])
+    assert line == "hook:billing: the hook billing cannot run on n1: there is no jq"
 
 
 def test_a_host_or_a_hook_that_was_deleted_since_is_no_failure():
@@ -41,16 +51,18 @@ def test_a_host_or_a_hook_that_was_deleted_since_is_no_failure():
 
 
 def test_a_file_must_be_missing_in_both_rounds():
-    def lacking(*names: str) -> list[Failure]:
+    def lacking(*names: str) -> list[Finding]:
         return find_failures("n1", {}, [("datastore:1", name) for name in names])
 
     assert confirmed(lacking("deleted"), lacking("deleted-later")) == []
     (failure,) = confirmed(lacking("a", "b"), lacking("b", "c"))
-    assert failure.detail == "it lacks the file b and 1 more"
+    assert failure.evidence == "it lacks the file b and 1 more"
 
 
 def test_many_failures_make_a_short_message():
-    failures = [Failure(f"hypervisor:h{n}", node, "refused") for n in range(500) for node in "ab"]
+    failures = [
+        make_failure(f"hypervisor:h{n}", node, "refused") for n in range(500) for node in "ab"
+    ]
     lines = [*list_failures(failures)]
     assert (len(lines), lines[-1]) == (21, "and 480 more")
     assert lines[0].endswith("(also on b)")
