@@ -6,7 +6,7 @@ apt_require_configured() {
   local names
   names=$(dpkg-query -W -f '${db:Status-Status} ${Package}\n' |
     awk '$1 ~ /^(half-|unpacked)/ && $2 !~ /^opennebula/ { printf " %s", $2 }')
-  [ -z "$names" ] || fail "\`dpkg --configure --pending\` has to finish:$names"
+  [ -z "$names" ] || fail dpkg-unfinished "\`dpkg --configure --pending\` has to finish:$names" ""
 }
 
 # Copy the host's sources, except one for the same address: apt refuses two keys for one source.
@@ -44,8 +44,8 @@ apt_select() {
       awk -v release="$release-" '!found && index($3 "-", release) == 1 { found = 1; print $3 }')
     if [ -n "$version" ]; then
       selected+=("$name=$version")
-    elif is_required "$name"; then
-      fail "there is no $name $release for this host"
+    else
+      require_optional "$name"
     fi
   done
   options+=(--yes --allow-change-held-packages)
@@ -57,7 +57,7 @@ apt_simulate() {
   while read -r action name _; do
     [ "$action" != Inst ] || mark package "$name"
     if [ "$action" = Remv ] && { is_required "$name" || [[ $name != opennebula* ]]; }; then
-      fail "apt would remove $name"
+      fail apt-would-remove "apt would remove $name" ""
     fi
   done < "$work/simulation"
 }

@@ -12,8 +12,8 @@ dnf_select() {
   for name in $(rpm -qa --queryformat '%{NAME}\n' 'opennebula*'); do
     if grep -q -x -F -- "$name-$release" <<< "$offered"; then
       selected+=("$name-$release")
-    elif is_required "$name"; then
-      fail "there is no $name $release for this host"
+    else
+      require_optional "$name"
     fi
   done
 }

@@ -18,6 +18,7 @@ from onebaton.hypervisors.repository import choose_repository, pack_repository
 from onebaton.image.recipe import public_url, with_login
 from onebaton.model import Member, Secret, SshTarget, Unknown
 from onebaton.model.survey import HostSoftware
+from onebaton.node.script_errors import read_error
 from onebaton.node.ssh import Ssh
 from onebaton.process import Completed
 
@@ -36,7 +37,7 @@ _ROUTINE = re.compile(
     r"|Processing triggers|debconf: |Inst |Conf |onebaton\t|.*not configured yet|.*; however:$"
     r"|(dpkg: )?dependency problems|Errors were encountered|opennebula[\w -]*$"
     r"|Installing new version|The following .*(upgraded|installed|changed):|\d+ upgraded, "
-    r"|Need to get |After this operation"
+    r"|Need to get |After this operation|onebaton-error\t"
 )
 
 
@@ -195,7 +196,8 @@ def _marked(done: Completed, kind: str) -> list[str]:
 
 
 def _list_errors(done: Completed) -> list[str]:
-    output = done.stdout.rpartition("onebaton\tchecking\t")[2].partition("\n")[2] + done.stderr
+    output = done.stdout.rpartition("onebaton\tchecking\t")[2].partition("\n")[2]
+    output += f"{read_error(done).problem}\n{done.stderr}"
     # apt names the host's own sources, which may have a login in their address.
     lines = map(str.strip, re.sub(r"(?<=://)[^/@\s]*@", "", output).splitlines())
     return [line for line in lines if line and not _ROUTINE.match(line)][-SHOWN_LINES:]

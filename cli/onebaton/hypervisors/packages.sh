@@ -2,25 +2,27 @@
 # Check a hypervisor (mode check), simulate the upgrade of its OpenNebula packages too (simulate), or
 # run it too (install). Reads the archive of repository.py. Prints the package manager's output, and
 # lines "onebaton<TAB>KIND<TAB>TEXT". The last of the kind "checking" is the cause of a failure.
+# preflight.py has the remedy for each cause, so the errors here have none.
 #
 # The repository is configured in a temporary directory, so the host keeps no login, and its own
 # package sources stay as its operator manages them.
 : "${mode:?}" "${manager:?}" "${release?}" "${free_mib:?}"
+source ../node/errors.sh
 source apt.sh
 source dnf.sh
 
 mark() { printf 'onebaton\t%s\t%s\n' "$1" "$2"; }
-fail() { echo "$1"; exit 1; }
 is_required() { [[ $1 =~ ^opennebula(-node-.*|-common|-rubygems)?$ ]]; }
+require_optional() { ! is_required "$1" || fail package-missing "there is no $1 $release for this host" ""; }
 
 require_idle() {
   local file
   for file in /var/lib/dpkg/lock{,-frontend} /var/lib/rpm/.rpm.lock; do
     [ -e $file ] && grep -q ":$(stat -L -c %i $file) " /proc/locks || continue
-    fail "$file is locked"
+    fail packages-locked "$file is locked" ""
   done
   file=/var/lib/dnf/rpmdb_lock.pid
-  if [ -s $file ] && [ -d "/proc/$(< $file)" ]; then fail "dnf runs as process $(< $file)"; fi
+  if [ -s $file ] && [ -d "/proc/$(< $file)" ]; then fail dnf-running "dnf runs as process $(< $file)" ""; fi
   [ "$manager" != apt ] || apt_require_configured
 }
 
@@ -33,7 +35,7 @@ main() {
   mark checking disk
   for place in /usr /var/tmp; do
     free=$(df --output=avail --block-size=1M $place | tail -n 1)
-    [ "$free" -ge "$free_mib" ] || fail "$place has $((free)) MiB free, and needs $free_mib"
+    [ "$free" -ge "$free_mib" ] || fail host-disk-full "$place has $((free)) MiB free, and needs $free_mib" ""
   done
   [ "$mode" != check ] || return 0
   sed -i "s,@WORK@,$work,g" "$work/source"
@@ -43,7 +45,7 @@ main() {
   "${manager}_simulate"
   [ "$mode" = install ] || return 0
   mark checking installation
-  if systemctl is-active --quiet opennebula.service; then fail "oned runs here: a front-end is not upgraded in place"; fi
+  if systemctl is-active --quiet opennebula.service; then fail host-runs-oned "oned runs here: a front-end is not upgraded in place" ""; fi
   "${manager}_install"
 }
 
@@ -59,5 +61,5 @@ exec 3> "$work/output" 4< "$work/output"
 status=0
 setsid --fork --wait flock --close /run/onebaton-packages.lock bash -euo pipefail -c \
   "$(declare -p mode manager release free_mib work; declare -f); main" </dev/null >&3 2>&3 3>&- 4<&- || status=$?
-cat <&4
+awk '/^onebaton-error\t/ { print > "/dev/stderr"; next } { print }' <&4
 exit $status
