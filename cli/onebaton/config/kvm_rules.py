@@ -1,18 +1,11 @@
 """Cross-field rules that apply only on the platform ``kvm``."""
 
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from ipaddress import IPv4Interface
 
 from onebaton.config.kvm import KvmConfig, KvmInterface
-from onebaton.config.rules import Conflict, entries
+from onebaton.config.rules import Conflict, duplicates, entries
 from onebaton.config.schema import ClusterConfig
-
-
-def _duplicates(values: Iterable[tuple[str, Hashable]]) -> Iterator[Conflict]:
-    first: dict[Hashable, str] = {}
-    for key, value in values:
-        if first.setdefault(value, key) != key:
-            yield key, f"{value} is already {first[value]}"
 
 
 def _addresses(key: str, interface: KvmInterface) -> Iterator[tuple[str, IPv4Interface]]:
@@ -41,7 +34,7 @@ def _interface_addresses(config: ClusterConfig, platform: KvmConfig) -> Iterator
     addresses = [pair for key, interface in interfaces for pair in _addresses(key, interface)]
     vips = entries("zone.more_vips", config.zone.more_vips)
     taken = [(f"{key}.address", vip.address) for key, vip in vips]
-    yield from _duplicates((key, address.ip) for key, address in (*taken, *addresses))
+    yield from duplicates((key, address.ip) for key, address in (*taken, *addresses))
     for key, address in addresses:
         if address.network.overlaps(config.network.subnet):
             yield key, f"{address} overlaps network.subnet, which is on eth0"
@@ -51,7 +44,7 @@ def _mount_points(config: ClusterConfig, platform: KvmConfig) -> Iterator[Confli
     mounts = entries("inventory.declared.mounts", config.fates.declared.mounts)
     declared = {mount.path: f"{key}.path" for key, mount in mounts}
     shares = [(f"{key}.path", s.path) for key, s in entries("platform.shares", platform.shares)]
-    yield from _duplicates([*((key, path) for path, key in declared.items()), *shares])
+    yield from duplicates([*((key, path) for path, key in declared.items()), *shares])
 
 
 KVM_RULES: tuple[Callable[[ClusterConfig, KvmConfig], Iterator[Conflict]], ...] = (

@@ -4,7 +4,7 @@ A rule ends at the first invalid setting that it reads. Each rule therefore comp
 so that an invalid one hides no conflict between others.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network
 from itertools import combinations
 from typing import TypeVar
@@ -12,7 +12,7 @@ from typing import TypeVar
 from onebaton.config.aws import AwsConfig
 from onebaton.config.distributions import named_by_base, system_of_repository
 from onebaton.config.packages import describe_removal, is_removed
-from onebaton.config.schema import ClusterConfig, NetworkConfig, PodmanConfig, VipConfig
+from onebaton.config.schema import ClusterConfig, NetworkConfig, PodmanConfig
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
@@ -43,6 +43,13 @@ def overlaps(pairs: Iterable[tuple[Range, Range]]) -> Iterator[Conflict]:
             yield key, f"{subnet} overlaps {other_key} ({other})"
 
 
+def duplicates(values: Iterable[tuple[str, Hashable]]) -> Iterator[Conflict]:
+    first: dict[Hashable, str] = {}
+    for key, value in values:
+        if first.setdefault(value, key) != key:
+            yield key, f"{value} is already {first[value]}"
+
+
 def _sizes(config: ClusterConfig) -> Iterator[Conflict]:
     for name, addresses in config.network.generations:
         if (count := len(addresses)) < (size := config.zone.size):
@@ -50,36 +57,27 @@ def _sizes(config: ClusterConfig) -> Iterator[Conflict]:
 
 
 def _duplicate_addresses(config: ClusterConfig) -> Iterator[Conflict]:
-    taken: dict[IPv4Address, str] = {}
-    for key, address in node_addresses(config):
-        if address in taken:
-            yield key, f"{address} is already {taken[address]}"
-        taken.setdefault(address, key)
+    yield from duplicates(node_addresses(config))
     for vip_key, vip in _vips(config):
         for key, address in node_addresses(config):
-            if address == vip.address.ip:
-                yield key, f"{address} is already the zone's virtual IP ({vip_key}.address)"
+            if address == vip:
+                yield key, f"{address} is already the zone's virtual IP ({vip_key})"
 
 
 def _single_server(config: ClusterConfig) -> Iterator[Conflict]:
-    own = config.zone.single_server
-    vips = ((f"{key}.address", vip.address.ip) for key, vip in _vips(config))
-    for key, address in (*node_addresses(config), *vips):
-        if address == own:
+    for key, address in (*node_addresses(config), *_vips(config)):
+        if address == config.zone.single_server:
             yield key, f"{address} is zone.single_server, which keeps it for a rollback"
 
 
-def _vips(config: ClusterConfig) -> Iterator[tuple[str, VipConfig]]:
-    yield "zone.vip", config.zone.vip
-    yield from entries("zone.more_vips", config.zone.more_vips)
+def _vips(config: ClusterConfig) -> Iterator[tuple[str, IPv4Address]]:
+    yield "zone.vip.address", config.zone.vip.address.ip
+    for key, vip in entries("zone.more_vips", config.zone.more_vips):
+        yield f"{key}.address", vip.address.ip
 
 
 def _duplicate_vips(config: ClusterConfig) -> Iterator[Conflict]:
-    taken: dict[IPv4Address, str] = {}
-    for key, vip in _vips(config):
-        first = taken.setdefault(vip.address.ip, key)
-        if first != key:
-            yield f"{key}.address", f"{vip.address.ip} is already {first}.address"
+    yield from duplicates(_vips(config))
 
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
