@@ -11,7 +11,7 @@ from onebaton.adoption.foreign import read_key
 from onebaton.adoption.hypervisors import examine_hypervisors
 from onebaton.adoption.image import Target, lacks_release
 from onebaton.adoption.proposal import fetch_baked
-from onebaton.adoption.survey import Access, own_address, survey_zone
+from onebaton.adoption.survey import Access, survey_zone
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
@@ -66,7 +66,7 @@ def adopt_zone(
         platform = platform or platform_of(found.machine)
         if platform == "kvm":
             reporter.progress("examining the hypervisors")
-            subnet = own_address(found.machine, found.host.address).network
+            subnet = found.address.network
             api = open_api(timeout_s=60.0)
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)

@@ -17,7 +17,7 @@ from onebaton.adoption.item import Item
 from onebaton.adoption.kvm import draft_kvm
 from onebaton.adoption.network import bound_directory
 from onebaton.adoption.solo import Solo
-from onebaton.adoption.survey import ForeignZone, own_address, vips_of
+from onebaton.adoption.survey import ForeignZone, vips_of
 from onebaton.config.packages import is_removed
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
@@ -154,9 +154,8 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
     elif found.size != len(found.zone.servers):
         draft.guess("zone.size", "the zone has one server less, and needs an odd number.")
     at = urlsplit(access.endpoint).hostname
-    subnet = own_address(machine, found.host.address).network
     # First the virtual IP from the command line, then those in the servers' subnet.
-    vips.sort(key=lambda vip: (str(vip[1].ip) != at, vip[1].ip not in subnet))
+    vips.sort(key=lambda vip: (str(vip[1].ip) != at, vip[1].ip not in found.address.network))
     settings: dict[str, object] = {"name": name, "size": found.size}
     if found.zone.id:
         settings["id"] = found.zone.id
@@ -221,7 +220,7 @@ def _describe_solo(draft: Draft, solo: Solo) -> None:
 
 
 def _network(draft: Draft, found: ForeignZone, platform: str) -> dict[str, object]:
-    subnet = own_address(found.machine, found.host.address).network
+    subnet = found.address.network
     free = [str(address) for address in found.free]
     others = "" if found.facts is None else ", and no hypervisor or virtual network has them"
     draft.guess(

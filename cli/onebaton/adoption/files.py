@@ -86,7 +86,7 @@ class Files:
         what = "changed file" if is_changed else "added file"
         if first.path != group or first.kind == "d":
             what = "directory"
-        owner = software.package_item(package)
+        owner = software.package_items.get(package)
         item = Item(group, what, "carried", group=debian_path(group))
         if (dropped := self._drop_if_machines_own(item)) is not None:
             return dropped
@@ -162,7 +162,7 @@ class Files:
         searched = {"/etc", *self.scan.names("directory")}
         for path in self._packaged.keys() & self.scan.owners.keys() - present:
             is_seen = path.rpartition("/")[0] in searched and not debian.is_machine_state(path)
-            owner = software.package_item(self.scan.owners[path])
+            owner = software.package_items.get(self.scan.owners[path])
             if path.startswith("/etc/") and is_seen and not debian.is_platform_file(path):
                 package = owner.id if owner is not None else ""
                 yield Item(f"removed:{path}", "removed file", "baked", package=package)

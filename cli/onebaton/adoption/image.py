@@ -16,11 +16,11 @@ from onebaton.config.distributions import (
     list_for_release,
     named_by_base,
     named_by_repository,
-    url_for,
+    replace_system,
 )
 from onebaton.config.packages import describe_removal, is_removed, with_successors
 from onebaton.config.repository import RepositoryConfig
-from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
+from onebaton.config.starter import KEY_LINE, name_base, series_of, vendors_repository
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.image.recipe import read_index
 
@@ -51,10 +51,10 @@ def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
             f"the current release. The old servers run {machine.version}, which supports none of "
             "the systems that onebaton bakes.",
         )
-    system, repository = _draft_repository(draft, machine, source, replace(target, version=version))
+    system, repository = _draft_repository(draft, machine, source, version, target.lacks)
     settings = draft.settings["image"] = {"version": version, "repository": repository}
     if source is not None and source.needs_login:
-        _ask_for_login(draft, settings, source)
+        _ask_for_login(draft, repository, source)
     named = named_by_repository(str(repository["url"]), str(repository["suite"]))
     if system is not (named or baseline()):
         key = name_base(draft.settings, system)
@@ -67,15 +67,18 @@ def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
 
 
 def _draft_repository(
-    draft: Draft, machine: ForeignMachine, source: Repository | None, target: Target
+    draft: Draft, machine: ForeignMachine, source: Repository | None, version: str, lacks: Lacks
 ) -> tuple[Distribution, dict[str, object]]:
     """The system of new nodes, and a repository with packages for it."""
     distribution, release, _ = machine.system
-    version = target.version or machine.version
     for system, found in _list_mirrors(machine, source, version):
-        if not target.lacks(found, version):
+        if not lacks(found, version):
             if found != source:
-                draft.guess("image.repository", _describe_change(machine, system))
+                draft.guess(
+                    "image.repository",
+                    f"the old servers' repository, at its address for this release and "
+                    f"{system.name}. They run {machine.version} on {distribution} {release}.",
+                )
             return system, _reuse(draft, machine, found)
     system = choose_for_release(version) or baseline()
     draft.missing.append(KEY_LINE)
@@ -96,24 +99,12 @@ def _list_mirrors(
     if source is None or distribution not in ("debian", "ubuntu"):
         return
     url, old = source.url, named_by_base(codename)
-    if _series_of(version) != _series_of(machine.version):
-        url = _SERIES_IN_URL.sub(_series_of(version), url, count=1)
+    if series_of(version) != series_of(machine.version):
+        url = _SERIES_IN_URL.sub(series_of(version), url, count=1)
     for system in list_for_release(version):
         # Without a system in its URL, it is known to have packages for the old one only.
-        if found := url_for(url, system) or (url if system is old else None):
+        if found := replace_system(url, system.repository) or (url if system is old else None):
             yield system, replace(source, url=found)
-
-
-def _describe_change(machine: ForeignMachine, system: Distribution) -> str:
-    distribution, release, _ = machine.system
-    return (
-        f"the old servers' repository, at its address for this release and {system.name}. They "
-        f"run {machine.version} on {distribution} {release}."
-    )
-
-
-def _series_of(version: str) -> str:
-    return ".".join(version.split(".")[:2])
 
 
 def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[str, object]:
@@ -131,13 +122,11 @@ def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[st
     return repository
 
 
-def _ask_for_login(draft: Draft, image: dict[str, object], source: Repository) -> None:
+def _ask_for_login(draft: Draft, repository: dict[str, object], source: Repository) -> None:
     """The login is not copied from the old servers: name a file for it."""
-    repository = image["repository"]
-    if isinstance(repository, dict) and repository["url"].startswith("http"):
+    if (url := str(repository["url"])).startswith("http"):
         # On another distribution, the address is a guess, but its server is that of the login.
-        parts = urlsplit(repository["url"])
-        repository["url"] = parts._replace(netloc=urlsplit(source.url).netloc).geturl()
+        repository["url"] = urlsplit(url)._replace(netloc=urlsplit(source.url).netloc).geturl()
         repository["login"] = {"file": LOGIN_FILE}
         draft.missing.append(f"(umask 077; cat > {LOGIN_FILE})  # type USER:PASSWORD")
     draft.losses.append(
@@ -160,7 +149,7 @@ def choose_source(repositories: Sequence[Repository], version: str) -> Repositor
 
     def rank(repository: Repository) -> tuple[bool, bool, bool]:
         found = _SERIES_IN_URL.search(repository.url)
-        is_series = found is not None and _series_of(found[0]) == _series_of(version)
+        is_series = found is not None and series_of(found[0]) == series_of(version)
         is_named = "opennebula" in f"{repository.url} {repository.components}".lower()
         return is_named and is_series, is_named and found is None, is_named or is_series
 

@@ -7,7 +7,7 @@ from math import ceil
 from onebaton.adoption.document import Draft
 from onebaton.adoption.foreign import Size
 from onebaton.adoption.hypervisors import Attachment, Candidate
-from onebaton.adoption.survey import ForeignZone, own_address
+from onebaton.adoption.survey import ForeignZone
 from onebaton.config.kvm import IMAGES
 from onebaton.model import Unknown
 from onebaton.plural import plural
@@ -29,8 +29,7 @@ def draft_kvm(draft: Draft, found: ForeignZone) -> None:
         )
         reason = next(unread, "the zone has no KVM host that is on")
         draft.guess("platform.hosts", f"hosts and bridge are examples, because {reason}.")
-    own = own_address(found.machine, found.host.address)
-    interface = next((name for name, at in found.machine.addresses if at == own), "")
+    interface = next((name for name, at in found.machine.addresses if at == found.address), "")
     if (mtu := found.machine.mtus.get(interface, 1500)) != 1500:
         settings["mtu"] = mtu
     has_pool = bool(hosts) and all(host.has_default_pool for host in hosts.values())
@@ -61,7 +60,7 @@ def _draft_hosts(draft: Draft, found: ForeignZone, hosts: Mapping[str, Candidate
     reached = (
         host.address if name in local and host.address else name for name, host in hosts.items()
     )
-    own = str(own_address(found.machine, found.host.address).ip)
+    own = str(found.address.ip)
     places = (own if place == "::1" or place.startswith("127.") else place for place in reached)
     draft.settings["platform"]["hosts"] = [
         f"qemu+ssh://root@{f'[{place}]' if ':' in place else place}/system" for place in places
@@ -83,7 +82,7 @@ def _draft_bridge(draft: Draft, found: ForeignZone, hosts: Mapping[str, Candidat
         if attachment.vlan:
             settings["vlan"] = attachment.vlan
         return
-    subnet = own_address(found.machine, found.host.address).network
+    subnet = found.address.network
     seen = f"on {attachment.device}, which is no bridge" if attachment.device else "nowhere"
     draft.guess(
         "platform.bridge",

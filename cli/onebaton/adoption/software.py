@@ -137,23 +137,14 @@ class Software:
         """Whether a package belongs to the machine's role as a hypervisor."""
         return self.scan.is_hypervisor and debian.is_hypervisor_package(name)
 
-    def is_in_image(self, name: str) -> bool:
-        """Whether new nodes have an installed package, if the proposals are accepted."""
-        item = self.package_item(name)
-        return item is None or item.fate == "baked"
-
     @cached_property
-    def _reasons(self) -> Mapping[str, Item]:
-        """For each package outside the image, the chosen item that needs it."""
+    def package_items(self) -> Mapping[str, Item]:
+        """For each package outside the image, the chosen item that installs or drops it."""
         found: dict[str, Item] = {}
         for name, item in sorted(self._chosen.items(), key=lambda pair: pair[1].fate):
             for needed in self._closure([name]) - self._in_image:
                 found.setdefault(needed, item)
         return {**found, **self._chosen}
-
-    def package_item(self, name: str) -> Item | None:
-        """The item that installs or drops a package."""
-        return self._reasons.get(name)
 
     def items(self, files: Mapping[str, Item]) -> Iterator[Item]:
         """``files`` are the machine's items that are paths."""
@@ -185,7 +176,8 @@ class Software:
             if path in files:
                 return files[path].fate != "dropped"
             if package in self._packages:
-                return self.is_in_image(package)
+                owner = self.package_items.get(package)
+                return owner is None or owner.fate == "baked"
             return any(is_below(path, directory) for directory in debian.SEARCHED)
 
         needs = (row[1:] for row in self.scan.rows("needs") if row[0] == unit)
@@ -202,7 +194,7 @@ class Software:
             return replace(item, fate="dropped")
         if not package:
             return item
-        owner = self.package_item(package)
+        owner = self.package_items.get(package)
         # OpenNebula's units have the same names on all distributions.
         if package.startswith("opennebula") or owner is None:
             is_same = self.scan.is_like_image or package.startswith("opennebula")
@@ -220,7 +212,9 @@ class Software:
             return
         for unit in set(self.scan.names("preset")) - set(self.scan.names("unit")):
             package = self.scan.owners.get(f"/lib/systemd/system/{unit}", "")
-            owner = None if debian.is_platform_unit(unit, package) else self.package_item(package)
+            owner = (
+                None if debian.is_platform_unit(unit, package) else self.package_items.get(package)
+            )
             if owner is not None and owner.fate == "baked":
                 yield Item(f"disabled:{unit}", "disabled unit", "baked", package=owner.id)
 

@@ -94,6 +94,10 @@ class ForeignZone:
         return self.machines[self.host.name]
 
     @property
+    def address(self) -> IPv4Interface:
+        return own_address(self.machine, self.host.address)
+
+    @property
     def facts(self) -> FrontEndFacts | None:
         return self.all_facts.get(self.host.name)
 
@@ -149,16 +153,14 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     free = [address for address in addresses if address not in taken]
     solo = survey_solo(ssh, host, machine, own, free) if is_solo else None
     reporter.progress("taking the inventory of the machines")
-    inventory = take(ssh, sorted(read, key=host.__ne__), database)
+    leader_first = sorted(read, key=host.__ne__)
+    inventory = take(ssh, leader_first, database)
     references = solo.references if solo is not None else ()
     vips = [str(solo.vip.ip)] if solo is not None else vips
     if vips and host.name in all_facts:
         reporter.progress("searching the configuration and the pools for the old addresses")
         paths = (item.id for item in inventory.items if item.is_kept_file)
-        followers_last = sorted(read, key=host.__ne__)
-        references += find_references(
-            ssh, followers_last, database=database, vips=vips, paths=paths
-        )
+        references += find_references(ssh, leader_first, database=database, vips=vips, paths=paths)
     return ForeignZone(
         access=access,
         zone=zone,

@@ -93,10 +93,6 @@ def named_by_repository(url: str, suite: str = "") -> Distribution | None:
     return next((known for known in distributions() if known.repository == system), None)
 
 
-def url_for(url: str, distribution: Distribution) -> str | None:
-    return replace_system(url, distribution.repository)
-
-
 def replace_system(url: str, directory: str) -> str | None:
     """The URL of the same repository for another system; ``None`` if this one names no system."""
     changed, count = _SYSTEM_IN_URL.subn(directory, url)

@@ -134,11 +134,14 @@ def interface_of(platform: str) -> str:
     return INTERFACE_NAME if platform == "aws" else "eth0"
 
 
+def series_of(version: str) -> str:
+    return ".".join(version.split(".")[:2])
+
+
 def vendors_repository(version: str, system: Distribution) -> dict[str, object]:
     """``image.repository`` for the vendor's packages of a release."""
-    series = ".".join(version.split(".")[:2])
     return {
-        "url": f"https://downloads.opennebula.io/repo/{series}/{system.repository}",
+        "url": f"https://downloads.opennebula.io/repo/{series_of(version)}/{system.repository}",
         "suite": "stable",
         "components": ["opennebula"],
         "key": "opennebula.asc",
