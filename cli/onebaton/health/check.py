@@ -77,13 +77,23 @@ class DoctorInputs:
     @property
     def machines(self) -> dict[str, Examination]:
         """Successful examinations of the members' machines, by name."""
-        found = {m.host.name: self.checkup.examinations.get(m.host.name) for m in self.members}
-        return {name: exam for name, exam in found.items() if isinstance(exam, Examination)}
+        return {name: exam for name, exam in self._examinations() if isinstance(exam, Examination)}
 
     def facts(self, read: Callable[[FrontEndFacts], T | None]) -> dict[str, T]:
         """One fact of each member's machine by name, where it is known."""
         values = {m.host.name: read(m.facts) for m in self.members if m.facts is not None}
         return {name: value for name, value in values.items() if value is not None}
+
+    def others_unknown(self, known: Iterable[str], reason: str) -> Iterator[Finding]:
+        return unknown([m.host.name for m in self.members if m.host.name not in known], reason)
+
+    def not_examined(self) -> Iterator[Finding]:
+        reasons = {name: e.reason for name, e in self._examinations() if isinstance(e, Unknown)}
+        return unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
+
+    def _examinations(self) -> Iterator[tuple[str, Examination | Unknown]]:
+        for name in (member.host.name for member in self.members):
+            yield name, self.checkup.examinations.get(name, Unknown("was not asked"))
 
 
 def busy_members(situation: Situation) -> tuple[Member | None, ...]:
@@ -109,19 +119,6 @@ def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) ->
     """Report the servers or machines that could not be checked."""
     if subjects := tuple(names):
         yield Finding("", "", reason or "no answer", remedy, Verdict.UNKNOWN, subjects)
-
-
-def others_unknown(case: DoctorInputs, known: Iterable[str], reason: str) -> Iterator[Finding]:
-    yield from unknown([m.host.name for m in case.members if m.host.name not in known], reason)
-
-
-def not_examined(case: DoctorInputs) -> Iterator[Finding]:
-    examinations = case.checkup.examinations
-    found = {
-        m.host.name: examinations.get(m.host.name, Unknown("was not asked")) for m in case.members
-    }
-    reasons = {name: exam.reason for name, exam in found.items() if isinstance(exam, Unknown)}
-    yield from unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 
 CheckFunction = Callable[[DoctorInputs], Iterator[Finding]]

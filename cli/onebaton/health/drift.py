@@ -5,7 +5,7 @@ Whatever cannot be observed is a difference too: an unreachable machine may be i
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.evidence import ENABLE_UNIT, against, bake_remedy, differing, stays_down
@@ -17,7 +17,6 @@ from onebaton.model import (
     Node,
     NodeState,
     RaftStatus,
-    SshTarget,
     Undecided,
     Unknown,
     Vip,
@@ -27,7 +26,7 @@ from onebaton.model import (
 )
 from onebaton.model.survey import CloudSurvey
 from onebaton.node.facts import Configurations, NodeConfiguration
-from onebaton.parallel import on_each
+from onebaton.parallel import call_each
 from onebaton.plural import plural
 from onebaton.ports import Platform, ZoneApi
 from onebaton.rollout.progress import PendingChanges, find_unmasked_kept
@@ -69,7 +68,7 @@ class DriftInputs:
     :param revoked: the reasons, by image digest.
     :param settings: what onebaton would write into ``oned.conf``, by server id and setting.
     :param pending: changes that Terraform would make to the existing nodes.
-    :param strangers: what answers at unused node addresses.
+    :param unmanaged: what answers at unused node addresses.
     :param undecided: additions that are not in the inventory.
     :param has_inventory: the configuration has that section; without it, these are only warnings.
     :param in_maintenance: the error of each hypervisor that an upgrade has left out of service.
@@ -85,7 +84,7 @@ class DriftInputs:
     settings: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
     configured: Mapping[str, NodeConfiguration | Unknown] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
-    strangers: Mapping[str, str] = field(default_factory=dict)
+    unmanaged: Mapping[str, str] = field(default_factory=dict)
     undecided: tuple[Undecided, ...] = ()
     has_inventory: bool = False
     survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
@@ -178,7 +177,7 @@ def nodes(inputs: DriftInputs) -> Iterator[Deviation]:
     for name, found in find_unmasked_kept(inputs.world):
         remedy = "Stop and mask opennebula.service there, or run `onebaton finalize`."
         yield name, "kept for `onebaton rollback`, stopped and masked", found, remedy
-    for address, found in inputs.strangers.items():
+    for address, found in inputs.unmanaged.items():
         remedy = "Identify and stop that machine, or correct network.generations."
         yield address, "unused: it is reserved for a node", found, remedy
 
@@ -446,7 +445,7 @@ def collect_drift_inputs(
         settings={m.server.id: configurations.settings(server_id=m.server.id) for m in own},
         configured=configurations.read(running),
         pending=_pending(platform, inputs.world),
-        strangers=_strangers(api, inputs.desired, inputs.world),
+        unmanaged=_find_unmanaged(api, inputs.desired, inputs.world),
     )
 
 
@@ -459,16 +458,15 @@ def _pending(platform: Platform, world: World) -> tuple[str, ...]:
         return (": ".join([error.message, *error.details[:1]]),)
 
 
-def _strangers(api: ZoneApi, desired: DesiredState, world: World) -> dict[str, str]:
+def _find_unmanaged(api: ZoneApi, desired: DesiredState, world: World) -> dict[str, str]:
     taken = {node.spec.address for node in world.nodes}
     taken |= {member.server.address for member in world.members}
     free = [a for addresses in desired.slots.values() for a in addresses if a not in taken]
-    hosts = [SshTarget(address, address) for address in free]
-    answers = on_each(hosts, lambda host: api.raft_status(desired.endpoint(host.address)))
+    answers = call_each({at: partial(api.raft_status, desired.endpoint(at)) for at in free})
     found = {}
-    for host, answer in answers.items():
+    for address, answer in answers.items():
         if isinstance(answer, RaftStatus):
-            found[host.address] = f"an oned ({answer.state.name.lower()})"
+            found[address] = f"an oned ({answer.state.name.lower()})"
         elif isinstance(answer, RefusedError):
-            found[host.address] = "an oned with another user and password"
+            found[address] = "an oned with another user and password"
     return found

@@ -3,17 +3,7 @@
 from collections.abc import Iterator
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import (
-    DoctorInputs,
-    blocker,
-    check,
-    from_gate,
-    not_examined,
-    others_unknown,
-    seen,
-    unknown,
-    warning,
-)
+from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
 from onebaton.health.evidence import (
     ENABLE_UNIT,
     against,
@@ -41,7 +31,7 @@ def machines(case: DoctorInputs) -> Iterator[Finding]:
     staying = [m for m in case.members if not situation.desired.replaces(m.node)]
     down = [m.host.name for m in staying if m.facts is None and situation.counts(m)]
     yield from from_gate(gates.machines_inspected(situation), *down)
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen(f"examined: {', '.join(case.machines)}")
 
 
@@ -56,8 +46,8 @@ def hooks(case: DoctorInputs) -> Iterator[Finding]:
     for name, machine in case.machines.items():
         for hook in machine.hooks:
             yield from _wrong_hook(name, hook, machine)
-            yield from _hook_mismatch(name, hook, case.hook, foreign=name in foreign)
             if hook.command is not None:
+                yield from _hook_mismatch(name, hook, case.hook, foreign=name in foreign)
                 commands.add(hook.command)
                 if hook.executable is None:
                     silent.append(name)
@@ -67,7 +57,7 @@ def hooks(case: DoctorInputs) -> Iterator[Finding]:
                 "without it clients keep sending to the old leader's machine",
                 "Install the package arping or iputils-arping.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield from unknown(silent, "COMMAND was not understood")
     yield seen(f"{list_values(sorted(commands))} with {' '.join(case.hook.arguments[1:])}")
 
@@ -102,8 +92,6 @@ def _hook_mismatch(
 
     :param foreign: unmanaged: its interfaces, prefixes and command may differ.
     """
-    if hook.command is None:
-        return
     arguments = " ".join(hook.arguments) or "empty"
     has, needs = hook.vips, desired.vips
     if foreign:
@@ -123,7 +111,7 @@ def _hook_mismatch(
             f"ARGUMENTS are {arguments}, not {expected}",
             "Correct ARGUMENTS in its oned.conf, or the settings zone.vip and zone.more_vips.",
         )
-    command = hook.command.removeprefix(f"{HOOKS}/")
+    command = (hook.command or "").removeprefix(f"{HOOKS}/")
     if foreign and command not in (VENDOR_HOOK, desired.command):
         yield blocker(
             f"{name} has a hook of its own, and new nodes would have {desired.command}",
@@ -147,7 +135,7 @@ def hook_permissions(case: DoctorInputs) -> Iterator[Finding]:
                 "Restore its rules in /etc/sudoers.d (package opennebula): "
                 "NOPASSWD for `ip address *` and `arping`.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen(f"`sudo -n ip address add` is allowed to oneadmin for {addresses}")
 
 
@@ -161,7 +149,7 @@ def sudo(case: DoctorInputs) -> Iterator[Finding]:
                 "`sudo -n -l` is refused",
                 "Check /etc/sudoers.d for the rules of the package opennebula.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen("`sudo -n -l` answers oneadmin")
 
 
@@ -183,7 +171,7 @@ def disk(case: DoctorInputs) -> Iterator[Finding]:
             yield warning(f"{name} has less free space than its database uses", text, remedy)
         sizes[name] = text
     reason = "it could not be examined, or its database does not answer"
-    yield from others_unknown(case, sizes, reason)
+    yield from case.others_unknown(sizes, reason)
     yield seen("; ".join(sizes.values()))
 
 
@@ -194,7 +182,7 @@ def datastores(case: DoctorInputs) -> Iterator[Finding]:
     single = case.situation.single
     if single is not None and (machine := case.machines.get(single.host.name)) is not None:
         yield from _uncopyable(single.host.name, machine)
-    yield from others_unknown(case, case.facts(lambda facts: facts), "it could not be examined")
+    yield from case.others_unknown(case.facts(lambda facts: facts), "it could not be examined")
     if single is not None and single.facts is not None and single.facts.local_datastores:
         yield seen(f"the cut-over copies those on {single.host.name}")
     else:
@@ -222,7 +210,7 @@ def sqlite(case: DoctorInputs) -> Iterator[Finding]:
     """SQLite files are intact, and MariaDB can store all their values."""
     for name, machine in case.machines.items():
         yield from find_sqlite_problems(name, machine)
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen("there is none, or all of its rows were read")
 
 
@@ -251,7 +239,7 @@ def old_address(case: DoctorInputs) -> Iterator[Finding]:
     for found in references:
         if found.remedy:
             yield warning(f"something points at {found.target}", found.what, found.remedy)
-    yield from not_examined(case)
+    yield from case.not_examined()
     moved = ", ".join(found.what for found in references if not found.remedy)
     yield seen(f"the rollout moves {moved}" if moved else "nothing was found")
 
@@ -281,7 +269,7 @@ def clock(case: DoctorInputs) -> Iterator[Finding]:
     elif skew_s > CLOCK_S:
         remedy = "Let chrony or systemd-timesyncd set them."
         yield warning("the clocks of the machines differ", evidence, remedy)
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen(evidence)
 
 
@@ -300,7 +288,7 @@ def monitor_address(case: DoctorInputs) -> Iterator[Finding]:
                 f"MONITOR_ADDRESS is {machine.monitor_address or 'not set'} in its monitord.conf",
                 "Set it there and restart opennebula.service, or correct zone.monitor_address.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen(f"MONITOR_ADDRESS is {case.monitored_at}")
 
 
@@ -315,7 +303,7 @@ def config_drift(case: DoctorInputs) -> Iterator[Finding]:
             against(groups),
             "Decide which one is right; new nodes get theirs from image and configuration.",
         )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield from unknown([name for name in digests if name not in known], "there is no oned.conf")
     count = len(next(iter(known.values()), {}))
     yield seen(f"{count} statements compared on {len(known)} machines")
@@ -417,5 +405,5 @@ def leftovers(case: DoctorInputs) -> Iterator[Finding]:
                 f"opennebula.service is {state}",
                 ENABLE_UNIT,
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen("none found")

@@ -3,17 +3,7 @@
 from collections.abc import Iterator
 
 from onebaton.cutover.rules import CUT_GATES, rehearsed
-from onebaton.health.check import (
-    DoctorInputs,
-    blocker,
-    check,
-    from_gate,
-    not_examined,
-    others_unknown,
-    seen,
-    unknown,
-    warning,
-)
+from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
 from onebaton.health.evidence import (
     against,
     amount,
@@ -152,7 +142,7 @@ def log(case: DoctorInputs) -> Iterator[Finding]:
     """No server skipped a record of the log."""
     yield from from_gate(gates.no_skipped_records(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
-    yield from others_unknown(case, applied, "its logdb could not be read")
+    yield from case.others_unknown(applied, "its logdb could not be read")
     yield seen(f"applied up to record: {list_by_name(applied)}")
 
 
@@ -184,7 +174,7 @@ def secrets(case: DoctorInputs) -> Iterator[Finding]:
             "Find out which server is right. Make these files in /var/lib/one/.one the same on "
             "the others: copy them, and remove those that it does not have.",
         )
-    yield from others_unknown(case, digests, "no digest of /var/lib/one/.one")
+    yield from case.others_unknown(digests, "no digest of /var/lib/one/.one")
     yield seen(f"one digest of /var/lib/one/.one on {len(digests)} machines")
 
 
@@ -198,7 +188,7 @@ def schema(case: DoctorInputs) -> Iterator[Finding]:
             list_by_name(schemas),
             "Find out first how that happened: one of them was migrated alone.",
         )
-    yield from others_unknown(case, schemas, "no OpenNebula database was seen")
+    yield from case.others_unknown(schemas, "no OpenNebula database was seen")
     yield seen(f"schema {list_values(set(schemas.values()))} on {len(schemas)} machines")
 
 
@@ -217,7 +207,7 @@ def encoding(case: DoctorInputs) -> Iterator[Finding]:
                 "Text that is not ASCII would be corrupted. Convert the database and its tables, "
                 "until oned reads all names correctly without ENCODING in oned.conf.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen("DB/ENCODING is not set, or is the database's")
 
 
@@ -387,7 +377,7 @@ def xmlrpc_timeout(case: DoctorInputs) -> Iterator[Finding]:
                 "XMLRPC_TIMEOUT_MS is 0 in its oned.conf",
                 "Set it to 1000 in the RAFT section there, and restart opennebula.service.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield seen(f"XMLRPC_TIMEOUT_MS: {list_timeouts(timeouts)}")
 
 
@@ -418,7 +408,7 @@ def election_timeout(case: DoctorInputs) -> Iterator[Finding]:
                 f"ELECTION_TIMEOUT_MS is {election_ms}, oned.election_timeout_ms {wanted_ms}",
                 "An interrupted hand-over leaves that: run the rollout again, or set it.",
             )
-    yield from others_unknown(case, timeouts, "it could not be examined")
+    yield from case.others_unknown(timeouts, "it could not be examined")
     yield seen(
         f"ELECTION_TIMEOUT_MS: {list_timeouts(timeouts)}; heartbeats every {zone_wide_ms} ms"
     )
@@ -454,7 +444,7 @@ def logdb(case: DoctorInputs) -> Iterator[Finding]:
                 "Check LOG_PURGE_TIMEOUT and LIMIT_PURGE in oned.conf, and oned.log: a "
                 "follower that lags keeps the leader from purging.",
             )
-    yield from not_examined(case)
+    yield from case.not_examined()
     yield from unknown(silent, "its database does not answer")
     yield from _settings_unseen(case)
     yield seen("; ".join(sizes))

@@ -41,7 +41,7 @@ class Place(SeenZone):
     channel: str | None = None
     revoked: dict[str, str] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
-    strangers: dict[str, str] = field(default_factory=dict)
+    unmanaged: dict[str, str] = field(default_factory=dict)
 
     def files(self, name: str, **changes: object) -> None:
         """Change what is found in a machine's files."""
@@ -67,7 +67,7 @@ class Place(SeenZone):
             settings={m.server.id: decided(m.server.id) for m in world.members},
             configured=self.machines,
             pending=self.pending,
-            strangers=self.strangers,
+            unmanaged=self.unmanaged,
         )
         return drift_view(sight, 5.0, AT_REST).rows
 
@@ -141,7 +141,7 @@ def left_over(p: Place) -> None:
 
 
 def stranger(p: Place) -> None:
-    p.strangers["10.0.0.22"] = "an oned (follower)"
+    p.unmanaged["10.0.0.22"] = "an oned (follower)"
 
 
 def unbaked(p: Place) -> None:
