@@ -16,6 +16,7 @@ from onebaton.config.schema import StagesConfig
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.hypervisors.model import Inspection
 from onebaton.hypervisors.record import Records
+from onebaton.model.finding import BlockedError
 from onebaton.options import HostRequest
 
 OLD, NEW = "6.10.0", "7.4.0"
@@ -30,9 +31,10 @@ def make(count=4, *, own=True, goal=None, **settings) -> tuple[Tool, SimulatedHo
     return Tool(hosts.cluster, goal, hosts=hosts, host_settings=settings), hosts
 
 
-def refusal(command, hosts: SimulatedHosts, *arguments) -> str:
-    with pytest.raises(RefusedError) as refused:
+def refusal(command, hosts: SimulatedHosts, *arguments, cause: str = "") -> str:
+    with pytest.raises(BlockedError if cause else RefusedError) as refused:
         command(*arguments)
+    assert not cause or {found.id for found in refused.value.findings} == {cause}
     assert not any(hosts.of_all("changes"))
     return refused.value.summary
 
@@ -76,16 +78,16 @@ def test_a_host_that_is_taken_offline_meanwhile_stays_so():
 def test_the_last_host_s_problem_refuses_the_whole_rollout(cause):
     tool, hosts = make()
     hosts.hosts[3].inspection = Inspection(cause, "the evidence")
-    assert "kvm3: the evidence" in refusal(tool.roll, hosts)
+    assert "kvm3: the evidence" in refusal(tool.roll, hosts, cause="host-not-ready")
     assert len(tool.cluster.machines) == 3
 
 
 def test_an_unsupported_system_is_refused_until_it_is_skipped():
     tool, hosts = make()
     hosts.hosts[3].system = "ubuntu 20.04"
-    assert "ubuntu-20.04: on kvm3" in refusal(tool.upgrade_hosts, hosts)
+    assert "ubuntu-20.04: on kvm3" in refusal(tool.upgrade_hosts, hosts, cause="system-unsupported")
     tool.host_settings["skip"] = ("kvm3", "kmv2")
-    assert "kmv2" in refusal(tool.upgrade_hosts, hosts)
+    assert "kmv2" in refusal(tool.upgrade_hosts, hosts, cause="skipped-host-unknown")
     tool.host_settings["skip"] = ("kvm3",)
     tool.roll()
     assert (hosts.hosts[3].changes, "on kvm3" in tool.report.alert) == ([], True)
@@ -205,7 +207,7 @@ def test_a_later_wave_beyond_the_spare_capacity_is_refused_first():
     tool, hosts = make(max_unavailable=3)
     for host in hosts.hosts:
         host.memory_gib = 3
-    assert "spare capacity" in refusal(tool.upgrade_hosts, hosts, DRAIN)
+    refusal(tool.upgrade_hosts, hosts, DRAIN, cause="no-spare-capacity")
     tool.host_settings["max_unavailable"] = 1
     assert len(tool.upgrade_hosts(DRAIN)) == 4
 
@@ -215,7 +217,7 @@ def test_vms_that_cannot_move_are_named():
     hosts.vms[5] = replace(hosts.vms[5], obstacle="it has a PCI device")
     hosts.vms[6] = replace(hosts.vms[6], requirements=('NAME = "kvm3"',))
     hosts.vms[7] = replace(hosts.vms[7], requirements=("CURRENT_VMS != 3",))
-    text = refusal(tool.upgrade_hosts, hosts, DRAIN)
+    text = refusal(tool.upgrade_hosts, hosts, DRAIN, cause="vms-pinned")
     assert [vm for vm in hosts.vms if f"(vm{vm})" in text] == [5, 6, 7]
 
 
@@ -236,11 +238,13 @@ def test_hosts_of_front_ends_are_rebooted_alone_after_the_leadership_has_moved()
     assert (hosts.most_disabled, tool.observe().quorum.healthy) == (1, 3)
 
 
-@pytest.mark.parametrize(("domains", "named"), [(["z-a1", "z-a3"], "quorum"), (["dns"], "dns")])
-def test_a_reboot_that_would_stop_too_much_is_refused(domains, named):
+@pytest.mark.parametrize(
+    ("domains", "cause"), [(["z-a1", "z-a3"], "reboot-costs-quorum"), (["dns"], "reboot-stops-vms")]
+)
+def test_a_reboot_that_would_stop_too_much_is_refused(domains, cause):
     tool, hosts = make()
     hosts.hosts[3].domains = domains
-    assert named in refusal(tool.upgrade_hosts, hosts, REBOOT)
+    assert domains[0] in refusal(tool.upgrade_hosts, hosts, REBOOT, cause=cause)
 
 
 def test_the_quorum_is_checked_again_right_before_a_reboot():

@@ -65,20 +65,23 @@ def hooks(case: DoctorInputs) -> Iterator[Finding]:
 def _wrong_hook(name: str, hook: RaftHook, machine: Examination) -> Iterator[Finding]:
     statement = f"RAFT_{hook.role.upper()}_HOOK"
     if hook.command is None:
-        yield blocker(
+        yield Finding(
+            "hook-missing",
             f"{name} has no {statement}",
             "its oned.conf has no such section",
             "Add it, with COMMAND raft/vip.sh, as on the other servers.",
         )
         return
     if hook.executable is False:
-        yield blocker(
+        yield Finding(
+            "hook-not-executable",
             f"oneadmin on {name} cannot run the hook {hook.command}",
             f"COMMAND of {statement} is missing or not executable",
             "Put it into /var/lib/one/remotes/hooks with the owner oneadmin and mode 0750.",
         )
     for interface in sorted({interface for interface, _ in hook.vips} - machine.interfaces):
-        yield blocker(
+        yield Finding(
+            "hook-interface-missing",
             f"{name} has no network interface {interface}",
             f"{statement} names it; there are {', '.join(sorted(machine.interfaces))}",
             "Correct ARGUMENTS in its oned.conf.",
@@ -99,21 +102,24 @@ def _hook_mismatch(
     kept = {address.partition("/")[0] for _, address in desired.vips}
     lost = [address for _, address in hook.vips if address.partition("/")[0] not in kept]
     if lost:
-        yield blocker(
+        yield Finding(
+            "hook-vip-lost",
             f"a rollout would lose the virtual IP {', '.join(lost)}",
             f"the {hook.role}'s hook on {name} has the ARGUMENTS {arguments}",
             "Name every virtual IP in the configuration: zone.vip and zone.more_vips.",
         )
     elif hook.arguments[:1] != (hook.role,) or set(has) != set(needs):
         expected = " ".join([hook.role, *(word for vip in desired.vips for word in vip)])
-        yield blocker(
+        yield Finding(
+            "hook-arguments-wrong",
             f"the {hook.role}'s hook on {name} does not move the virtual IP",
             f"ARGUMENTS are {arguments}, not {expected}",
             "Correct ARGUMENTS in its oned.conf, or the settings zone.vip and zone.more_vips.",
         )
     command = (hook.command or "").removeprefix(f"{HOOKS}/")
     if foreign and command not in (VENDOR_HOOK, desired.command):
-        yield blocker(
+        yield Finding(
+            "hook-custom",
             f"{name} has a hook of its own, and new nodes would have {desired.command}",
             f"COMMAND of RAFT_{hook.role.upper()}_HOOK is {hook.command}",
             "Name it in zone.hook. If new nodes do not need it, let COMMAND be raft/vip.sh there.",
@@ -191,13 +197,15 @@ def datastores(case: DoctorInputs) -> Iterator[Finding]:
 
 def _uncopyable(name: str, machine: Examination) -> Iterator[Finding]:
     if machine.unreadable:
-        yield blocker(
+        yield Finding(
+            "datastore-unreadable",
             f"a datastore on {name} cannot be copied",
             f"oneadmin cannot read {machine.unreadable}",
             "Give oneadmin permission to read it, or remove it.",
         )
     if machine.exported:
-        yield blocker(
+        yield Finding(
+            "datastore-exported",
             f"{name} is the file server of its datastores",
             f"it exports {machine.exported} by NFS, so VMs would keep using the old files",
             "Move these datastores to shared storage that stays, and mount that on the "

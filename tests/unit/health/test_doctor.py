@@ -11,7 +11,7 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import find_blockers, without_busy_members
 from onebaton.model import Examination, Transients, Unknown
-from onebaton.model.finding import Finding
+from onebaton.model.finding import Finding, Verdict
 from onebaton.planner import plan_roll
 from onebaton.rollout.situation import Situation
 
@@ -44,6 +44,7 @@ def test_what_no_gate_asks_blocks():
     lab = zone(desired(3))
     hookless = replace(sound(), may_change_addresses=False)
     (finding,) = found(lab, looked_at(lab, **{"z-a2": hookless}))
+    assert finding.id == "hook-rights"
     assert "z-a2" in finding.what
     assert finding.remedy
 
@@ -52,7 +53,7 @@ def test_a_term_that_rises_blocks():
     lab = zone(desired(3))
     checkup = looked_at(lab)
     readings = {i: Reading(lab.term + 4, r.servers, "6.10.0") for i, r in checkup.readings.items()}
-    assert "the term changed" in found(lab, replace(checkup, readings=readings))[0].what
+    assert found(lab, replace(checkup, readings=readings))[0].id == "term"
 
 
 def test_a_warning_does_not_and_what_is_unknown_does():
@@ -60,7 +61,8 @@ def test_a_warning_does_not_and_what_is_unknown_does():
     assert found(lab, looked_at(lab, **{"z-a2": replace(sound(), has_arping=False)})) == ()
     told = found(lab, looked_at(lab, **{"z-a3": "no answer"}))
     assert told
-    assert all("z-a3: it is unknown whether" in one.what for one in told)
+    assert {(one.verdict, one.subjects) for one in told} == {(Verdict.UNKNOWN, ("z-a3",))}
+    assert all("z-a3" in one.what for one in told)
 
 
 def test_a_member_that_a_step_was_busy_with_is_that_steps():

@@ -71,22 +71,22 @@ class Patient(SeenZone):
         self.lab.settings = replace(self.lab.settings, **changes)
 
     def diagnose(self) -> tuple[Diagnosis, ...]:
-        """The doctor's word."""
+        return diagnose(self.inputs())
+
+    def inputs(self) -> DoctorInputs:
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
         checkup = replace(checkup, survey=self.survey)
         situation = Situation(self.lab.desired, self.world)
-        return diagnose(
-            DoctorInputs(
-                situation,
-                checkup,
-                VIP.address,
-                HOOK,
-                self.baked,
-                self.under_way,
-                host_findings=self.host_findings,
-            )
+        return DoctorInputs(
+            situation,
+            checkup,
+            VIP.address,
+            HOOK,
+            self.baked,
+            self.under_way,
+            host_findings=self.host_findings,
         )
 
 
@@ -349,25 +349,26 @@ def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[
 
 
 ESX = survey_of(DriverUser("host", "esx", frozenset({"vcenter"})))
+#: Check, fault, verdict, a part of the evidence, and the id of a finding that has its own.
 CASES = [
-    ("leader", no_leader, B, "z-a1 candidate"),
-    ("leader", two_leaders, B, "z-a1, z-a2"),
-    ("quorum", two_down, B, "2 of 3 needed, 1 healthy seen"),
+    ("leader", no_leader, B, "z-a1 candidate", "no-leader"),
+    ("leader", two_leaders, B, "z-a1, z-a2", "several-leaders"),
+    ("quorum", two_down, B, "2 of 3 needed, 1 healthy seen", "no-quorum"),
     ("quorum", no_leader, U, "no leader"),
-    ("members", one_down, B, "does not answer"),
-    ("lag", lags, B, "60 records behind"),
+    ("members", one_down, B, "does not answer", "server-unhealthy"),
+    ("lag", lags, B, "60 records behind", "server-unhealthy"),
     ("lag", silent, U, "z-a2"),
     ("term", term_rises, B, "z-a3 from 3 to 7"),
-    ("term", terms_differ, B, "z-a1 in 3"),
+    ("term", terms_differ, B, "z-a1 in 3", "other-term"),
     ("term", not_asked_twice, U, "z-a2"),
     ("views", other_view, B, "it lists the servers 0, 1, the leader 0, 1, 2"),
     ("views", not_asked_twice, U, "z-a2"),
-    ("strays", stray, B, "z-b1"),
-    ("log", passed_over, B, "record 7 of its logdb is not applied"),
+    ("strays", stray, B, "z-b1", "stray-server"),
+    ("log", passed_over, B, "record 7", "diverged"),
     ("log", no_ssh, U, "z-a2"),
-    ("vip", vip_twice, B, "z-a1, z-a2"),
-    ("vip", vip_of_a_follower, B, "z-a2 holds it, z-a1 leads"),
-    ("vip", no_vip, B, "no machine holds"),
+    ("vip", vip_twice, B, "z-a1, z-a2", "vip-on-several"),
+    ("vip", vip_of_a_follower, B, "z-a2 holds it, z-a1 leads", "vip-not-on-leader"),
+    ("vip", no_vip, B, "", "vip-on-none"),
     ("vip", no_ssh, U, "z-a2"),
     ("vip", unseen_node, U, "z-b1"),
     ("secrets", says_a2(secret_digest="other"), B, "z-a1, z-a3 against z-a2"),
@@ -380,49 +381,54 @@ CASES = [
     ("grpc", says_a2(package_version="7.4.0"), W, "server 1 has no ENDPOINT_GRPC"),
     ("target", no_image, W, "no image of OpenNebula 6.10.5"),
     ("target", other_schema_wanted, B, "6.10.0; 7.0.2 requires 7.0.0"),
-    ("target", older_wanted, B, "the image has 6.8.0"),
-    ("target", revoked, B, "its kernel has a hole"),
-    ("places", no_place, B, "2 of 3"),
-    ("size", one_wanted, B, "3 servers listed, 1 wanted"),
-    ("datastores", single_with(unreadable="/var/lib/one/datastores/1/a"), B, "datastores/1/a"),
-    ("datastores", single_with(exported="/var/lib/one"), B, "exports /var/lib/one"),
+    ("target", older_wanted, B, "the image has 6.8.0", "image-older"),
+    ("target", revoked, B, "its kernel has a hole", "image-revoked"),
+    ("places", no_place, B, "2 of 3", "too-few-addresses"),
+    ("size", one_wanted, B, "3 servers listed, 1 wanted", "zone-of-one"),
+    ("datastores", single_with(unreadable="/var/lib/one/datastores/1/a"), B,
+     "datastores/1/a", "datastore-unreadable"),
+    ("datastores", single_with(exported="/var/lib/one"), B, "/var/lib/one", "datastore-exported"),
     ("sqlite", single_with(corruption="the image is malformed"), B, "malformed"),
     ("old-address", single_with(references=(Reference("clients", "Move them."),)), W, "clients"),
     ("size", too_few_servers, W, "the zone has 3 of 5 servers"),
     ("under-way", a_run, B, "`onebaton bake` since noon"),
-    ("under-way", a_replacement, B, "the machine z-a2 is being replaced"),
-    ("seeds", hopeless_seed, B, "z-b1 runs on a database"),
+    ("under-way", a_replacement, B, "z-a2", "replacement-unfinished"),
+    ("seeds", hopeless_seed, B, "z-b1", "seed-outdated"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
     ("transients", too_many, U, "only 5000 were checked"),
     ("transients", not_listed, U, "did not list"),
-    ("zone-state", disabled, B, "STATE of zone 0"),
-    ("federation", settings(federation_mode="MASTER"), B, "MASTER"),
+    ("zone-state", disabled, B, "STATE of zone 0", "zone-disabled"),
+    ("federation", settings(federation_mode="MASTER"), B, "MASTER", "federated"),
     ("federation", no_leader, U, "one.system.config"),
-    ("xmlrpc-timeout", settings(xmlrpc_timeout_ms=0), B, "XMLRPC_TIMEOUT_MS is 0"),
+    ("xmlrpc-timeout", settings(xmlrpc_timeout_ms=0), B,
+     "XMLRPC_TIMEOUT_MS is 0", "no-rpc-timeout"),
     ("xmlrpc-timeout", on_a2(xmlrpc_timeout_ms=0), B, "oned on z-a2"),
     ("xmlrpc-timeout", no_ssh, U, "z-a2"),
     ("election-timeout", says_a2(election_timeout_ms=900), B, "z-a2 would stand"),
     ("election-timeout", on_a2(broadcast_timeout_ms=3000), B, "BROADCAST_TIMEOUT_MS 3000"),
-    ("election-timeout", steered_too_low, B, "500 ms"),
+    ("election-timeout", steered_too_low, B, "500 ms", "steering-too-short"),
     ("election-timeout", says_a2(election_timeout_ms=1000), W, "ELECTION_TIMEOUT_MS is 1000"),
     ("election-timeout", no_ssh, U, "z-a2"),
-    ("log-window", fast_writes, B, "5000.0 records/s"),
+    ("log-window", fast_writes, B, "5000.0 records/s", "log-too-short"),
     ("log-window", no_leader, U, "one.system.config"),
     ("logdb", on_a2(logdb_records=500_001), W, "500001 records"),
     ("logdb", on_a2(logdb_records=None), U, "z-a2"),
-    ("machines", no_ssh, B, "no answer over ssh at 10.0.0.12"),
+    ("machines", no_ssh, B, "10.0.0.12", "machine-uninspected"),
     ("machines", no_ssh, U, "z-a2 does not answer"),
-    ("hooks", no_hook, B, "z-a2 has no RAFT_LEADER_HOOK"),
-    ("hooks", hook_a2(executable=False), B, "oneadmin on z-a2 cannot run the hook raft/vip.sh"),
+    ("hooks", no_hook, B, "RAFT_LEADER_HOOK", "hook-missing"),
+    ("hooks", hook_a2(executable=False), B, "raft/vip.sh", "hook-not-executable"),
     ("hooks", hook_a2(executable=None), U, "z-a2"),
-    ("hooks", hook_a2(arguments=("leader", "eth0", "10.0.0.99/24")), B, "10.0.0.99/24"),
-    ("hooks", hook_a2(arguments=("leader", "ens3", VIP.cidr)), B, "no network interface ens3"),
-    ("hooks", hook_a2(arguments=()), B, "ARGUMENTS are empty"),
-    ("hooks", hook_a2(arguments=(*HOOK.arguments, "eth0", "10.1.0.9/24")), B, "lose"),
-    ("hooks", hook_a2(arguments=(*HOOK.arguments, "eth0", "fd00::9/64")), B, "lose"),
-    ("hooks", foreign_hook, B, "z-a2 has a hook of its own"),
-    ("vip", one_address_missing, B, "the leader lacks the virtual IP 10.1.0.9"),
+    ("hooks", hook_a2(arguments=("leader", "eth0", "10.0.0.99/24")), B,
+     "10.0.0.99/24", "hook-vip-lost"),
+    ("hooks", hook_a2(arguments=("leader", "ens3", VIP.cidr)), B, "ens3", "hook-interface-missing"),
+    ("hooks", hook_a2(arguments=()), B, "ARGUMENTS are empty", "hook-arguments-wrong"),
+    ("hooks", hook_a2(arguments=(*HOOK.arguments, "eth0", "10.1.0.9/24")), B,
+     "10.1.0.9", "hook-vip-lost"),
+    ("hooks", hook_a2(arguments=(*HOOK.arguments, "eth0", "fd00::9/64")), B,
+     "fd00::9", "hook-vip-lost"),
+    ("hooks", foreign_hook, B, "z-a2", "hook-custom"),
+    ("vip", one_address_missing, B, "10.1.0.9", "vip-missing"),
     ("hooks", on_a2(has_arping=False), W, "arping is not installed on z-a2"),
     ("hook-rights", on_a2(may_change_addresses=False), B, "oneadmin on z-a2"),
     ("hook-rights", no_ssh, U, "z-a2"),
@@ -431,7 +437,7 @@ CASES = [
     ("disk", on_a2(database_bytes=20 << 30), W, "database 20.0 GiB"),
     ("disk", on_a2(database_bytes=None), U, "z-a2"),
     ("disk", no_ssh, U, "z-a2"),
-    ("datastores", says_a2(local_datastores=True), B, "z-a2 holds images"),
+    ("datastores", says_a2(local_datastores=True), B, "z-a2", "local-images"),
     ("datastores", no_ssh, U, "z-a2"),
     ("clock", on_a2(clock_offset_s=-3.0), W, "z-a2 -3.0 s"),
     ("clock", on_a2(clock_offset_s=-6.0), B, "about to be set by 6.0 s"),
@@ -465,18 +471,17 @@ CASES = [
     ("node-packages", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "6.8.0"),
     ("node-packages", surveyed(survey_of(kvm1=Unknown("refused"))), U, "refused"),
     ("hypervisor-drivers", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "kvm1"),
-    ("hypervisor-upgrade", full_hypervisor, B, "/usr"),
+    ("hypervisor-upgrade", full_hypervisor, B, "/usr", "host-not-ready"),
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(
-    ("check", "break_it", "verdict", "text"),
-    CASES,
-    ids=[f"{check}-{verdict.value}-{text}" for check, _, verdict, text in CASES],
-)
-def test_what_is_wrong_is_found_with_its_evidence_and_the_remedy(check, break_it, verdict, text):
+@pytest.mark.parametrize("case", CASES, ids=lambda case: "-".join((case[0], *case[2:])))
+def test_what_is_wrong_is_found_with_its_evidence_and_the_remedy(case):
+    check, break_it, verdict, text, *own_id = case
     patient = healthy()
     break_it(patient)
+    findings = next(one for one in CHECKS if one.id == check).evaluate(patient.inputs())
+    assert {*own_id} <= {finding.id for finding in findings if finding.verdict is verdict}
     found = [d for d in patient.diagnose() if d.check == check]
     told = [d for d in found if d.verdict is verdict and text in f"{d.what}: {d.evidence}"]
     assert told, found
@@ -491,7 +496,7 @@ def test_every_check_has_a_bad_case():
 
 
 def test_what_is_unknown_blocks_where_a_blocker_could_hide():
-    hides_one = {check for check, _, verdict, _ in CASES if verdict is B}
+    hides_one = {check for check, _, verdict, *_ in CASES if verdict is B}
     assert {check.id for check in OWN_CHECKS if check.blocks} == hides_one
     patient = healthy()
     no_ssh(patient)
@@ -511,7 +516,7 @@ def test_warnings_do_not_block(break_it):
 
 def test_whatever_shuts_a_gate_is_found_by_the_doctor():
     asked: set[str] = set()
-    for _, break_it, _, _ in CASES:
+    for _, break_it, *_ in CASES:
         patient = healthy()
         break_it(patient)
         situation = Situation(patient.lab.desired, patient.world)
