@@ -5,10 +5,9 @@ from dataclasses import dataclass
 from onebaton.model import CutoverRecord, SshTarget
 from onebaton.options import MACHINES
 from onebaton.ports import Store
-from onebaton.rollout import progress
 from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
 from onebaton.rollout.situation import Replacement
-from onebaton.rollout.stage_progress import Progress, progress_of
+from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import current_step
 from onebaton.state.lock import holder
 from onebaton.state.store import Note
@@ -18,6 +17,9 @@ from onebaton.state.store import Note
 class Notes:
     """The notes of one zone.
 
+    :param cutover: the last one, kept until it is rolled back. Once it has begun, the zone no
+        longer shows which server led, which servers there were, and where the log ended. So each
+        of these is recorded before it is lost.
     :param machines: its machines as they were last seen from this one.
     """
 
@@ -54,13 +56,55 @@ class Notes:
 
 
 def open_notes(store: Store, local: Store) -> Notes:
-    machines = Note(
-        local,
-        tuple[SshTarget, ...],
-        key=MACHINES,
-        about="the list of machines seen last",
-        resolution="Remove it: the next command writes it again.",
+    return Notes(
+        store,
+        rollout=Note(
+            store,
+            RolloutRecord,
+            key="rollout.json",
+            about="the record of the rollout in progress",
+            resolution="Move the file away, then check `onebaton status`. If all servers run one "
+            "image, nothing is lost; otherwise restore the file from a copy.",
+        ),
+        stages=Note(
+            store,
+            Progress,
+            key="stages.json",
+            about="the record of the current rollout's stages",
+            resolution="Remove the file. Approvals then have to be given again, and the hooks of "
+            "the current stage run again.",
+        ),
+        cutover=Note(
+            store,
+            CutoverRecord,
+            key="cutover.json",
+            field="prior",
+            about="the record of the last cut-over",
+            resolution="Restore it from a copy. Do not remove it: it records which generation may "
+            "serve, and what `onebaton rollback` restores.",
+        ),
+        replacement=Note(
+            store,
+            Replacement,
+            key="replace.json",
+            about="the record of the machine that is being replaced",
+            resolution="Move the file away, then check `onebaton status`. If every server is "
+            "healthy on a node of its own, nothing is lost; otherwise restore the file from a "
+            "copy.",
+        ),
+        switchover=Note(
+            store,
+            SwitchoverRecord,
+            key="switchover.json",
+            about="the record of the switchover in progress",
+            resolution="Move the file away, then check `onebaton status`. To start a server that "
+            "is stopped: `onebaton park NODE`, then `onebaton unpark NODE`.",
+        ),
+        machines=Note(
+            local,
+            tuple[SshTarget, ...],
+            key=MACHINES,
+            about="the list of machines seen last",
+            resolution="Remove it: the next command writes it again.",
+        ),
     )
-    rollout, cutover = progress.rollout_note(store), progress.cutover_note(store)
-    replacement, switchover = progress.replacement_note(store), progress.switchover_note(store)
-    return Notes(store, rollout, progress_of(store), cutover, replacement, switchover, machines)

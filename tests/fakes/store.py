@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 
+from onebaton.notes import Notes, open_notes
+from onebaton.ports import Store
+
 
 class MemoryStore:
     """Implements the port ``Store``.
@@ -43,3 +46,7 @@ class MemoryStore:
         if any(part == "" or part.startswith(".") for part in key.split("/")):
             raise ValueError(f"not a key: {key!r}")
         return key
+
+
+def notes_in(store: Store) -> Notes:
+    return open_notes(store, MemoryStore())

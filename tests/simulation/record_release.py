@@ -16,12 +16,12 @@ from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool, running_zone
+from tests.fakes.store import notes_in
 from tests.simulation.interface import read_interface
 from tests.simulation.test_plans import rehearse
 
 from onebaton import main
 from onebaton.cloud.baseline import Baseline
-from onebaton.rollout.progress import cutover_note
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ def test_cut_over(release: Path, zone: Commands):
     rehearse(zone)
     zone.planned("--accept-loss", "document_pool")
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
-    cutover_note(zone.store).save(zone.cluster.cutover_note.load())
+    notes_in(zone.store).cutover.save(zone.cluster.cutover_note.load())
     keep(zone, release / "cut-over-done.json")
 
 
@@ -96,5 +96,5 @@ def test_single_front_end(release: Path, zone: Commands):
     cluster = single.build()
     Tool(cluster, single.goal).roll()
     zone.plan.write_text("")
-    cutover_note(zone.store).save(cluster.cutover_note.load())
+    notes_in(zone.store).cutover.save(cluster.cutover_note.load())
     keep(zone, release / "single-cut-over-done.json")

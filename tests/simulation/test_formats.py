@@ -15,9 +15,8 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import MemoryStore, notes_in
 
-from onebaton.rollout.progress import cutover_note
 from onebaton.state import journal
 
 RECORDED = Path(__file__).parent / "recorded"
@@ -133,7 +132,7 @@ def test_the_record_of_a_cut_over(zone: Commands) -> None:
     Tool(cluster, goal).roll()
     record, store = cluster.cutover_note.load(), MemoryStore()
     assert record is not None
-    cutover_note(store).save(record)
+    notes_in(store).cutover.save(record)
     saved, written = (
         json.loads(store.content["cutover.json"]),
         json.loads((RECORDED / "prior.json").read_text()),
@@ -146,4 +145,4 @@ def test_the_record_of_a_cut_over(zone: Commands) -> None:
     # Versions before did not write what was accepted.
     del written["prior"]["accepted"]
     store.content["cutover.json"] = json.dumps(written).encode()
-    assert cutover_note(store).load() == record
+    assert notes_in(store).cutover.load() == record

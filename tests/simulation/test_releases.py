@@ -11,7 +11,7 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import assert_rolled, running_zone
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import MemoryStore, notes_in
 from tests.simulation.interface import REQUIRED, read_interface
 
 from onebaton import main
@@ -22,7 +22,6 @@ from onebaton.image.catalogue import Catalogue
 from onebaton.model import SOLO_ID, CutoverPhase
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
-from onebaton.rollout.progress import cutover_note
 from onebaton.state import journal
 
 RELEASES = Path(__file__).parent / "releases"
@@ -120,7 +119,7 @@ def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Pat
     put_back(release, "cut-over-done.json", store, plan)
     artefact = plan_file.read(plan).artefact
     assert (artefact.cut_way, artefact.asked.accepted) == ("stand-by", ("document_pool",))
-    record = cutover_note(store).load()
+    record = notes_in(store).cutover.load()
     assert record is not None
     assert (record.phase, len(record.zone.servers)) == (CutoverPhase.SERVED, 3)
     (image,) = (one for one in Catalogue(store).list() if one.digest == artefact.image.digest)
@@ -145,5 +144,5 @@ def test_its_cloud_baseline_is_read(release: str, tmp_path: Path):
 def test_its_record_of_a_single_front_end_is_read(release: str, tmp_path: Path):
     store = MemoryStore()
     put_back(release, "single-cut-over-done.json", store, tmp_path / "plan.json")
-    record = cutover_note(store).load()
+    record = notes_in(store).cutover.load()
     assert (record.phase, record.leader_id) == (CutoverPhase.SERVED, SOLO_ID)

@@ -13,12 +13,12 @@ from tests.fakes.simulated.cutover import assert_served_by_the_new, goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.stages import FakeHooks, Staging
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model import Transient
-from onebaton.rollout.stage_progress import Approval, progress_of
+from onebaton.rollout.stage_progress import Approval
 from onebaton.rollout.stages import CUT, ROLL
 from onebaton.views import ReportView
 
@@ -35,7 +35,7 @@ def run(cluster: SimulatedCluster, goal, staging: Staging) -> tuple[list[str], R
 
 
 def approve(staging: Staging, cluster: SimulatedCluster, by: str = "ada") -> None:
-    note = progress_of(staging.store)
+    note = notes_in(staging.store).stages
     progress = note.load()
     assert progress is not None
     waiting = progress.waiting
@@ -300,7 +300,7 @@ def test_one_unhealthy_sighting_stops_it_and_it_is_watched_anew() -> None:
 
     def sleep(seconds: float) -> None:
         look(seconds)
-        noted = progress_of(staging.store).load()
+        noted = notes_in(staging.store).stages.load()
         if noted is not None and noted.soak is not None and next(broken) == 20:
             cluster.kill("z-b2")
 
@@ -341,7 +341,7 @@ def test_a_soak_that_was_killed_goes_on_unless_an_election_took_place() -> None:
     with pytest.raises(DiedError):
         run(cluster, goal, staging)
     cluster.clock.sleep = sleep
-    noted = progress_of(staging.store).load()
+    noted = notes_in(staging.store).stages.load()
     assert noted is not None
     assert noted.soak is not None
     watched_s = cluster.clock.now() - noted.soak.since

@@ -11,11 +11,11 @@ from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die, let_happen
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
+from tests.fakes.store import notes_in
 from tests.fakes.terminal import Terminal
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
 from onebaton.model import Transient
-from onebaton.rollout.progress import switchover_note
 
 GOAL = desired(3, of=OLD)
 TO_SECOND = ["restart:z-a2", "hand-over:0:z-a1:z-a2", "restart:z-a1", "restore:z-a2"]
@@ -33,7 +33,7 @@ def assert_at_rest(cluster: SimulatedCluster, elections: list[str], size: int = 
     followers = [oned for oned in cluster.raft.oneds.values() if oned is not cluster.leader]
     assert {oned.patience_s for oned in followers} == {NORMAL_MS / 1000}
     assert not any(machine.masked for machine in cluster.machines.values())
-    assert switchover_note(cluster.store).load() is None
+    assert notes_in(cluster.store).switchover.load() is None
 
 
 def elect(cluster: SimulatedCluster, name: str) -> None:
@@ -55,7 +55,7 @@ def refusal(cluster: SimulatedCluster, node: str | None = None, size: int = 3) -
     with pytest.raises(RefusedError) as error:
         Tool(cluster, desired(size, of=OLD)).switch_over(node)
     assert changes == []
-    assert switchover_note(cluster.store).load() is None
+    assert notes_in(cluster.store).switchover.load() is None
     return " ".join([error.value.message, *error.value.details])
 
 

@@ -19,9 +19,7 @@ from onebaton.model import (
     short_name,
 )
 from onebaton.model.finding import Finding
-from onebaton.ports import Store
 from onebaton.rollout.situation import DesiredState, Replacement, Strategy
-from onebaton.state.store import Note
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,54 +217,4 @@ def conflicting_rollout(
         f"a rollout to {short_name(goal.image)} is unfinished, and {desired.image.short} is wanted",
         f"nodes of {goal.digest}: {'; '.join(seen)}",
         f"Resume it (`onebaton rollout --version {goal.version}`), or undo it (`onebaton abort`).",
-    )
-
-
-def rollout_note(store: Store) -> Note[RolloutRecord]:
-    return Note(
-        store,
-        RolloutRecord,
-        key="rollout.json",
-        about="the record of the rollout in progress",
-        resolution="Move the file away, then check `onebaton status`. If all servers run one "
-        "image, nothing is lost; otherwise restore the file from a copy.",
-    )
-
-
-def replacement_note(store: Store) -> Note[Replacement]:
-    return Note(
-        store,
-        Replacement,
-        key="replace.json",
-        about="the record of the machine that is being replaced",
-        resolution="Move the file away, then check `onebaton status`. If every server is healthy "
-        "on a node of its own, nothing is lost; otherwise restore the file from a copy.",
-    )
-
-
-def switchover_note(store: Store) -> Note[SwitchoverRecord]:
-    return Note(
-        store,
-        SwitchoverRecord,
-        key="switchover.json",
-        about="the record of the switchover in progress",
-        resolution="Move the file away, then check `onebaton status`. To start a server that is "
-        "stopped: `onebaton park NODE`, then `onebaton unpark NODE`.",
-    )
-
-
-def cutover_note(store: Store) -> Note[CutoverRecord]:
-    """The record of the last cut-over, kept until it is rolled back.
-
-    Once a cut-over has begun, the zone no longer shows which server led, which servers there were,
-    and where the log ended. So each of these is recorded before it is lost.
-    """
-    return Note(
-        store,
-        CutoverRecord,
-        key="cutover.json",
-        field="prior",
-        about="the record of the last cut-over",
-        resolution="Restore it from a copy. Do not remove it: it records which generation may "
-        "serve, and what `onebaton rollback` restores.",
     )

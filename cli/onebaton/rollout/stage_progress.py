@@ -3,8 +3,6 @@
 from dataclasses import dataclass, replace
 
 from onebaton.config.schema import Stage, StagesConfig
-from onebaton.ports import Store
-from onebaton.state.store import Note
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,15 +86,4 @@ def is_unfinished(progress: Progress | None, digest: str, settings: StagesConfig
     last = progress.entered[-1].stage
     return any(entry.stage not in progress.ended for entry in progress.entered) or (
         last in settings.soak_s and last not in progress.soaked
-    )
-
-
-def progress_of(store: Store) -> Note[Progress]:
-    return Note(
-        store,
-        Progress,
-        key="stages.json",
-        about="the record of the current rollout's stages",
-        resolution="Remove the file. Approvals then have to be given again, and the hooks of the "
-        "current stage run again.",
     )

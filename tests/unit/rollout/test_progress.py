@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.zone import Lab, zone
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.model import NodeState, Vip, World
@@ -18,8 +18,6 @@ from onebaton.rollout.progress import (
     conflicting_rollout,
     goal_of,
     half_done,
-    replacement_note,
-    rollout_note,
 )
 from onebaton.rollout.repair import former_digest, plan_abort, plan_swap_back
 from onebaton.rollout.situation import DesiredState, Replacement
@@ -35,7 +33,7 @@ def forward(lab: Lab, steps: int) -> None:
 
 
 def test_a_record_survives_a_round_trip():
-    note = rollout_note(MemoryStore())
+    note = notes_in(MemoryStore()).rollout
     assert note.load() is None
     note.save(GOAL)
     assert note.load() == GOAL == RolloutRecord("onebaton/z:6.10.5", "sha256:6.10.5", "6.10.5", 1.5)
@@ -51,10 +49,10 @@ def test_a_record_survives_a_round_trip():
 def test_each_note_has_a_file_of_its_own():
     store = MemoryStore()
     one = Replacement("z-a2", "10.0.0.12", "i", "sha256:6.10.0")
-    replacement_note(store).save(one)
-    rollout_note(store).save(GOAL)
-    rollout_note(store).forget()
-    assert replacement_note(store).load() == one
+    notes_in(store).replacement.save(one)
+    notes_in(store).rollout.save(GOAL)
+    notes_in(store).rollout.forget()
+    assert notes_in(store).replacement.load() == one
 
 
 @pytest.mark.parametrize(
@@ -78,7 +76,7 @@ def test_what_cannot_be_read_is_no_note(content, message):
     store = MemoryStore()
     store.write("rollout.json", content)
     with pytest.raises(UnreadableError) as error:
-        rollout_note(store).load()
+        notes_in(store).rollout.load()
     assert error.value.status == Status.UNREADABLE
     assert message in " ".join(error.value.details)
     assert "rollout.json" in error.value.message

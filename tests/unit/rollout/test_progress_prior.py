@@ -4,11 +4,10 @@ import json
 from dataclasses import replace
 
 import pytest
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.errors import Status, UnreadableError
 from onebaton.model import CutoverPhase, CutoverRecord, Schema, Server, Zone
-from onebaton.rollout.progress import cutover_note
 
 PRIOR = CutoverRecord(
     zone=Zone(
@@ -41,16 +40,16 @@ PRIOR = CutoverRecord(
 )
 def test_a_record_survives_a_round_trip(last_cutover):
     store = MemoryStore()
-    assert cutover_note(store).load() is None
-    cutover_note(store).save(last_cutover)
-    assert cutover_note(store).load() == last_cutover
-    cutover_note(store).forget()
-    assert cutover_note(store).load() is None
+    assert notes_in(store).cutover.load() is None
+    notes_in(store).cutover.save(last_cutover)
+    assert notes_in(store).cutover.load() == last_cutover
+    notes_in(store).cutover.forget()
+    assert notes_in(store).cutover.load() is None
 
 
 def _broken(**change: object) -> bytes:
     store = MemoryStore()
-    cutover_note(store).save(PRIOR)
+    notes_in(store).cutover.save(PRIOR)
     data = json.loads(store.content["cutover.json"])
     data["prior"] |= change
     return json.dumps(data).encode()
@@ -71,7 +70,7 @@ def test_what_cannot_be_read_is_never_taken_for_no_cut_over(content, message):
     store = MemoryStore()
     store.write("cutover.json", content)
     with pytest.raises(UnreadableError) as caught:
-        cutover_note(store).load()
+        notes_in(store).cutover.load()
     assert caught.value.status is Status.UNREADABLE == 65
     assert any(message in detail for detail in caught.value.details)
     # It stays there for inspection.
