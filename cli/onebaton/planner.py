@@ -17,8 +17,7 @@ from onebaton.rollout.plan import (
     first_of,
     next_in_roll,
     plan_recovery,
-    require_quorum,
-    simulate_steps,
+    plan_steps,
 )
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import WAYS, CutoverOptions, DesiredState, Situation
@@ -78,7 +77,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
         require_gates(situation, but=ROLL_GATES, also=CUT_GATES)
     else:
         require_gates(situation)
-    return Plan(tuple(simulate_steps(situation, next_step, require_quorum)))
+    return plan_steps(situation, next_step)
 
 
 def next_step(situation: Situation) -> Choice | None:

@@ -15,7 +15,6 @@ from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
 
-from onebaton import planner
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model import World
 from onebaton.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
@@ -134,7 +133,7 @@ def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
     monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_unchecked, *SWAP_RUNBOOK))
-    monkeypatch.setattr(planner, "require_quorum", lambda *_: None)
+    monkeypatch.setattr("onebaton.rollout.plan.require_quorum", lambda *_: None)
     assert found_out("more than one server is down by the tool's doing")
 
 

@@ -28,10 +28,10 @@ from onebaton.rollout.plan import (
     first_of,
     heal_member,
     plan_recovery,
+    plan_steps,
     prepare_and_join,
     provision,
     restart,
-    simulate_steps,
 )
 from onebaton.rollout.situation import DesiredState, Situation, parked
 from onebaton.rollout.steps.proof import wait_leads_alone
@@ -56,7 +56,7 @@ def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
     if (recovery := plan_recovery(situation)) is not None:
         return recovery
     refuse_if_any(desired.zone, [*_gates(situation)], again="onebaton bootstrap")
-    return Plan(tuple(simulate_steps(situation, lambda now: first_of(BOOTSTRAP, now))))
+    return plan_steps(situation, lambda now: first_of(BOOTSTRAP, now), keeps_quorum=False)
 
 
 def start_first_server(situation: Situation) -> Choice | None:

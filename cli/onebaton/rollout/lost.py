@@ -11,7 +11,7 @@ from dataclasses import replace
 from onebaton.model import Member, NodeState, World
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import enabled, one_leader, quorum_holds
-from onebaton.rollout.plan import Choice, Plan, require_quorum, simulate_steps
+from onebaton.rollout.plan import Choice, Plan, plan_steps
 from onebaton.rollout.progress import RolloutRecord, half_done
 from onebaton.rollout.repair import no_cutover_in_progress
 from onebaton.rollout.situation import DesiredState, Situation
@@ -19,11 +19,9 @@ from onebaton.rollout.steps.retire import Discard, Fence
 
 
 def is_left_to_rollout(
-    desired: DesiredState, world: World, member: Member, goal: RolloutRecord | None
+    desired: DesiredState, world: World, member: Member, goal: RolloutRecord
 ) -> bool:
     """Whether an unfinished rollout, and no replacement, creates this member's successor."""
-    if goal is None:
-        return False
     server = member.server
     if member.node is None:
         # The platform has forgotten the machine, or a killed run has destroyed it.
@@ -55,7 +53,7 @@ def plan_removal(desired: DesiredState, goal: RolloutRecord, lost: Member, world
         gates = (no_cutover_in_progress, one_leader, enabled, quorum_holds)
         found = [*_is_lost(member), *(finding for gate in gates for finding in gate(situation))]
         refuse_if_any(desired.zone, found, again=f"onebaton replace {lost.host.name}")
-    return Plan(tuple(simulate_steps(situation, choose, require_quorum)))
+    return plan_steps(situation, choose)
 
 
 def _is_lost(member: Member) -> Iterator[Finding]:

@@ -143,24 +143,20 @@ def destroy_nodes(nodes: Sequence[Node], why: str) -> Choice | None:
     return (Destroy(tuple(node.spec.name for node in nodes)), why) if nodes else None
 
 
-def simulate_steps(
-    situation: Situation,
-    choose: Callable[[Situation], Choice | None],
-    guard: Callable[[Situation, Transition], None] = lambda _situation, _transition: None,
-) -> Iterator[Transition]:
-    """Plan each step from the world that the previous one leaves; ``guard`` may refuse a step."""
-    seen: set[Step] = set()
+def plan_steps(situation: Situation, choose: Rule, *, keeps_quorum: bool = True) -> Plan:
+    """Plan each step from the world that the previous one leaves."""
+    planned: dict[Step, Transition] = {}
     while (choice := choose(situation)) is not None:
         step, why = choice
-        if step in seen:
+        if step in planned:
             raise RuntimeError(f"a plan has {step.id} twice: its predicted effect is wrong")
-        seen.add(step)
         following = Situation(situation.desired, step.world_after(situation))
         during = step.quorum_during(situation)
-        transition = Transition(step, why, situation.quorum, during, following.quorum)
-        guard(situation, transition)
-        yield transition
+        planned[step] = Transition(step, why, situation.quorum, during, following.quorum)
+        if keeps_quorum:
+            require_quorum(situation, planned[step])
         situation = following
+    return Plan(tuple(planned.values()))
 
 
 def require_quorum(situation: Situation, transition: Transition) -> None:
@@ -302,7 +298,7 @@ def restart(situation: Situation) -> Choice | None:
         steered = timeout_ms == situation.desired.steered_timeout_ms
         others = (m.server for m in situation.new if m is not member)
         unknown = [s.name for s in others if s.known_as not in member.facts.known_servers]
-        chosen = situation.old_leads and member is situation.successor
+        chosen = situation.is_preferred_leader(member)
         if chosen and not steered:
             why = "it is to win the election, and needs the shorter timeout for it"
         elif unknown and not chosen:

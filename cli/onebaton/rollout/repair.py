@@ -6,7 +6,7 @@ moment of each step. If that is impossible, or the zone is in the wrong state, a
 the reason and the remedy.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
@@ -36,11 +36,10 @@ from onebaton.rollout.plan import (
     hand_over,
     heal_member,
     next_in_roll,
+    plan_steps,
     prepare_and_join,
-    require_quorum,
     restart,
     restore,
-    simulate_steps,
 )
 from onebaton.rollout.progress import nodes_of
 from onebaton.rollout.situation import (
@@ -59,16 +58,6 @@ from onebaton.rollout.steps.retire import Fence, Park, Retire
 RESUME_ROLLOUT = "Resume the rollout instead: `onebaton rollout`."
 #: The smallest zone that survives a failure.
 SURVIVES_ONE = 3
-
-
-def _plan(
-    situation: Situation,
-    choose: Callable[[Situation], Choice | None],
-    found: Iterable[Finding],
-    again: str,
-) -> Plan:
-    refuse_if_any(situation.desired.zone, [*found], again=again)
-    return Plan(tuple(simulate_steps(situation, choose, require_quorum)))
 
 
 def no_cutover_in_progress(situation: Situation) -> Iterator[Finding]:
@@ -110,7 +99,8 @@ def plan_abort(given_up: DesiredState, world: World) -> Plan:
     situation = Situation(given_up, replace(world, vip_problem=""))
     if next_in_abort(situation) is None:
         return Plan()
-    return _plan(situation, next_in_abort, _against_abort(situation), "onebaton abort")
+    refuse_if_any(given_up.zone, [*_against_abort(situation)], again="onebaton abort")
+    return plan_steps(situation, next_in_abort)
 
 
 def plan_swap_back(former: DesiredState, world: World) -> Plan:
@@ -126,7 +116,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     again = "onebaton abort"
     refuse_if_any(former.zone, [*not_cut_over(situation)], again=again)
     require_gates(situation, but=(not_older, not_revoked), again=again)
-    return _plan(situation, next_in_roll, (), again)
+    return plan_steps(situation, next_in_roll)
 
 
 def former_digest(given_up: DesiredState, world: World) -> str:
@@ -295,16 +285,16 @@ def plan_park(desired: DesiredState, world: World, name: str) -> Plan:
     if next_in_parking(situation, name) is None:
         return Plan()
     found = _against_parking(situation, find_member(world, name))
-    return _plan(situation, lambda now: next_in_parking(now, name), found, f"onebaton park {name}")
+    refuse_if_any(desired.zone, [*found], again=f"onebaton park {name}")
+    return plan_steps(situation, lambda now: next_in_parking(now, name))
 
 
 def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
     """Plan to return this server to service; empty if it is not parked."""
     situation = Situation(desired, world)
     found = _against_unparking(situation, find_member(world, name))
-    return _plan(
-        situation, lambda now: _next_in_unparking(now, name), found, f"onebaton unpark {name}"
-    )
+    refuse_if_any(desired.zone, [*found], again=f"onebaton unpark {name}")
+    return plan_steps(situation, lambda now: _next_in_unparking(now, name))
 
 
 def next_in_parking(situation: Situation, name: str) -> Choice | None:
@@ -437,7 +427,7 @@ def plan_replace(desired: DesiredState, world: World) -> Plan:
     refuse_if_any(desired.zone, found, again=again)
     without = (places_free, large_enough, one_vip)
     require_gates(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
-    return _plan(situation, lambda now: first_of(REPLACEMENT, now), (), again)
+    return plan_steps(situation, lambda now: first_of(REPLACEMENT, now))
 
 
 def remove_replaced(situation: Situation) -> Choice | None:

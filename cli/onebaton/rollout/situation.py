@@ -334,6 +334,9 @@ class Situation:
         """The new member that is to lead: the first that joined, because all later ones know it."""
         return self.new[0] if self.new else None
 
+    def is_preferred_leader(self, member: Member) -> bool:
+        return self.old_leads and member is self.successor
+
     def caught_up(self, member: Member) -> bool:
         """Whether it was observed healthy, and near enough to the end of the leader's log."""
         if member.health is not Health.HEALTHY or member.raft is None:

@@ -21,10 +21,9 @@ from onebaton.rollout.plan import (
     Plan,
     finish_hand_over,
     hand_over,
-    require_quorum,
+    plan_steps,
     restart,
     restore,
-    simulate_steps,
 )
 from onebaton.rollout.progress import PendingChanges, SwitchoverRecord
 from onebaton.rollout.repair import SURVIVES_ONE, bring_back, next_in_parking, plan_park
@@ -130,10 +129,7 @@ def plan_switchover(situation: Switchover, pending: PendingChanges, *, again: st
     refuse_if_any(desired.zone, [*_no_other_change(world, pending)], again=again)
     _require_switchable(world)
     require_gates(situation, but=_IMAGE_GATES, again=again)
-    steps = simulate_steps(
-        situation, lambda now: _next_step(replace(situation, world=now.world)), require_quorum
-    )
-    return Plan(tuple(steps))
+    return plan_steps(situation, lambda now: _next_step(replace(situation, world=now.world)))
 
 
 def _next_step(situation: Switchover) -> Choice | None:
@@ -147,22 +143,18 @@ def _next_step(situation: Switchover) -> Choice | None:
     )
 
 
-def _is_chosen(situation: Switchover, member: Member) -> bool:
-    return situation.old_leads and member is situation.successor
-
-
 def _start_stopped(situation: Switchover) -> Choice | None:
     """Start the old leader again, or a follower whose restart was interrupted."""
     for member in situation.down:
         if not (situation.parks and member is situation.old_leader):
-            return bring_back(situation, member, steered=_is_chosen(situation, member))
+            return bring_back(situation, member, steered=situation.is_preferred_leader(member))
     return None
 
 
 def _restart_competitor(situation: Switchover) -> Choice | None:
     for member in situation.new:
         source = situation.beside(member)
-        if member.is_leader or _is_chosen(situation, member) or source is None:
+        if member.is_leader or situation.is_preferred_leader(member) or source is None:
             continue
         if _may_compete(situation, member):
             why = "it may run with another election timeout than the usual one"

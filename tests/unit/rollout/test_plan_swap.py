@@ -11,7 +11,6 @@ from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton import planner
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model import NodeState, Schema, Server
 from onebaton.planner import plan_roll
@@ -421,7 +420,7 @@ def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):
         plan_roll(lab.desired, lab.observe())
-    monkeypatch.setattr(planner, "require_quorum", lambda *_: None)
+    monkeypatch.setattr("onebaton.rollout.plan.require_quorum", lambda *_: None)
     first, second, *_ = plan_roll(lab.desired, lab.observe()).steps
     lab.do(first)
     with pytest.raises(DangerError, match="are healthy"):
