@@ -1,13 +1,13 @@
 """Plans and describes a rollout: a roll, a swap or a cut-over."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
-from onebaton.model import CutoverPhase, World, is_table
+from onebaton.model import World, is_table
 from onebaton.model.finding import refuse_if_any
 from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
 from onebaton.rollout.plan import (
@@ -20,7 +20,14 @@ from onebaton.rollout.plan import (
     plan_steps,
 )
 from onebaton.rollout.progress import kept_generation
-from onebaton.rollout.situation import WAYS, CutoverOptions, DesiredState, Situation
+from onebaton.rollout.situation import (
+    WAYS,
+    CutoverOptions,
+    CutWay,
+    DesiredState,
+    Situation,
+    served_cutover,
+)
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap
 
@@ -67,8 +74,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
     :raises RefusedError: with the findings of all gates, or if a step would lose the quorum.
     """
     situation = Situation(desired, world)
-    was_cut = world.last_cutover is not None and world.last_cutover.phase is CutoverPhase.SERVED
-    if was_cut and (recovery := plan_recovery(situation)) is not None:
+    if served_cutover(world) and (recovery := plan_recovery(situation)) is not None:
         return recovery
     refuse_if_any(desired.zone, [*same_schema_only(situation)], again="onebaton plan")
     if situation.cutting:
@@ -91,33 +97,42 @@ def describe_roll(
     desired: DesiredState, world: World, plan: Plan, *, dated: bool = False
 ) -> PlanView:
     """Describe a plan; ``dated`` gives dates instead of ages, for texts that are read later."""
-    situation = Situation(desired, world)
-    rollback = kept_generation(world.last_cutover)
-    if situation.cutting or situation.needs_cut_over:
+    situation, last_cutover = Situation(desired, world), world.last_cutover
+    warnings = (*_step_warnings(desired, plan), *kept_generation(last_cutover))
+    if (method := cut_method(situation, plan)) is not None:
+        title, strategy = f"cut zone {desired.zone} over", f"cut-over, {WAYS[method]}"
         reason = _cut_reason(situation, dated=dated)
-        view = _view(desired, world, plan, f"cut zone {desired.zone} over", reason)
-        way = next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
-        warnings = () if situation.cutting else tuple(_cut_warnings(situation))
-        return replace(
-            view,
-            strategy=f"cut-over, {WAYS[way]}",
-            warnings=(*warnings, *_service_warnings(desired, plan), *rollback),
-        )
-    if len(plan):
-        old, new = len(situation.old), len(situation.new)
-        reason = (
-            f"{old} of {old + new} servers are not on the wanted image"
-            if old
-            else f"{new} of {desired.size} servers are on the wanted image, and steps remain"
-        )
+        warnings = (*_cut_warnings(situation), *warnings)
     else:
-        reason = "every server is on the wanted image, and nothing else is left"
-    view = _view(desired, world, plan, f"roll zone {desired.zone}", reason)
-    return replace(
-        view,
-        reason=f"{reason}{_rolled_in_clone(situation, dated=dated)}",
-        warnings=(*_swap_warnings(plan), *_service_warnings(desired, plan), *rollback),
+        title, strategy = f"roll zone {desired.zone}", desired.strategy
+        reason = _roll_reason(situation, plan) + _rolled_in_clone(situation, dated=dated)
+    # During a cut-over no server may answer; its record shows which version the zone ran.
+    recorded = last_cutover.version if last_cutover and world.cutting else None
+    return PlanView(
+        title=title,
+        strategy=strategy,
+        reason=reason,
+        from_version=world.leader.version if world.leader is not None else recorded,
+        to_version=desired.image.version,
+        steps=tuple(describe_step(*numbered) for numbered in enumerate(plan, start=1)),
+        warnings=warnings,
     )
+
+
+def cut_method(situation: Situation, plan: Plan) -> CutWay | None:
+    """How the plan cuts over; ``None`` for a roll or a swap."""
+    if not (situation.cutting or situation.needs_cut_over):
+        return None
+    return next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
+
+
+def _roll_reason(situation: Situation, plan: Plan) -> str:
+    old, new = len(situation.old), len(situation.new)
+    if not plan.steps:
+        return "every server is on the wanted image, and nothing else is left"
+    if old:
+        return f"{old} of {old + new} servers are not on the wanted image"
+    return f"{new} of {situation.desired.size} servers are on the wanted image, and steps remain"
 
 
 def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:
@@ -137,16 +152,12 @@ def _when(cut: CutoverOptions, *, dated: bool) -> str:
     return f"{duration(cut.rehearsal_age_s)} ago"
 
 
-def _swap_warnings(plan: Plan) -> Iterator[str]:
-    names = [step.node.name for step in plan.steps if isinstance(step, Swap)]
-    if names:
+def _step_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
+    if names := [step.node.name for step in plan.steps if isinstance(step, Swap)]:
         yield (
             f"the new machines of {', '.join(names)} have the old names and addresses, and other "
             "ssh host keys: remove the old keys from known_hosts files"
         )
-
-
-def _service_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
     if desired.has_web_interface and any(isinstance(s, HandOver | CutOver) for s in plan.steps):
         yield "users of the web interface have to log in again after the leader has changed"
     if plan.steps and desired.syncs_hypervisors:
@@ -182,7 +193,7 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
 def _cut_warnings(situation: Situation) -> Iterator[str]:
     cut = situation.desired.cut
     found = cut.rehearsal
-    if found is None:
+    if found is None or situation.cutting:
         return
     for table in sorted(found.losses.keys() & cut.accepted):
         yield f"rows of {table} are lost, as accepted: {found.losses[table]} in the rehearsal"
@@ -204,23 +215,6 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
             "after the cut the zone is one server until the second has joined: it survives no "
             "failure meanwhile"
         )
-
-
-def _view(desired: DesiredState, world: World, plan: Plan, title: str, reason: str) -> PlanView:
-    leader, last_cutover = world.leader, world.last_cutover
-    # During a cut-over no server may answer; its record shows which version the zone ran.
-    is_cutting = last_cutover is not None and last_cutover.phase is CutoverPhase.CUTTING
-    recorded = last_cutover.version if last_cutover and is_cutting else None
-    return PlanView(
-        title=title,
-        strategy=desired.strategy,
-        reason=reason,
-        from_version=leader.version if leader is not None else recorded,
-        to_version=desired.image.version,
-        steps=tuple(
-            describe_step(number, transition) for number, transition in enumerate(plan, start=1)
-        ),
-    )
 
 
 def describe_step(number: int, transition: Transition) -> PlanRow:

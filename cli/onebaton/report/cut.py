@@ -2,16 +2,15 @@
 
 from collections.abc import Sequence
 
-from onebaton.model import CutoverPhase, World
+from onebaton.model import World
 from onebaton.plural import plural
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, StepBegun, Warned
 from onebaton.rollout.progress import kept_generation
+from onebaton.rollout.repair import SURVIVES_ONE
+from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.steps.step import Timed
 from onebaton.views import StepRow
-
-#: A zone with fewer servers survives no loss.
-MIN_REDUNDANT_SIZE = 3
 
 
 class CutReport:
@@ -35,27 +34,23 @@ class CutReport:
     def _observe(self, world: World) -> None:
         self._is_cutting = False
         self._world = world
-        if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
+        if served_cutover(world) is None:
             return
-        if len(world.members) < MIN_REDUNDANT_SIZE:
+        if len(world.members) < SURVIVES_ONE:
             self._was_alone = True
         elif self._was_alone and self._redundant_at is None and world.quorum.tolerance > 0:
             self._redundant_at = self._clock.now()
 
     def notes(self, taken: Sequence[StepRow] = ()) -> tuple[str, ...]:
         """The report's closing sentences after the steps ``taken``; none without a cut-over."""
-        last_cutover, size = self._world.last_cutover, len(self._world.members)
-        if (
-            last_cutover is None
-            or last_cutover.phase is not CutoverPhase.SERVED
-            or last_cutover.served_at is None
-        ):
+        last_cutover, size = served_cutover(self._world), len(self._world.members)
+        if last_cutover is None or last_cutover.served_at is None:
             return ()
         way = "held stand-by" if last_cutover.way == "stand-by" else "offline migration"
         seconds = last_cutover.served_at - last_cutover.began_at
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]
-        if size < MIN_REDUNDANT_SIZE:
+        if size < SURVIVES_ONE:
             notes.append(f"redundancy: a zone of {plural(size, 'server')} survives no loss")
         elif self._redundant_at is not None:
             # The zone is redundant from the end of the step that made it so, not from the

@@ -228,7 +228,7 @@ _PREMIGRATION_ROLES = {
 def _role(node: Node, world: World) -> str:
     last_cutover = world.last_cutover
     if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
-        was_there = any(server.address == node.spec.address for server in last_cutover.zone.servers)
+        was_there = node.spec.address in last_cutover.addresses
         if was_there and last_cutover.phase is CutoverPhase.SERVED:
             return "kept for rollback"
         if was_there:

@@ -7,7 +7,7 @@ from onebaton.cutover.step import CutOver
 from onebaton.health.check import Diagnosis
 from onebaton.model import NodeSpec, Preview, Quorum, Schema, StateIdentity, World
 from onebaton.model.finding import Verdict
-from onebaton.planner import describe_roll
+from onebaton.planner import cut_method, describe_roll
 from onebaton.review.artefact import (
     Artefact,
     ListedServer,
@@ -55,8 +55,8 @@ def compose(
 ) -> Artefact:
     situation = Situation(desired, world)
     view = describe_roll(desired, world, plan, dated=True)
-    cuts = situation.cutting or situation.needs_cut_over
-    found = desired.cut.rehearsal if cuts else None
+    method = cut_method(situation, plan)
+    found = desired.cut.rehearsal if method else None
     image = desired.image
     return Artefact(
         zone=desired.zone,
@@ -66,9 +66,7 @@ def compose(
         asked=asked,
         title=view.title,
         strategy=view.strategy,
-        cut_way=next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
-        if cuts
-        else None,
+        cut_way=method,
         reason=view.reason,
         from_version=view.from_version,
         from_schema=_schema_text(situation.schema),
@@ -138,7 +136,7 @@ def _steps(situation: Situation, plan: Plan) -> Iterator[PlannedStep]:
         )
         yield PlannedStep(
             id=step.id,
-            kind=step.id.partition(":")[0],
+            kind=step.kind,
             what=str(step),
             why=transition.why,
             before=_votes(transition.before),

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from onebaton.hypervisors.step import hosts_in, is_wave
-from onebaton.model import CutoverPhase, StateIdentity, World, short_name
+from onebaton.model import StateIdentity, World, short_name
 from onebaton.ports import Clock, Store
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
@@ -187,7 +187,7 @@ class PlanGuard(SingleUse[Artefact]):
 
     def decided(self, world: World, plan: Plan) -> Plan:
         """Check that the remaining steps end the plan; before a new stage, check everything."""
-        is_boundary = bool(plan.steps) and _kind(plan.steps[0]) != self._stage
+        is_boundary = bool(plan.steps) and plan.steps[0].kind != self._stage
         if is_boundary and not self._just_compared and not _busy(world):
             self._compare(world, everything=True)
         self._just_compared = False
@@ -212,12 +212,12 @@ class PlanGuard(SingleUse[Artefact]):
         self._compare(world, everything=False)
 
     def before(self, step: Step) -> None:
-        self._stage = _kind(step)
+        self._stage = step.kind
         if self._use is not None and self._stage not in OFF_PLATFORM:
             self._save(replace(self._use, changing=True))
 
     def _compare(self, world: World, found: Iterable[Deviation] = (), *, everything: bool) -> None:
-        if _cutting(world):
+        if world.cutting:
             return
         zone = changed_zone(self._artefact, waypoint_of(world), fresh=self._use is None)
         if zone or everything:
@@ -235,14 +235,6 @@ class PlanGuard(SingleUse[Artefact]):
         return StateIdentity(*self._use.state) if self._use.state is not None else None
 
 
-def _kind(step: Step) -> str:
-    return step.id.partition(":")[0]
-
-
-def _cutting(world: World) -> bool:
-    return world.last_cutover is not None and world.last_cutover.phase is CutoverPhase.CUTTING
-
-
 def _busy(world: World) -> bool:
     """Whether a change of leader is under way, which is finished first."""
-    return _cutting(world) or world.leader is None
+    return world.cutting or world.leader is None

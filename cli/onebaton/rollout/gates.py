@@ -225,7 +225,7 @@ def steering(situation: Situation) -> Iterator[Finding]:
 
 def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
     for member in situation.world.members:
-        if parked(member) and not situation.desired.replaces(member.node, member.server.address):
+        if parked(member) and not situation.is_replaced(member):
             yield member, parked_finding(member)
     limit = situation.desired.gates.max_lag_records
     for member in situation.down:
@@ -295,8 +295,7 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
         record = passed_over(member)
         if record is None:
             continue
-        is_leaving = situation.desired.replaces(member.node, member.server.address)
-        if is_leaving or parked(member) or member is situation.interrupted:
+        if situation.is_replaced(member) or parked(member) or member is situation.interrupted:
             continue
         # Harmless in an old follower: the new servers were seeded from others, and it will not
         # lead again.

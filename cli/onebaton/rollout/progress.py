@@ -19,7 +19,7 @@ from onebaton.model import (
     short_name,
 )
 from onebaton.model.finding import Finding
-from onebaton.rollout.situation import DesiredState, Replacement, Strategy
+from onebaton.rollout.situation import DesiredState, Replacement, Strategy, served_cutover
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +160,7 @@ def find_unmasked_kept(world: World) -> Iterator[tuple[str, str]]:
 
     A server of it that runs could accept writes that the zone never gets.
     """
-    if world.last_cutover is None or world.last_cutover.phase is not CutoverPhase.SERVED:
+    if served_cutover(world) is None:
         return
     members = {member.server.address for member in world.members}
     for server in world.kept_servers:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import CutoverPhase, Member, NodeState, World
+from onebaton.model import Member, NodeState, World
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.rollout.gates import (
     enabled,
@@ -49,6 +49,7 @@ from onebaton.rollout.situation import (
     answers,
     is_stopped_and_masked,
     parked,
+    served_cutover,
     shares_secrets_and_schema,
 )
 from onebaton.rollout.steps.join import Restart
@@ -188,13 +189,8 @@ def _against_abort(situation: Situation) -> Iterator[Finding]:
 
 def not_cut_over(situation: Situation) -> Iterator[Finding]:
     yield from no_cutover_in_progress(situation)
-    last_cutover = situation.world.last_cutover
-    served = last_cutover is not None and last_cutover.phase is CutoverPhase.SERVED
-    if (
-        served
-        and last_cutover is not None
-        and last_cutover.image_digest == situation.desired.image.digest
-    ):
+    last_cutover = served_cutover(situation.world)
+    if last_cutover is not None and last_cutover.image_digest == situation.desired.image.digest:
         yield Finding(
             "already-cut-over",
             "the zone was cut over, and the new generation serves",
@@ -239,19 +235,12 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
         if parked(member):
             yield parked_finding(member)
             continue
-        stopped = (
-            "it was stopped and masked to be retired"
-            if is_stopped_and_masked(member)
-            else "not healthy"
-        )
-        yield Finding(
-            "old-server-down",
-            f"the old server {member.server.name} does not serve",
-            member.problem or stopped,
-            RESUME_ROLLOUT
-            if is_stopped_and_masked(member)
-            else f"Repair it. Or: {RESUME_ROLLOUT[0].lower()}{RESUME_ROLLOUT[1:]}",
-        )
+        state = "not healthy"
+        remedy = "Repair it. Or: resume the rollout instead: `onebaton rollout`."
+        if is_stopped_and_masked(member):
+            state, remedy = "it was stopped and masked to be retired", RESUME_ROLLOUT
+        what = f"the old server {member.server.name} does not serve"
+        yield Finding("old-server-down", what, member.problem or state, remedy)
     needed = min(SURVIVES_ONE, situation.desired.size)
     if len(old) < needed and situation.single is None:
         listed = {m.server.address for m in situation.world.members}
@@ -466,14 +455,7 @@ REPLACEMENT: tuple[Rule, ...] = (
 
 
 def _find_replaced(situation: Situation) -> Member | None:
-    return next(
-        (
-            m
-            for m in situation.world.members
-            if situation.desired.replaces(m.node, m.server.address)
-        ),
-        None,
-    )
+    return next(filter(situation.is_replaced, situation.world.members), None)
 
 
 def _of_one_image(situation: Situation) -> Iterator[Finding]:

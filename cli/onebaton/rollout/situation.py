@@ -18,6 +18,7 @@ from onebaton.errors import RefusedError
 from onebaton.model import (
     UNKNOWN_SCHEMA,
     CutoverPhase,
+    CutoverRecord,
     FrontEndFacts,
     Health,
     Image,
@@ -215,6 +216,12 @@ def identity(spec: NodeSpec) -> tuple[str, str, str]:
     return spec.name, spec.address, spec.image_digest
 
 
+def served_cutover(world: World) -> CutoverRecord | None:
+    """The last cut-over, if its new generation serves and the old one is still kept."""
+    record = world.last_cutover
+    return record if record is not None and record.phase is CutoverPhase.SERVED else None
+
+
 def schema_of(world: World) -> Schema | None:
     seen = (m.facts.schema for m in world.leader_first if m.facts is not None)
     return next((schema for schema in seen if schema is not None), None)
@@ -337,6 +344,9 @@ class Situation:
     def is_preferred_leader(self, member: Member) -> bool:
         return self.old_leads and member is self.successor
 
+    def is_replaced(self, member: Member) -> bool:
+        return self.desired.replaces(member.node, member.server.address)
+
     def caught_up(self, member: Member) -> bool:
         """Whether it was observed healthy, and near enough to the end of the leader's log."""
         if member.health is not Health.HEALTHY or member.raft is None:
@@ -411,8 +421,8 @@ class Situation:
 
         Both voters are needed, so the quorum is unavoidably lost until the second has the log.
         """
-        last_cutover, members = self.world.last_cutover, len(self.world.members)
-        if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED or self.old:
+        members = len(self.world.members)
+        if served_cutover(self.world) is None or self.old:
             return False
         return members == 1 < self.desired.size or len(self.down) == members - 1 == 1
 
@@ -443,7 +453,7 @@ class Situation:
         if len(self.down) != 1 or self.needs_cut_over:
             return None
         member = self.down[0]
-        if self.desired.replaces(member.node, member.server.address):
+        if self.is_replaced(member):
             return member
         if parked(member):
             return None

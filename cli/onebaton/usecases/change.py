@@ -44,7 +44,7 @@ class Forecast:
 
     def on(self, event: Event) -> None:
         if isinstance(event, Planned):
-            kinds = [step.id.partition(":")[0] for step in event.plan.steps]
+            kinds = [step.kind for step in event.plan.steps]
             is_known = bool(kinds) and self._times.keys() >= {*kinds}
             self._reporter.expect(sum(self._times[kind] for kind in kinds) if is_known else None)
 

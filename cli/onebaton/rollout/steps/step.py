@@ -197,6 +197,10 @@ class Step(ABC):
     def id(self) -> str:
         """Stable name, e.g. ``join:z-b1``; the part before the colon is its kind."""
 
+    @property
+    def kind(self) -> str:
+        return self.id.partition(":")[0]
+
     @abstractmethod
     def __str__(self) -> str:
         """A description for the operator."""
