@@ -13,14 +13,11 @@ from dataclasses import dataclass, replace
 
 from onebaton.hypervisors.step import hosts_in, is_wave
 from onebaton.model import StateIdentity, World, short_name
-from onebaton.ports import Clock, Store
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
-from onebaton.review.plan_file import PlanFile
 from onebaton.review.use import Deviation, SingleUse, changed_setup
 from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.step import Step
 
 #: Steps that only start machines of the plan, and may be repeated: a new server joins once more if
 #: its restart was interrupted, for instance.
@@ -154,26 +151,21 @@ def _pair(state: StateIdentity | None) -> tuple[str, int] | None:
     return (state.lineage, state.serial) if state is not None else None
 
 
+@dataclass
 class PlanGuard(SingleUse[Artefact]):
     """Guards one run of a rollout."""
 
     alternative = ", or roll back (`onebaton abort`)"
 
-    def __init__(
-        self,
-        file: PlanFile[Artefact],
-        store: Store,
-        read: Callable[[], PlanInputs],
-        clock: Clock,
-        again: str,
-    ) -> None:
-        super().__init__(file, store, clock, again)
-        #: The hypervisors that may change.
-        self.hosts = hosts_in(step.id for step in file.artefact.steps)
-        self._read_inputs = read
-        self._inputs: PlanInputs | None = None
-        self._stage = ""
-        self._just_compared = False
+    _read_inputs: Callable[[], PlanInputs]
+    _inputs: PlanInputs | None = None
+    _stage: str = ""
+    _just_compared: bool = False
+
+    @property
+    def hosts(self) -> frozenset[int]:
+        """The hypervisors that may change."""
+        return hosts_in(step.id for step in self._file.artefact.steps)
 
     def begin(self, world: World) -> None:
         """Check, before anything else, that the plan may still be applied.
@@ -191,45 +183,39 @@ class PlanGuard(SingleUse[Artefact]):
         if is_boundary and not self._just_compared and not _busy(world):
             self._compare(world, everything=True)
         self._just_compared = False
-        self._refuse(changed_steps(self._artefact, plan, fresh=self._use is None))
+        self._refuse(changed_steps(self._file.artefact, plan, fresh=self._use is None))
         return plan
 
     def _read_state(self) -> tuple[str, int] | None:
         return _pair((self._inputs or self._read_inputs()).state)
 
     def on(self, event: Event) -> None:
+        """Compare each observation with the plan, before the next step is chosen."""
         match event:
             case Observed(world, is_in_step=False):
-                self.seen(world)
+                if self._use is not None and self._use.changing:
+                    state = _pair(self._read_inputs().state)
+                    self._save(replace(self._use, changing=False, state=state))
+                self._compare(world, everything=False)
             case StepBegun(step):
-                self.before(step)
-
-    def seen(self, world: World) -> None:
-        """Compare a new observation with the plan, before the next step is chosen."""
-        if self._use is not None and self._use.changing:
-            state = _pair(self._read_inputs().state)
-            self._save(replace(self._use, changing=False, state=state))
-        self._compare(world, everything=False)
-
-    def before(self, step: Step) -> None:
-        self._stage = step.kind
-        if self._use is not None and self._stage not in OFF_PLATFORM:
-            self._save(replace(self._use, changing=True))
+                self._stage = step.kind
+                if self._use is not None and self._stage not in OFF_PLATFORM:
+                    self._save(replace(self._use, changing=True))
 
     def _compare(self, world: World, found: Iterable[Deviation] = (), *, everything: bool) -> None:
         if world.cutting:
             return
-        zone = changed_zone(self._artefact, waypoint_of(world), fresh=self._use is None)
+        zone = changed_zone(self._file.artefact, waypoint_of(world), fresh=self._use is None)
         if zone or everything:
             # If the zone changed, the message lists everything else that changed as well.
             self._inputs = now = self._read_inputs()
             state = self._expected_state(now)
-            found = [*found, *zone, *changed_inputs(self._artefact, now, state=state)]
+            found = [*found, *zone, *changed_inputs(self._file.artefact, now, state=state)]
         self._refuse([*found])
 
     def _expected_state(self, now: PlanInputs) -> StateIdentity | None:
         if self._use is None:
-            return self._artefact.platform.state
+            return self._file.artefact.platform.state
         if self._use.changing:
             return now.state
         return StateIdentity(*self._use.state) if self._use.state is not None else None

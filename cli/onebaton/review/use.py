@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import ClassVar, Generic, Literal
 
 from pydantic import ConfigDict
@@ -60,20 +60,22 @@ def _to_json(use: Use) -> bytes:
     return json.dumps(asdict(use), indent=1).encode() + b"\n"
 
 
+@dataclass
 class SingleUse(Generic[AnyArtefact]):
-    """``again`` is the command that creates a new plan, for messages."""
+    """``_again`` is the command that creates a new plan, for messages."""
 
     #: What else to do about a plan that has become stale after its first step.
     alternative: ClassVar[str] = ""
 
-    def __init__(self, file: PlanFile[AnyArtefact], store: Store, clock: Clock, again: str) -> None:
-        self._artefact = file.artefact
-        self._digest = file.digest
-        self._store = store
-        self._key = f"plans/{file.digest.removeprefix('sha256:')}.json"
-        self._clock = clock
-        self._again = again
-        self._use: Use | None = None
+    _file: PlanFile[AnyArtefact]
+    _store: Store
+    _clock: Clock
+    _again: str
+    _use: Use | None = field(default=None, init=False)
+
+    @property
+    def _key(self) -> str:
+        return f"plans/{self._file.digest.removeprefix('sha256:')}.json"
 
     def _load_use(self) -> list[Deviation]:
         """Refuse a plan that was applied; return the deviation of one that has expired."""
@@ -91,11 +93,10 @@ class SingleUse(Generic[AnyArtefact]):
                 details=[f"by the run {use.run}, which ended at {moment(use.ended_at)} UTC"],
                 resolution=f"Create a new plan: {self._again}",
             )
-        expired = []
-        if use is None and self._clock.now() >= self._artefact.expires_at:
-            until = f"to begin before {moment(self._artefact.expires_at)} UTC"
-            expired.append(Deviation("time", until, "the plan is expired"))
-        return expired
+        if use is None and self._clock.now() >= self._file.artefact.expires_at:
+            until = f"to begin before {moment(self._file.artefact.expires_at)} UTC"
+            return [Deviation("time", until, "the plan is expired")]
+        return []
 
     def _read_state(self) -> tuple[str, int] | None:
         """Terraform's, if the plan depends on it."""
@@ -105,7 +106,9 @@ class SingleUse(Generic[AnyArtefact]):
         """Record that this run uses the plan, unless it resumes; refuse if another does."""
         if self._use is not None:
             return
-        use = Use(1, self._digest, run, self._clock.now(), None, self._read_state(), changing=False)
+        use = Use(
+            1, self._file.digest, run, self._clock.now(), None, self._read_state(), changing=False
+        )
         if not self._store.create(self._key, _to_json(use)):
             raise RefusedError(
                 "another run has just begun to apply this plan",
@@ -144,7 +147,7 @@ class HostsGuard(SingleUse[HostsArtefact]):
 
     @property
     def hosts(self) -> frozenset[int]:
-        return hosts_in(step.step_id for step in self._artefact.steps)
+        return hosts_in(step.step_id for step in self._file.artefact.steps)
 
     def begin(self, onebaton: str, settings: Mapping[str, str]) -> None:
-        self._refuse([*self._load_use(), *changed_setup(self._artefact, onebaton, settings)])
+        self._refuse([*self._load_use(), *changed_setup(self._file.artefact, onebaton, settings)])

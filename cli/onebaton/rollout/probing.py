@@ -1,12 +1,12 @@
 """Keeps the probe on the servers that are expected to answer during a run."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 
 from onebaton.model import Health, World
 from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
-from onebaton.rollout.steps.step import Step
 from onebaton.views import GapRow
 from onebaton.zone.probe import VIP_TARGET, Probe
 
@@ -14,22 +14,34 @@ from onebaton.zone.probe import VIP_TARGET, Probe
 UNANSWERED_S = 1.0
 
 
+@dataclass(slots=True)
 class ServerProbe:
     """Probes the virtual IP, and the servers that are expected to answer."""
 
-    def __init__(self, probe: Probe) -> None:
-        self._probe = probe
-        self._swapped: set[str] = set()
-        self._lacked_vip = False
+    _probe: Probe
+    _swapped: set[str] = field(default_factory=set)
+    _lacked_vip: bool = False
 
     def on(self, event: Event) -> None:
+        """Choose the probe's rate, and stop probing a server that a step stops on purpose."""
+        if isinstance(event, StepBegun):
+            step = event.step
+            self._probe.expects_downtime = (
+                isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
+            )
         match event:
             case Observed(world, is_in_step=False):
-                self.seen(world)
-            case StepBegun(step):
-                self.before(step)
+                self._follow(world)
+            case StepBegun(Retire(server) | Fence(server) | Park(server) | HandOver(server)):
+                self._probe.remove(server.name)
+            case StepBegun(Swap(server)):
+                self._swapped.add(server.name)
+                self._probe.remove(server.name)
+            case StepBegun(begun) if begun.restarts_zone:
+                # All servers are stopped; only the virtual IP is probed on.
+                self._probe.follow({})
 
-    def seen(self, world: World) -> None:
+    def _follow(self, world: World) -> None:
         """Probe all members, even those that are down, except one that is being swapped."""
         if self._lacked_vip:
             # The time before a front-end without Raft gets the address is no downtime.
@@ -39,27 +51,6 @@ class ServerProbe:
         self._swapped -= healthy
         servers = (m.server for m in world.members if m.server.name not in self._swapped)
         self._probe.follow({server.name: server.endpoint for server in servers})
-
-    def before(self, step: Step) -> None:
-        """Choose the probe's rate, and stop probing a server that this step stops on purpose."""
-
-        self._probe.expects_downtime = (
-            isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
-        )
-        match step:
-            case (
-                Retire(server=server)
-                | Fence(server=server)
-                | Park(server=server)
-                | HandOver(from_server=server)
-            ):
-                self._probe.remove(server.name)
-            case Swap(server=server):
-                self._swapped.add(server.name)
-                self._probe.remove(server.name)
-            case _ if step.restarts_zone:
-                # All servers are stopped; only the virtual IP is probed on.
-                self._probe.follow({})
 
     def gaps(self) -> Sequence[GapRow]:
         """End the probe, and return the longest gaps that it saw."""

@@ -96,7 +96,7 @@ def guard_plan(
     options, artefact = context.options, file.artefact
     replan = f"{options.command_line('plan')} --out {options.plan}"
     guard = PlanGuard(
-        file, context.store, lambda: _read_inputs(context, artefact), context.clock, replan
+        file, context.store, context.clock, replan, lambda: _read_inputs(context, artefact)
     )
     guard.begin(world)
     short = essence(artefact).removeprefix("sha256:")[:12]

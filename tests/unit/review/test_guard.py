@@ -22,6 +22,7 @@ from onebaton.review.guard import (
     changed_zone,
 )
 from onebaton.review.plan_file import PlanFile
+from onebaton.rollout.events import Observed, StepBegun
 from onebaton.rollout.plan import Plan
 
 DIGEST = "sha256:" + "a" * 64
@@ -197,7 +198,7 @@ def guard(
     artefact: Artefact, store: MemoryStore, around: PlanInputs = AROUND, now: float = 0.0
 ) -> PlanGuard:
     file = PlanFile(artefact, DIGEST, b"", ())
-    return PlanGuard(file, store, lambda: around, VirtualClock(now), "onebaton plan --out p")
+    return PlanGuard(file, store, VirtualClock(now), "onebaton plan --out p", lambda: around)
 
 
 def test_a_refusal_shows_whether_anything_was_done():
@@ -243,10 +244,10 @@ def test_what_a_step_does_to_the_platforms_records_is_no_change_by_another_party
         guard(artefact, store, moved_on).begin(world)
     killed = guard(artefact, store)
     killed.begin(world)
-    killed.before(plan_roll(lab.desired, world).steps[0])
+    killed.on(StepBegun(plan_roll(lab.desired, world).steps[0]))
     again = guard(artefact, store, moved_on)
     again.begin(world)
-    again.seen(world)
+    again.on(Observed(world))
     guard(artefact, store, moved_on).begin(world)
     with pytest.raises(RefusedError, match="one input"):
         guard(artefact, store).begin(world)

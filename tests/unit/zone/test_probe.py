@@ -15,6 +15,7 @@ from onebaton.context import SystemClock
 from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model import Health, Member, RaftState, Server, World, Zone
+from onebaton.rollout.events import Observed, StepBegun
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.steps.join import ResetElectionTimeout
 from onebaton.views import GapRow
@@ -239,11 +240,11 @@ def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
     with running(n1=N1, n2=N2) as scene:
         watch = ServerProbe(scene.probe)
         scene.run(2)
-        watch.before(CutOver("n3", "stand-by"))
+        watch.on(StepBegun(CutOver("n3", "stand-by")))
         for at in (VIP, N1, N2):
             scene.outage(at, 2.0, 4.5, refuse)
         scene.run(4)
-        watch.seen(world_of(n3=N3))
+        watch.on(Observed(world_of(n3=N3)))
         scene.run(8)
         assert found(scene, "n1", "write").longest_s == pytest.approx(0.5)
         assert found(scene, "n2", "read").longest_s == pytest.approx(0.1)
@@ -254,7 +255,7 @@ def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
 
 def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is_seen():
     with running(n2=N2) as scene:
-        ServerProbe(scene.probe).before(ResetElectionTimeout("n2"))
+        ServerProbe(scene.probe).on(StepBegun(ResetElectionTimeout("n2")))
         scene.run(10)
         reads = found(scene, VIP_TARGET, "read")
         assert 19 <= reads.requests <= 22
@@ -265,7 +266,7 @@ def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is
 @pytest.mark.parametrize("begin", [2.05, 2.25, 2.45])
 def test_an_unexpected_outage_is_probed_at_the_full_rate_and_not_understated(begin):
     with running() as scene:
-        ServerProbe(scene.probe).before(ResetElectionTimeout("n2"))
+        ServerProbe(scene.probe).on(StepBegun(ResetElectionTimeout("n2")))
         scene.outage(VIP, begin, begin + 3, refuse)
         scene.run(8)
         reads = found(scene, VIP_TARGET, "read")
@@ -277,10 +278,10 @@ def test_who_was_never_asked_has_no_gap_and_who_never_answered_has():
     with running() as scene:
         watch = ServerProbe(scene.probe)
         scene.run(1)
-        watch.seen(world_of(n1=N1))
-        watch.before(CutOver("n3", "stand-by"))
+        watch.on(Observed(world_of(n1=N1)))
+        watch.on(StepBegun(CutOver("n3", "stand-by")))
         scene.outage(N2, 0.0, 9.0, refuse)
-        watch.seen(world_of(n2=N2))
+        watch.on(Observed(world_of(n2=N2)))
         scene.run(4)
         scene.clock.release()
         targets = {row.target for row in watch.gaps()}
