@@ -20,13 +20,15 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model import Health, World
-from onebaton.ports import Clock, Reporter, ZoneApi
-from onebaton.rollout.notices import Notice, Notify
+from onebaton.plural import plural
+from onebaton.ports import Reporter, ZoneApi
+from onebaton.rollout.events import EventStream, Paused
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Clearance
+from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.stage_progress import Progress, Soak, Waiting
 from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary, itinerary
+from onebaton.rollout.steps.step import StepContext
 from onebaton.state.store import Note
 from onebaton.views import StageRow
 
@@ -67,45 +69,32 @@ WATCH_EVERY_S = 5.0
 QUIET_S = 600.0
 
 
-@dataclass(frozen=True, slots=True)
-class Run:
-    """The options and commands of a run.
-
-    :param again: the command that resumes the run with the same options.
-    :param beyond: the command that resumes it to the end.
-    :param approving: the command that approves the next stage and continues.
-    """
-
-    zone: str
-    version: str
-    image_digest: str
-    again: str
-    beyond: str
-    approving: str
-    until: Stage | None = None
-
-
 @dataclass(slots=True)
 class StageBoundaries:
     """Runs the hooks, soaks, approvals, window checks and notices between stages.
 
+    :param again: the command that resumes the run with the same options.
+    :param beyond: the command that resumes it to the end.
+    :param approving: the command that approves the next stage and continues.
     :param check_cloud: runs the cloud checks that are due; returns whether there were any.
     :param prepare_hosts: runs once the leader may change; returns whether time has passed.
     """
 
-    run: Run
-    recorder: RunRecorder
+    ctx: StepContext
+    events: EventStream
+    stop: threading.Event
+    run: str
+    desired: DesiredState
+    until: Stage | None
+    again: str
+    beyond: str
+    approving: str
     settings: StagesConfig
     note: Note[Progress]
-    observe: Callable[[], World]
-    api: ZoneApi
-    clock: Clock
-    reporter: Reporter
-    stop: threading.Event
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
-    notify: Notify
+    notify: Callable[[Event, str, tuple[str, ...], Stage], None]
+    prepare_hosts: Callable[[], bool]
     check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
-    prepare_hosts: Callable[[], bool] = lambda: False
     _quiet_until: float | None = None
 
     def reached(self, world: World, plan: Plan) -> Clearance:
@@ -115,12 +104,12 @@ class StageBoundaries:
         :raises StepFailedError: if the zone was unhealthy during a soak.
         :raises InterruptedRunError: if the operator asked to stop.
         """
-        route = itinerary(world, plan, self.run.image_digest)
+        route = itinerary(world, plan, self.desired.image.digest)
         if route.must_continue:
             return Clearance.GO
         if self.check_cloud(route) or any(self._leave(stage, route) for stage in route.over):
             return Clearance.OBSERVE_AGAIN
-        if route.ahead and self.run.until in route.over:
+        if route.ahead and self.until in route.over:
             return self._stop(route)
         # Only the stage begun last may need a soak: those of earlier ones are over, or were
         # configured too late.
@@ -138,11 +127,11 @@ class StageBoundaries:
         if not progress.has_entered(stage) or stage in progress.ended:
             return False
         text = f"the stage {stage} is over; {route.describe_wait()}"
-        self.reporter.note(text)
+        self.ctx.reporter.note(text)
         self._run_hook("after", stage)
         self.note.save(replace(progress, ended=(*progress.ended, stage)))
-        self.recorder.stages.append(StageRow(self.clock.now(), stage, "over", text))
-        self._notify("stage", stage, text)
+        self.events.emit(StageRow(self.ctx.clock.now(), stage, "over", text))
+        self.notify("stage", text, (), stage)
         return stage in self.settings.hooks.after
 
     def _soak(self, stage: Stage, world: World) -> bool:
@@ -151,34 +140,36 @@ class StageBoundaries:
         if lasts_s is None or stage in self._progress.soaked:
             return False
         soak = self._begin_soak(stage, world)
-        while (rest_s := soak.since + lasts_s - self.clock.now()) > 0:
+        while (rest_s := soak.since + lasts_s - self.ctx.clock.now()) > 0:
             self._require_healthy(soak, world)
             if self.stop.is_set():
                 raise InterruptedRunError(
                     f"stopped during the soak after the stage {stage}, with {rest_s:.0f} s left",
-                    resolution=f"To resume: {self.run.again}",
+                    resolution=f"To resume: {self.again}",
                 )
-            self.reporter.progress(f"soak after the stage {stage}: {rest_s:.0f} s")
-            self.clock.sleep(min(rest_s, WATCH_EVERY_S))
+            self.ctx.reporter.progress(f"soak after the stage {stage}: {rest_s:.0f} s")
+            self.ctx.clock.sleep(min(rest_s, WATCH_EVERY_S))
             try:
-                world = self.observe()
+                world = self.ctx.observe()
             except UnavailableError as error:
                 raise self._unhealthy(soak, error.message) from error
         self._require_healthy(soak, world)
         text = f"the zone stayed healthy for the {lasts_s:g} s soak after the stage {stage}"
-        self.reporter.note(text)
+        self.ctx.reporter.note(text)
         progress = self._progress
         self.note.save(replace(progress, soaked=(*progress.soaked, stage), soak=None))
-        self.recorder.stages.append(StageRow(self.clock.now(), stage, "soaked", text))
+        self.events.emit(StageRow(self.ctx.clock.now(), stage, "soaked", text))
         return True
 
     def _begin_soak(self, stage: Stage, world: World) -> Soak:
-        progress, now = self._progress, self.clock.now()
+        progress, now = self._progress, self.ctx.clock.now()
         soak = progress.soak
         if soak is not None and soak.stage == stage:
             if (soak.leader, soak.term) == _leading(world) and soak.since <= now:
                 return soak
-            self.reporter.warn(f"the soak after the stage {stage} restarts: an election took place")
+            self.ctx.reporter.warn(
+                f"the soak after the stage {stage} restarts: an election took place"
+            )
         soak = Soak(stage, now, *_leading(world))
         self._require_healthy(soak, world)
         self.note.save(replace(progress, soak=soak))
@@ -197,12 +188,12 @@ class StageBoundaries:
     def _unhealthy(self, soak: Soak, problem: str) -> StepFailedError:
         """Build the error; the next run restarts the soak."""
         self.note.save(replace(self._progress, soak=None))
-        watched_s = self.clock.now() - soak.since
+        watched_s = self.ctx.clock.now() - soak.since
         return StepFailedError(
             f"the zone was not healthy {watched_s:.0f} s after the stage {soak.stage}",
             details=[problem, "nothing more was done"],
             resolution="Check `onebaton status` and repair the zone. To restart the soak: "
-            f"{self.run.again}",
+            f"{self.again}",
         )
 
     # Before a stage
@@ -226,46 +217,46 @@ class StageBoundaries:
 
     def _begin(self, stage: Stage, route: Itinerary) -> None:
         self._run_hook("before", stage)
-        progress, now = self._progress, self.clock.now()
+        progress, now = self._progress, self.ctx.clock.now()
         approval = progress.approval
         if approval is not None and approval.stage == stage:
             text = f"{stage} was approved by {approval.by}"
-            self.reporter.note(text)
-            self.recorder.stages.append(StageRow(approval.at, stage, "approved", text))
+            self.ctx.reporter.note(text)
+            self.events.emit(StageRow(approval.at, stage, "approved", text))
         self.note.save(progress.entering(stage, now, route.step_ids))
-        self.recorder.stages.append(StageRow(now, stage, "entered", f"the stage {stage} begins"))
+        self.events.emit(StageRow(now, stage, "entered", f"the stage {stage} begins"))
 
     def _wait_for_operations(self, stage: Stage, route: Itinerary) -> Clearance:
         """Wait for operations that a leader change would abort; on timeout, ask for approval."""
         allowed_s = self.settings.interrupt_after_s
         if self._quiet_until is None:
-            self._quiet_until = self.clock.monotonic() + (allowed_s or QUIET_S)
+            self._quiet_until = self.ctx.clock.monotonic() + (allowed_s or QUIET_S)
         clearance = Clearance.GO
-        while running := operations(self.api, route.world):
-            rest_s = self._quiet_until - self.clock.monotonic()
+        while running := operations(self.ctx.api, route.world):
+            rest_s = self._quiet_until - self.ctx.clock.monotonic()
             # The approval of the stage was used up when the stage began. If there is one now, it
             # was given for aborting these operations.
             approval = self._progress.approval
             is_approved = approval is not None and approval.steps == route.step_ids
             if is_approved or (rest_s <= 0 and allowed_s is not None):
-                self.reporter.warn(f"the leader change aborts running operations: {running}")
+                self.ctx.reporter.warn(f"the leader change aborts running operations: {running}")
                 break
             if self.stop.is_set():
                 self._ask(stage, route)
                 raise InterruptedRunError(
                     f"stopped before a leader change that would abort operations: {running}",
                     details=[route.describe_wait()],
-                    resolution=f"To keep waiting: {self.run.again}. To continue immediately: "
-                    f"{self.run.approving}",
+                    resolution=f"To keep waiting: {self.again}. To continue immediately: "
+                    f"{self.approving}",
                 )
             if rest_s <= 0:
                 why = f"the leader change would abort running operations: {running}"
                 return self._wait(stage, route, why)
-            self.reporter.progress(
+            self.ctx.reporter.progress(
                 f"waiting up to {allowed_s or QUIET_S:g} s for operations that the leader change "
                 f"would abort: {running}"
             )
-            self.clock.sleep(min(rest_s, WATCH_EVERY_S))
+            self.ctx.clock.sleep(min(rest_s, WATCH_EVERY_S))
             clearance = Clearance.OBSERVE_AGAIN
         return clearance
 
@@ -283,7 +274,7 @@ class StageBoundaries:
         if approval is None or approval.stage != stage:
             return True
         if approval.steps != route.step_ids:
-            self.reporter.warn(
+            self.ctx.reporter.warn(
                 f"the steps changed since {approval.by} approved them: approve them again"
             )
             return True
@@ -292,43 +283,35 @@ class StageBoundaries:
     def _wait(self, stage: Stage, route: Itinerary, *why: str) -> Clearance:
         self._ask(stage, route)
         text = f"waits for an approval before the stage {stage}"
-        self.recorder.stages.append(StageRow(self.clock.now(), stage, "waiting", text))
-        self.recorder.ending, self.recorder.resume_command = "waiting", self.run.approving
-        self.recorder.pause_reason = (
-            text,
-            *why,
-            route.describe_wait(),
-            f"left to do: {'; '.join(map(str, route.plan.steps))}",
-        )
-        self._notify("waiting", stage, *self.recorder.pause_reason)
+        self.events.emit(StageRow(self.ctx.clock.now(), stage, "waiting", text))
+        left = f"left to do: {'; '.join(map(str, route.plan.steps))}"
+        details = (*why, route.describe_wait(), left)
+        self.events.emit(Paused("waiting", self.approving, (text, *details)))
+        self.notify("waiting", text, details, stage)
         return Clearance.STOP
 
     def _ask(self, stage: Stage, route: Itinerary) -> None:
         """Record which steps `onebaton continue` will approve."""
-        progress, since = self._progress, self.clock.now()
+        progress, since = self._progress, self.ctx.clock.now()
         if progress.waiting is not None and progress.waiting.steps == route.step_ids:
             since = progress.waiting.since
-        waiting = Waiting(stage, self.recorder.run, since, route.step_ids, self.run.approving)
+        waiting = Waiting(stage, self.run, since, route.step_ids, self.approving)
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
     def _stop(self, route: Itinerary) -> Clearance:
-        self.recorder.ending, self.recorder.resume_command = "stopped", self.run.beyond
-        left = len(route.ahead)
-        self.recorder.pause_reason = (
-            f"stopped after the stage {self.run.until}, as asked: {left} "
-            f"{'step is' if left == 1 else 'steps are'} left",
-            route.describe_wait(),
-        )
+        left = plural(len(route.ahead), "step is", "steps are")
+        text = f"stopped after the stage {self.until}, as asked: {left} left"
+        self.events.emit(Paused("stopped", self.beyond, (text, route.describe_wait())))
         return Clearance.STOP
 
     def _require_window(self, stage: Stage, plan: Plan) -> None:
-        reason = explain_closed(self.settings.opened, self.clock.now())
+        reason = explain_closed(self.settings.opened, self.ctx.clock.now())
         if reason is None:
             return
         raise RefusedError(
             f"the stage {stage} needs a maintenance window, and none is open",
             details=[reason, f"it would begin with: {plan.steps[0]}"],
-            resolution=f"The zone is safe to leave as it is. In that window, run: {self.run.again}",
+            resolution=f"The zone is safe to leave as it is. In that window, run: {self.again}",
         )
 
     # Hooks and notices
@@ -341,9 +324,9 @@ class StageBoundaries:
         variables = {
             "ONEBATON_MOMENT": moment,
             "ONEBATON_STAGE": stage,
-            "ONEBATON_ZONE": self.run.zone,
-            "ONEBATON_RUN": self.recorder.run,
-            "ONEBATON_VERSION": self.run.version,
+            "ONEBATON_ZONE": self.desired.zone,
+            "ONEBATON_RUN": self.run,
+            "ONEBATON_VERSION": self.desired.image.version,
         }
         what = f"the hook {moment} the stage {stage}"
         status = self.run_program(command, variables, hooks.timeout_s, what)
@@ -352,19 +335,15 @@ class StageBoundaries:
                 f"the hook {moment} the stage {stage} exited with status {status}: nothing more "
                 "was done",
                 details=[f"stages.hooks.{moment}.{stage}: {command[0]}"],
-                resolution=f"Fix the cause. To retry the hook: {self.run.again}",
+                resolution=f"Fix the cause. To retry the hook: {self.again}",
             )
-
-    def _notify(self, event: Event, stage: Stage, text: str, *details: str) -> None:
-        run, now = self.run, self.clock.now()
-        self.notify(Notice(event, run.zone, self.recorder.run, now, text, stage, details))
 
     @property
     def _progress(self) -> Progress:
         """The progress of this rollout; a record of another image is ignored."""
         noted = self.note.load()
-        if noted is None or noted.digest != self.run.image_digest:
-            return Progress(self.run.image_digest)
+        if noted is None or noted.digest != self.desired.image.digest:
+            return Progress(self.desired.image.digest)
         return noted
 
 

@@ -9,7 +9,7 @@ from onebaton.ports import Reporter
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.step import Applying, Step, Timed
 from onebaton.state import journal
-from onebaton.views import StepRow
+from onebaton.views import Ending, StageRow, StepRow
 
 
 class Observed(NamedTuple):
@@ -41,6 +41,14 @@ class RunChanged(NamedTuple):
     text: str = ""
 
 
+class Paused(NamedTuple):
+    """The run stops between two stages."""
+
+    ending: Ending
+    resume_command: str
+    reason: tuple[str, ...]
+
+
 class Warned(NamedTuple):
     text: str
 
@@ -48,7 +56,8 @@ class Warned(NamedTuple):
         return f"warning: {self.text}"
 
 
-Event = Observed | Planned | StepBegun | Applying | Timed | StepEnded | RunChanged | Warned
+StepEvent = StepBegun | Applying | Timed | StepEnded
+Event = Observed | Planned | StepEvent | StageRow | Paused | RunChanged | Warned
 
 
 class Listener(Protocol):

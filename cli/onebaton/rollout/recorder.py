@@ -6,7 +6,7 @@ from dataclasses import replace
 from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.model import World
 from onebaton.ports import Clock
-from onebaton.rollout.events import Event, Observed, StepEnded
+from onebaton.rollout.events import Event, Observed, Paused, StepEnded
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
 
@@ -37,6 +37,10 @@ class RunRecorder:
                 self._sample(world)
             case StepEnded(row):
                 self.steps.append(row)
+            case StageRow():
+                self.stages.append(event)
+            case Paused():
+                self.ending, self.resume_command, self.pause_reason = event
 
     def _sample(self, world: World) -> None:
         now = self._clock.now()
@@ -54,11 +58,8 @@ class RunRecorder:
             self._samples.append(sample)
 
     def record_failure(self, error: BaseException, resume_command: str) -> None:
-        self.ending, self.problem, self.resume_command = (
-            "interrupted",
-            ("interrupted",),
-            resume_command,
-        )
+        self.ending, self.problem = "interrupted", ("interrupted",)
+        self.resume_command = resume_command
         if isinstance(error, OnebatonError):
             self.problem = (error.message, *error.details)
             if not isinstance(error, InterruptedRunError):

@@ -1,7 +1,6 @@
 """What all changes have in common: check the platform, lock, take steps, verify, report."""
 
 import contextlib
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -97,7 +96,7 @@ class Change:
         observer: Callable[[Context], World] = observe,
         probed: Literal["nothing", "vip", "servers"] = "nothing",
         listeners: Sequence[Listener] = (),
-        staged: Callable[[threading.Event], StageBoundaries] | None = None,
+        staged: Callable[[Runner], StageBoundaries] | None = None,
         inherits_stop: bool = False,
     ) -> None:
         """Take steps until the plan is empty, or the run is to stop after a stage.
@@ -105,7 +104,7 @@ class Change:
         A report is kept even if the run fails or is interrupted.
 
         :param probed: ``servers`` includes the virtual IP.
-        :param staged: builds what happens between stages, from the request to stop.
+        :param staged: builds what happens between stages.
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
         context = self.context
@@ -120,7 +119,7 @@ class Change:
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(resume), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(ctx, events, partial(observer, context), decide, stop, resume)
-                runner.run(staged(stop).reached if staged else lambda _world, _plan: Clearance.GO)
+                runner.run(staged(runner).reached if staged else lambda _world, _plan: Clearance.GO)
 
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.

@@ -3,8 +3,7 @@
 import contextlib
 import getpass
 import socket
-import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from onebaton.config.schema import Event
@@ -14,9 +13,10 @@ from onebaton.planner import PlanView, plan_roll
 from onebaton.report.cut import CutReport
 from onebaton.review.artefact import Artefact
 from onebaton.review.guard import PlanGuard
-from onebaton.rollout.boundaries import Run, StageBoundaries
+from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.progress import goal_of
+from onebaton.rollout.runner import Runner
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
@@ -138,11 +138,11 @@ class Rollout:
         self._guard.take(self._change.run)
         self._context.notes.rollout.save(self._record)
         with self._context.open_webhook() as self._webhook:
-            self._notify("begun", f"begun: {self._title}")
+            self._notify("begun", f"begun: {self._title}", ())
             try:
                 yield
             except OnebatonError as error:
-                self._notify("failed", error.message, *error.details)
+                self._notify("failed", error.message, error.details)
                 raise
 
     def take_steps(self) -> bool:
@@ -183,7 +183,7 @@ class Rollout:
         self._notes += self._change.verify_cloud()
         self._hosts.require_no_failure(self._notes)
         alerts = filter(None, [self._change.alert])
-        self._notify("finished", self._title, *alerts, *self._driver_notes)
+        self._notify("finished", self._title, (*alerts, *self._driver_notes))
 
     def finish(self) -> ReportView:
         self._forget()
@@ -215,35 +215,29 @@ class Rollout:
         self._context.notes.forget_rollout()
         self._guard.finished()
 
-    def _notify(self, event: Event, text: str, *details: str) -> None:
+    def _notify(self, event: Event, text: str, details: Sequence[str], stage: str = "") -> None:
         zone, now = self._context.config.zone.name, self._context.clock.now()
-        self._webhook(Notice(event, zone, self._change.run, now, text, details=details))
+        self._webhook(Notice(event, zone, self._change.run, now, text, stage, tuple(details)))
 
-    def _make_boundaries(self, stop: threading.Event) -> StageBoundaries:
+    def _make_boundaries(self, runner: Runner) -> StageBoundaries:
         context, change, options = self._context, self._change, self._context.options
+        desired, stop = self._decision.desired, runner.stop
         boundaries = StageBoundaries(
-            run=Run(
-                zone=context.config.zone.name,
-                version=self._image.version,
-                image_digest=self._image.digest,
-                again=options.command_line("rollout"),
-                beyond=replace(options, until=None).command_line("rollout"),
-                approving=options.command_line("continue"),
-                until=options.until,
-            ),
-            recorder=change.recorder,
+            ctx=runner.ctx,
+            events=runner.events,
+            stop=stop,
+            run=change.run,
+            desired=desired,
+            until=options.until,
+            again=runner.resume_command,
+            beyond=replace(options, until=None).command_line("rollout"),
+            approving=options.command_line("continue"),
             settings=context.config.stages,
             note=context.notes.stages,
-            observe=lambda: observe(context),
-            api=context.api,
-            clock=context.clock,
-            reporter=context.reporter,
-            stop=stop,
             run_program=context.run_hook,
-            notify=self._webhook,
+            notify=self._notify,
             prepare_hosts=self._prepare_hosts,
         )
         if change.cloud is not None:
-            desired = self._decision.desired
             boundaries.check_cloud = change.cloud.between_steps(desired, change.recorder, stop)
         return boundaries
