@@ -43,25 +43,23 @@ def _require_reached(ctx: StepContext, leader: SshTarget, host: SshTarget, serve
     A server that the leader does not reach stands for election again and again, and deposes it.
     """
     ports = _raft_ports(ctx, server)
-
-    def poll() -> bool | Pending:
-        # The new machine first: it announces its address, which another one may have had before.
-        for sender, receiver in ((host, leader), (leader, host)):
-            silent = ctx.frontends.unreached(sender, receiver, ports)
-            if silent:
-                return Pending(
-                    f"{receiver.name} does not answer {sender.name} on port {_join(silent)}"
-                )
-        return True
-
     try:
         ctx.wait_for(
             f"{leader.name} and {host.name} to reach each other",
-            poll,
+            # The new machine first: it announces its address, which another may have had before.
+            lambda: _probe(ctx, host, leader, ports) or _probe(ctx, leader, host, ports),
             timeout_s=ctx.timeouts.election_s,
         )
     except DeadlineError as error:
         raise _unreached(leader, host, ports, "started", error.details) from error
+
+
+def _probe(
+    ctx: StepContext, sender: SshTarget, receiver: SshTarget, ports: Sequence[int]
+) -> Pending | None:
+    if silent := ctx.frontends.unreached(sender, receiver, ports):
+        return Pending(f"{receiver.name} does not answer {sender.name} on port {_join(silent)}")
+    return None
 
 
 def require_reached_now(
@@ -69,9 +67,8 @@ def require_reached_now(
 ) -> None:
     """Check once that the leader's machine reaches a server that is about to be listed."""
     ports = _raft_ports(ctx, server)
-    if silent := ctx.frontends.unreached(leader, host, ports):
-        seen = f"{host.name} does not answer {leader.name} on port {_join(silent)}"
-        raise _unreached(leader, host, ports, "listed", [seen])
+    if silence := _probe(ctx, leader, host, ports):
+        raise _unreached(leader, host, ports, "listed", [silence.reason])
 
 
 def _raft_ports(ctx: StepContext, server: Server) -> tuple[int, ...]:
@@ -264,11 +261,9 @@ def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
     def poll() -> bool | Pending:
         world = ctx.observe()
         holders, missing = world.vip_holders, world.missing_vips
-        if holders == (expected.name,) and missing:
-            return Pending(f"{', '.join(missing)} is still missing")
-        return holders == (expected.name,) or Pending(
-            f"held by {', '.join(holders) or 'no machine'}"
-        )
+        if holders != (expected.name,):
+            return Pending(f"held by {', '.join(holders) or 'no machine'}")
+        return not missing or Pending(f"{', '.join(missing)} is still missing")
 
     addresses = ", ".join(vip.address for vip in ctx.vips)
     ctx.wait_for(

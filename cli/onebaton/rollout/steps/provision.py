@@ -135,8 +135,7 @@ class Destroy(Step):
     def check(self, ctx: StepContext, world: World) -> bool:
         """Refuse if one of them is a member: it may hold data that others lack."""
         members = {member.host.name for member in ctx.observe().members}
-        if members & set(self.names):
-            still = ", ".join(sorted(members & set(self.names)))
+        if still := ", ".join(sorted(members & set(self.names))):
             raise RefusedError(f"still in the zone: {still}")
         return bool(self._left(ctx))
 
