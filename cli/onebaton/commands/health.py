@@ -96,7 +96,7 @@ def fsck(
 @command(report_app, "report list")
 def list_reports(call: Call) -> Answer:
     """List the reports of all runs, oldest first."""
-    return Answer(usecases.reports.list_reports(call.obj), empty=NO_REPORTS)
+    return Answer(usecases.reports.read_report(call.obj), empty=NO_REPORTS)
 
 
 @command(report_app, "report show")

@@ -19,7 +19,7 @@ from onebaton.commands.framework import (
     print_lines,
 )
 from onebaton.options import DEFAULT_CONFIG, Options
-from onebaton.report.console import show_json
+from onebaton.report.console import to_json
 
 app = new_app()
 config_app = new_app()
@@ -137,7 +137,7 @@ def check(
 @config_app.command()
 def schema() -> None:
     """Print the file's JSON Schema, for editors."""
-    show_json(usecases.configuration.schema())
+    print_lines([to_json(usecases.configuration.schema())])
 
 
 @command(app, "bootstrap")

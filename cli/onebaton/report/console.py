@@ -179,7 +179,7 @@ def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterat
 
 def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
     if as_json:
-        show_json(what)
+        show_line(to_json(what))
         return
     from onebaton.report import tables
 
@@ -217,10 +217,6 @@ def to_json(data: object) -> str:
 
 def _json_fields(view: Any) -> dict[str, object]:  # noqa: ANN401 - any dataclass
     return {f.name: getattr(view, f.name) for f in fields(view) if f.metadata.get("json", True)}
-
-
-def show_json(data: object) -> None:
-    show_line(to_json(data))
 
 
 def show_line(text: str) -> None:

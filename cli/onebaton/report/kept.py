@@ -217,8 +217,6 @@ CHAR_WIDTH = 7.2
 HUES = 6
 #: Minimum width of a bar.
 _THIN = 2.5
-#: How a step is drawn by its outcome; ``done`` for all others.
-_TONES = {"failed": "failed", "interrupted": "interrupted", "skipped": "skipped"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -337,7 +335,7 @@ class Picture:
             took = f"{step.duration_s or 0.0:.1f} s"
             label = f"{step.what}: {step.outcome}, {took} from {of_day(step.started_at)}"
             span = self._span(step.started_at, step.started_at + (step.duration_s or 0.0))
-            tone = _TONES.get(step.outcome, "done")
+            tone = "done" if step.outcome == "unfinished" else step.outcome
             text = took if tone == "done" else f"{took}, {step.outcome}"
             bar = Bar(*span, tone, label, text)
             yield Row(self._next(), step.what, label, (_with_text_beside(bar),))

@@ -1,13 +1,7 @@
 """Wraps text for the terminal, without breaking words or commands."""
 
-from __future__ import annotations
-
 import re
 import textwrap
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    pass
 
 #: Commands stay on one line, so that they can be copied: those in backquotes, and one at the end.
 _COMMAND = re.compile(r"`[^`]+`|(?<=: )onebaton .+$")

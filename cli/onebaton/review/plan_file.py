@@ -157,7 +157,7 @@ def sign(body: bytes, key: Secret) -> Signature:
         private = load_pem_private_key(key.reveal().encode(), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm):
         # Without the library's message, which might show a part of the secret.
-        raise _no_key("the private key of --sign-key") from None
+        private = None
     if not isinstance(private, Ed25519PrivateKey):
         raise _no_key("the private key of --sign-key")
     signature = private.sign(CONTEXT + body)
@@ -170,7 +170,7 @@ def _public_keys(files: tuple[Path, ...]) -> dict[str, Ed25519PublicKey]:
         try:
             key = load_pem_public_key(file.read_bytes())
         except (OSError, ValueError, UnsupportedAlgorithm):
-            raise _no_key(f"plans.public_keys: {file}") from None
+            key = None
         if not isinstance(key, Ed25519PublicKey):
             raise _no_key(f"plans.public_keys: {file}")
         found[_fingerprint(key)] = key

@@ -74,6 +74,6 @@ def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
         raise RefusedError(
             "the image that the swap began with no longer exists",
             details=[digest],
-            resolution="Resume the rollout instead: `onebaton rollout`.",
+            resolution=repair.RESUME_ROLLOUT,
         )
     return repair.plan_swap_back(replace(begun, image=image, given_up=begun.image.digest), world)

@@ -14,11 +14,8 @@ from onebaton.usecases.target import Target
 
 
 def bake(context: Context, *, force: bool) -> Image:
-    config, reporter, login = (
-        context.config,
-        context.reporter,
-        context.config.image.repository.login,
-    )
+    config, reporter = context.config, context.reporter
+    login = config.image.repository.login
     check_base(config, reporter.warn)
     with context.hold_lock("bake"):
         require_no_clone(context, "images")

@@ -56,6 +56,7 @@ class Change:
 
     def __init__(self, context: Context, lock: Lock, command: str) -> None:
         self.context, self.lock, self.command = context, lock, command
+        self.resume_command = context.options.command_line(command)
         self.target = Target(context)
         self.run = name_run(context, command.split(maxsplit=1)[0])
         self._journal = Journal(context.store, context.clock, self.run)
@@ -107,9 +108,8 @@ class Change:
         :param staged: builds what happens between stages.
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
-        context = self.context
+        context, resume = self.context, self.resume_command
         ctx = replace(make_step_context(context), require_lock=self.lock.require)
-        resume = context.options.command_line(self.command)
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
@@ -117,7 +117,7 @@ class Change:
                 listeners = (probe, *listeners) if probed == "servers" else listeners
             listeners = (self.recorder, Forecast(context), *listeners)
             events = EventStream(listeners, self._journal, context.reporter)
-            with self.reporting_failure(resume), self._stops.watch(inherits=inherits_stop) as stop:
+            with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(ctx, events, partial(observer, context), decide, stop, resume)
                 runner.run(staged(runner).reached if staged else lambda _world, _plan: Clearance.GO)
 
@@ -212,9 +212,7 @@ class Change:
         except (OnebatonError, KeyboardInterrupt) as error:
             if is_nested:
                 raise
-            recorder.record_failure(
-                error, resume or self.context.options.command_line(self.command)
-            )
+            recorder.record_failure(error, resume or self.resume_command)
             if isinstance(error, OnebatonError):
                 error.alert = self.alert
             ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"

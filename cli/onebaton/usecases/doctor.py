@@ -11,7 +11,6 @@ from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
 from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.model import ConfigChange, Reference, Undecided, Unknown, World
-from onebaton.model.hosts import Placement
 from onebaton.node.configuration import unread
 from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.situation import DesiredState, Situation
@@ -55,15 +54,10 @@ def collect_inputs(
     )
     hook, is_baked = hook_of(config, "leader"), bool(desired.image.digest)
     monitored_at, dropped = config.zone.monitored_at, config.fates.dropped
-    placement = place_targets(context, situation)
+    placement = context.platform.place(desired_nodes(world.nodes, made=situation.targets))
     return DoctorInputs(
         situation, checkup, monitored_at, hook, is_baked, dropped=dropped, placement=placement
     )
-
-
-def place_targets(context: Context, situation: Situation) -> Placement:
-    """The hosts of the desired nodes, and of those that exist beside them."""
-    return context.platform.place(desired_nodes(situation.world.nodes, made=situation.targets))
 
 
 def find_undecided(context: Context, desired: DesiredState, world: World) -> tuple[Undecided, ...]:

@@ -29,7 +29,7 @@ def park_server(change: Change, node: str, *, may_switch_over: bool) -> None:
     desired, world = change.target.desired_or_unbaked, observe(context)
     switchover = _find_switchover(context, desired, world, node)
     if switchover is not None and (may_switch_over or not switchover.old_leads):
-        carry_out_switchover(change, switchover, change.command)
+        carry_out_switchover(change, switchover)
         context.notes.switchover.forget()
     else:
         change.carry_out(world, lambda now: plan_park(desired, now, node))

@@ -41,7 +41,7 @@ def rehearse(
 
 def _migrate(context: Context, *, keep: bool) -> RehearsalView:
     with begin_change(context, "rehearse") as change:
-        ctx, retry = make_step_context(context), context.options.command_line("rehearse")
+        ctx, retry = make_step_context(context), change.resume_command
         _require_storable(context, retry)
         rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry)
         return _save(context, rehearsal.run(accepted=context.options.accepted, keep=keep))

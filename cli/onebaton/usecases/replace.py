@@ -38,11 +38,10 @@ def replace_node(context: Context, node: str) -> ReportView:
             context.notes.replacement.save(replacement)
             change.take_steps(decide, observer=partial(observe, with_rate=True), probed="servers")
         context.notes.replacement.forget()
-        command = context.options.command_line(f"replace {node}")
         return change.report(
             f"zone {desired.zone}: the machine {node} is replaced",
             notes=change.introduce_nodes(),
-            nothing=(f"to replace the new machine too, run `{command}` again",),
+            nothing=(f"to replace the new machine too, run `{change.resume_command}` again",),
         )
 
 

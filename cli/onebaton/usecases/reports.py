@@ -8,12 +8,8 @@ from onebaton.report import kept
 from onebaton.views import ReportView
 
 
-def list_reports(context: Context) -> tuple[kept.KeptRow, ...]:
-    return kept.list_reports(context.store)
-
-
 def read_report(
-    context: Context, run: str | None, form: str | None, out: Path | None
+    context: Context, run: str | None = None, form: str | None = None, out: Path | None = None
 ) -> tuple[kept.KeptRow, ...] | ReportView | bytes | None:
     """The report, its text in a format, or nothing if that goes to a file; without a run, all."""
     if run is None and (form or out):
@@ -22,7 +18,7 @@ def read_report(
             resolution="Name its run, or `last`: onebaton report last --out report.html",
         )
     if run is None:
-        return list_reports(context)
+        return kept.list_reports(context.store)
     if form is None and out is not None and (form := out.suffix[1:]) not in ("html", "md", "json"):
         raise UsageError(
             f"--out {out}: its ending names no format", resolution="Add --format html, md or json."

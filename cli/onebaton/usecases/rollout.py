@@ -208,7 +208,7 @@ class Rollout:
     def report_interruption(self) -> ReportView:
         recorder = self._change.recorder
         recorder.ending = "interrupted"
-        recorder.resume_command = self._context.options.command_line("rollout")
+        recorder.resume_command = self._change.resume_command
         return self._change.report(self._title, notes=self._notes)
 
     def _forget(self) -> None:

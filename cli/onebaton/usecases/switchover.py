@@ -25,14 +25,14 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
         if node is not None and record.leader == record.successor and not situation.is_begun:
             return change.report(f"zone {desired.zone}: {record.leader} leads already")
         warn_of_operations(context, world, make_planner(context, command)(situation))
-        carry_out_switchover(change, situation, command)
+        carry_out_switchover(change, situation)
         leader = observe(context).leader
         name = leader.host.name if leader is not None else "no server"
         title, failure = f"zone {desired.zone}: {name} leads", None
         # Without NODE any follower will do.
         is_moved = name == record.successor or (node is None and name != record.leader)
         if leader is None or not is_moved:
-            again = context.options.command_line(command)
+            again = change.resume_command
             failure = StepFailedError(
                 f"{title}, instead of {record.successor}",
                 details=["there was an election that the successor did not win"],
@@ -72,10 +72,10 @@ def make_planner(context: Context, command: str) -> Callable[[Switchover], Plan]
     return lambda situation: plan_switchover(situation, pending, again=again)
 
 
-def carry_out_switchover(change: Change, situation: Switchover, command: str) -> None:
+def carry_out_switchover(change: Change, situation: Switchover) -> None:
     """Record the switchover, and take its steps. The caller removes the record."""
     context = change.context
-    plan = make_planner(context, command)
+    plan = make_planner(context, change.command)
     if not plan(situation).steps:
         return
     context.notes.switchover.save(situation.record)
