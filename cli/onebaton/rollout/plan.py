@@ -268,7 +268,7 @@ def free_addresses(situation: Situation) -> Choice | None:
 
 
 def retire_surplus(situation: Situation) -> Choice | None:
-    return retire_follower(situation) if situation.crowded else None
+    return retire_follower(situation) if situation.exceeds_desired_size else None
 
 
 def prepare_and_join(situation: Situation) -> Choice | None:
@@ -291,7 +291,7 @@ def restart(situation: Situation) -> Choice | None:
     only for its election timeout: it reads the list of servers when it is elected.
     """
     for member in situation.new:
-        source = situation.beside(member)
+        source = situation.copy_source_for(member)
         if member.is_leader or member.facts is None or source is None:
             continue
         timeout_ms = member.facts.election_timeout_ms

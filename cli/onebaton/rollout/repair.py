@@ -300,7 +300,7 @@ def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
 
 def bring_back(situation: Situation, member: Member, *, steered: bool) -> Choice | None:
     """Start a listed server; it is seeded first if the log cannot complete its database."""
-    own, source = member.facts, situation.beside(member)
+    own, source = member.facts, situation.copy_source_for(member)
     if own is None or source is None or source.facts is None:
         return None
     good = shares_secrets_and_schema(own, source.facts) and situation.is_in_log_window(own.database)
@@ -360,7 +360,7 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
     yield from one_leader(situation)
     yield from enabled(situation)
     yield from quorum_holds(situation)
-    if situation.leader is not None and situation.beside(member) is None:
+    if situation.leader is not None and situation.copy_source_for(member) is None:
         yield Finding(
             "no-copy-source",
             f"there is no machine that {member.server.name} can catch up from",

@@ -463,7 +463,11 @@ class Situation:
             vanished = node is not None and node.state is NodeState.VANISHED
             return member if vanished or member.facts is not None else None
         complete = len(self.new) == self.desired.size
-        return member if is_stopped_and_masked(member) and (complete or self.crowded) else None
+        return (
+            member
+            if is_stopped_and_masked(member) and (complete or self.exceeds_desired_size)
+            else None
+        )
 
     @cached_property
     def exchanged(self) -> tuple[Member, ...]:
@@ -493,7 +497,7 @@ class Situation:
         return node.spec.image_digest == self.desired.given_up
 
     @property
-    def crowded(self) -> bool:
+    def exceeds_desired_size(self) -> bool:
         """Whether an old member has to leave before the next join (strategy ``one-by-one``)."""
         return self.desired.strategy == "one-by-one" and len(self.world.members) > self.desired.size
 
@@ -501,9 +505,9 @@ class Situation:
 
     @cached_property
     def source(self) -> Member | None:
-        return self.beside(None)
+        return self.copy_source_for(None)
 
-    def beside(self, member: Member | None) -> Member | None:
+    def copy_source_for(self, member: Member | None) -> Member | None:
         """Another member to copy from: old ones first, which are known to work; the leader last."""
         in_sync = (m for m in (*self.old, *self.new) if self.caught_up(m) and m.facts is not None)
         others = (m for m in in_sync if m is not member and passed_over(m) is None)

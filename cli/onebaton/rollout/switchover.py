@@ -153,7 +153,7 @@ def _start_stopped(situation: Switchover) -> Choice | None:
 
 def _restart_competitor(situation: Switchover) -> Choice | None:
     for member in situation.new:
-        source = situation.beside(member)
+        source = situation.copy_source_for(member)
         if member.is_leader or situation.is_preferred_leader(member) or source is None:
             continue
         if _may_compete(situation, member):
