@@ -1,14 +1,16 @@
 """Plans in the small model of a zone: carried out there, and as artefacts."""
 
+from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
+from onebaton.errors import Status
 from onebaton.health.check import Diagnosis
-from onebaton.model import Preview, RecordedChange, StateIdentity
-from onebaton.model.finding import BlockedError, Verdict
+from onebaton.model import Preview, RecordedChange, StateIdentity, World
+from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose
@@ -94,8 +96,22 @@ def planned_cut(*losses: TableRow) -> tuple[Lab, Artefact]:
     return lab, compose(goal, world, plan_roll(goal, world), **circumstances())
 
 
-def blockers(lab: Lab) -> list[tuple[str, str]]:
-    """The id and the evidence of each finding that refuses the rollout."""
+def refused_for(plan: Callable[..., Plan], *arguments: object) -> list[Finding]:
+    """The findings with which a planner refuses."""
     with pytest.raises(BlockedError) as refusal:
-        plan_roll(lab.desired, lab.observe())
-    return [(found.id, found.evidence) for found in refusal.value.findings]
+        plan(*arguments)
+    assert refusal.value.status is Status.REFUSED
+    assert refusal.value.resolution
+    assert refusal.value.details == tuple(map(str, refusal.value.findings))
+    return [*refusal.value.findings]
+
+
+def blockers(lab: Lab, world: World | None = None) -> list[tuple[str, str]]:
+    """The id and the evidence of each finding that refuses the rollout."""
+    findings = refused_for(plan_roll, lab.desired, world or lab.observe())
+    return [(found.id, found.evidence) for found in findings]
+
+
+def reasons_by_id(plan: Callable[..., Plan], *arguments: object) -> dict[str, str]:
+    """The text of the first finding of each id with which a planner refuses."""
+    return {found.id: str(found) for found in reversed(refused_for(plan, *arguments))}

@@ -2,13 +2,12 @@
 
 from dataclasses import replace
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.fakes.desired import desired, image
+from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, bare, zone
 
-from onebaton.errors import RefusedError
 from onebaton.model import NodeState, World
 from onebaton.planner import plan_roll
 from onebaton.rollout.bootstrap import plan_bootstrap
@@ -109,28 +108,21 @@ def test_a_member_whose_machine_vanished_is_recreated_in_its_place():
     assert_founded(lab)
 
 
-def refusal(lab: Lab) -> str:
-    """The one reason."""
-    with pytest.raises(RefusedError) as refused:
-        planned(lab)
-    (reason,) = refused.value.details
-    return reason
+def causes(lab: Lab) -> list[str]:
+    return [finding.id for finding in refused_for(planned, lab)]
 
 
 def test_a_zone_of_another_image_is_rolled_and_not_bootstrapped():
-    with pytest.raises(RefusedError) as refused:
-        planned(zone(desired(3)))
-    assert refused.value.details[0].startswith("a zone already runs here: server 0 (z-a1)")
-    assert "onebaton rollout" in refused.value.details[0]
+    reason = reasons_by_id(planned, zone(desired(3)))["zone-exists"]
+    assert "server 0 (z-a1)" in reason
+    assert "onebaton rollout" in reason
 
 
 def test_nodes_of_another_image_are_not_built_upon():
     lab = bare(desired(3))
     lab.do(planned(lab).steps[0])
     lab.desired = desired(3, of=image("6.10.6"))
-    with pytest.raises(RefusedError) as refused:
-        planned(lab)
-    assert refused.value.details[0].startswith("the node z-a1 does not belong to this zone")
+    assert "z-a1" in reasons_by_id(planned, lab)["foreign-node"]
 
 
 def test_a_zone_that_is_down_is_not_bootstrapped_again():
@@ -140,35 +132,33 @@ def test_a_zone_that_is_down_is_not_bootstrapped_again():
     lab.leader = None
     for machine in lab.machines.values():
         machine.oned = False
-    with pytest.raises(RefusedError) as refused:
-        planned(lab)
-    assert refused.value.details[0].startswith("z-a2 holds the database of a zone")
+    assert "z-a2" in reasons_by_id(planned, lab)["zone-stopped"]
 
 
 def test_two_members_down_are_refused():
     lab = bare(desired(5))
     found(lab)
     lab.named("z-a4").oned = lab.named("z-a5").oned = False
-    assert refusal(lab).startswith("members of the zone are down, and not because")
+    assert causes(lab) == ["members-down"]
 
 
 def test_a_member_that_cannot_be_inspected_is_left_alone():
     lab = bare(desired(3))
     found(lab)
     lab.named("z-a3").oned = lab.named("z-a3").ssh = False
-    assert refusal(lab).startswith("members of the zone are down, and not because")
+    assert causes(lab) == ["members-down"]
 
 
 def test_a_disabled_zone():
     lab = bare(desired(3))
     found(lab)
     lab.enabled = False
-    assert refusal(lab).startswith("the zone is disabled")
+    assert causes(lab) == ["zone-disabled"]
 
 
 def test_too_few_addresses():
     lab = bare(replace(desired(3), slots={"a": ()}))
-    assert refusal(lab).startswith("network.generations.a has too few addresses")
+    assert causes(lab) == ["too-few-addresses"]
 
 
 def test_a_zone_whose_machines_are_switched_off_is_not_bootstrapped_again():
@@ -177,14 +167,9 @@ def test_a_zone_whose_machines_are_switched_off_is_not_bootstrapped_again():
     found(lab)
     for machine in lab.machines.values():
         machine.oned, machine.state = False, NodeState.STOPPED
-    with pytest.raises(RefusedError) as refused:
-        planned(lab)
-    assert all("is switched off, and may hold" in reason for reason in refused.value.details)
-    assert len(refused.value.details) == 3
+    assert causes(lab) == ["node-switched-off"] * 3
 
 
 def test_a_zone_is_not_bootstrapped_on_a_revoked_image():
     lab = bare(replace(desired(3), revoked="it has a hole"))
-    with pytest.raises(RefusedError) as refused:
-        planned(lab)
-    assert "was revoked: it has a hole" in refused.value.details[0]
+    assert "it has a hole" in reasons_by_id(planned, lab)["image-revoked"]

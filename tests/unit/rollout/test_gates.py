@@ -6,35 +6,18 @@ from unittest.mock import ANY
 import pytest
 from tests.fakes.desired import ELSEWHERE, NEXT_SCHEMA, SLOTS, desired, image
 from tests.fakes.planned.machine import Machine
-from tests.fakes.planned.plans import blockers
+from tests.fakes.planned.plans import blockers, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError, Status
 from onebaton.model import UNKNOWN_SCHEMA, NodeState, Schema, Server, version_key
 from onebaton.planner import plan_roll
-from onebaton.rollout import gates
-from onebaton.rollout.situation import Situation
 
 
-def reasons(lab: Lab) -> list[str]:
-    """All reasons against a roll now."""
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, lab.observe())
-    assert refusal.value.status is Status.REFUSED
-    assert refusal.value.resolution
-    return list(refusal.value.details)
-
-
-def only_reason(lab: Lab) -> str:
-    (reason,) = reasons(lab)
-    return reason
-
-
-def only_gate(lab: Lab) -> gates.Gate:
-    """The one gate that refuses the roll."""
-    situation, reason = Situation(lab.desired, lab.observe()), only_reason(lab)
-    (gate,) = (gate for gate in gates.GATES if reason in map(str, gate(situation)))
-    return gate
+def only_reason(lab: Lab, cause: str) -> str:
+    """The text of the one finding that refuses the roll, which has this id."""
+    (found,) = refused_for(plan_roll, lab.desired, lab.observe())
+    assert found.id == cause
+    return str(found)
 
 
 def advance(lab: Lab, until: str) -> Lab:
@@ -64,10 +47,12 @@ def test_no_leader_because_two_of_three_are_down():
     lab = zone(desired(3))
     lab.leader = None
     lab.named("z-a1").oned = lab.named("z-a2").oned = False
-    found = reasons(lab)
-    assert found[0].startswith("the zone has no leader: z-a1 does not answer")
-    assert found[1].startswith("server 0 (z-a1) is unhealthy: does not answer.")
-    assert found[2].startswith("server 1 (z-a2) is unhealthy: does not answer.")
+    no_leader, first, second = refused_for(plan_roll, lab.desired, lab.observe())[:3]
+    assert no_leader.id == "no-leader"
+    assert no_leader.evidence.startswith("z-a1 does not answer")
+    for found, server in ((first, "server 0 (z-a1)"), (second, "server 1 (z-a2)")):
+        assert (found.id, found.evidence) == ("server-unhealthy", "does not answer")
+        assert server in found.what
 
 
 def test_two_leaders():
@@ -76,33 +61,33 @@ def test_two_leaders():
     raft = replace(world.members[1].raft, state=world.members[0].raft.state)
     split = replace(world.members[1], raft=raft)
     world = replace(world, members=(world.members[0], split, world.members[2]))
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, world)
-    assert "more than one server claims to be the leader: z-a1, z-a2." in refusal.value.details[0]
+    assert blockers(lab, world)[0] == ("several-leaders", "z-a1, z-a2")
 
 
 def test_a_disabled_zone():
     lab = zone(desired(3))
     lab.enabled = False
-    assert only_gate(lab) is gates.enabled
+    assert blockers(lab) == [("zone-disabled", ANY)]
 
 
 @pytest.mark.parametrize("mode", ["MASTER", "SLAVE"])
 def test_a_federated_zone(mode):
     lab = settings(zone(desired(3)), federation_mode=mode)
-    assert f"the zone is federated: FEDERATION/MODE is {mode}." in only_reason(lab)
+    assert blockers(lab) == [("federated", f"FEDERATION/MODE is {mode}")]
 
 
 def test_a_follower_that_is_down():
     lab = zone(desired(3))
     lab.named("z-a2").oned = False
-    assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy: does not answer.")
+    assert "server 1 (z-a2) is unhealthy: does not answer." in only_reason(lab, "server-unhealthy")
 
 
 def test_a_follower_that_lags():
     lab = zone(desired(3))
     lab.named("z-a3").index -= 51
-    assert only_reason(lab).startswith("server 2 (z-a3) is 51 records behind, 50 are allowed")
+    assert "server 2 (z-a3) is 51 records behind, 50 are allowed" in only_reason(
+        lab, "server-unhealthy"
+    )
     lab.named("z-a3").index += 1
     assert plan_roll(lab.desired, lab.observe()).steps
 
@@ -111,21 +96,21 @@ def test_an_unknown_member_is_unhealthy():
     """Its API hangs, its machine does not answer: down or not, it does not count."""
     lab = zone(desired(3))
     lab.named("z-a2").oned, lab.named("z-a2").ssh = False, False
-    assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy")
+    assert "server 1 (z-a2)" in only_reason(lab, "server-unhealthy")
 
 
 def test_an_old_member_that_was_masked_too_early():
     """Stopped and masked is what our retirement leaves, but nothing has joined yet."""
     lab = zone(desired(3))
     lab.named("z-a2").oned, lab.named("z-a2").masked = False, True
-    assert only_reason(lab).startswith("server 1 (z-a2) is unhealthy")
+    assert "server 1 (z-a2)" in only_reason(lab, "server-unhealthy")
 
 
 def test_an_old_follower_that_is_down_in_the_middle_of_a_roll():
     """It is down and not masked: that was not us."""
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-a3").oned = False
-    assert only_reason(lab).startswith("server 2 (z-a3) is unhealthy")
+    assert "server 2 (z-a3)" in only_reason(lab, "server-unhealthy")
 
 
 def test_what_a_retirement_leaves_behind_passes():
@@ -137,8 +122,7 @@ def test_what_a_retirement_leaves_behind_passes():
 def test_a_follower_that_skipped_a_record_is_reseeded_first():
     lab = zone(desired(3))
     lab.named("z-a2").passed_over = 7
-    message = only_reason(lab)
-    assert only_gate(lab) is gates.no_skipped_records
+    message = only_reason(lab, "diverged")
     assert "record 7 of its logdb" in message
     assert "`onebaton park z-a2`, then `onebaton unpark z-a2`" in message
 
@@ -146,7 +130,9 @@ def test_a_follower_that_skipped_a_record_is_reseeded_first():
 def test_a_leader_that_passed_over_a_record_does_not_lead_on():
     lab = advance(zone(desired(3)), "join:z-b2")
     lab.named("z-a1").passed_over = 7
-    assert "Restart opennebula.service on it, and wait until another" in only_reason(lab)
+    assert "Restart opennebula.service on it, and wait until another" in only_reason(
+        lab, "diverged"
+    )
 
 
 def test_an_old_follower_that_skipped_a_record_goes_with_the_others():
@@ -164,7 +150,7 @@ def test_a_new_member_that_skipped_a_record_is_stopped_by_its_operator():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     new = lab.named("z-b2")
     new.passed_over = 7
-    assert "Stop opennebula.service on it" in only_reason(lab)
+    assert "Stop opennebula.service on it" in only_reason(lab, "diverged")
     new.oned = False
     assert plan_roll(lab.desired, lab.observe()).steps[0].id == "seed:z-b2"
     while actions := plan_roll(lab.desired, lab.observe()).steps:
@@ -176,19 +162,19 @@ def test_two_that_are_stopped_and_masked_do_not_pass():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     for name in ("z-a2", "z-a3"):
         lab.named(name).oned, lab.named(name).masked = False, True
-    assert len(reasons(lab)) == 2
+    assert blockers(lab) == [("server-unhealthy", ANY)] * 2
 
 
 def test_two_new_members_down_do_not_pass():
     lab = advance(zone(desired(5)), "retire:1:z-a2")
     lab.named("z-b4").oned = lab.named("z-b5").oned = False
-    assert len(reasons(lab)) == 2
+    assert blockers(lab) == [("server-unhealthy", ANY)] * 2
 
 
 def test_a_new_member_that_cannot_be_inspected_does_not_pass():
     lab = advance(zone(desired(3)), "join:z-b3")
     lab.named("z-b2").oned, lab.named("z-b2").ssh = False, False
-    assert "server 4 (z-b2) is unhealthy" in only_reason(lab)
+    assert "server 4 (z-b2)" in only_reason(lab, "server-unhealthy")
 
 
 def test_what_a_hand_over_leaves_behind_passes():
@@ -216,8 +202,7 @@ def test_an_old_leader_that_died_and_is_not_masked_is_no_hand_over():
 def test_a_running_member_that_fell_out_of_the_log_is_stopped_by_its_operator():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b2").index = lab.index - 200_000
-    assert only_gate(lab) is gates.seeds_replaceable
-    assert "z-b2 runs on a database that cannot catch up" in only_reason(lab)
+    assert "z-b2" in only_reason(lab, "seed-outdated")
     lab.named("z-b2").oned = False
     lab.named("z-b2").index = None
     assert plan_roll(lab.desired, lab.observe()).steps[0].id == "seed:z-b2"
@@ -227,16 +212,16 @@ def test_terms_that_differ():
     lab = zone(desired(3))
     world = lab.observe()
     ahead = replace(world.members[2], raft=replace(world.members[2].raft, term=9))
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, replace(world, members=(*world.members[:2], ahead)))
-    assert "z-a3 is in another term than the leader: 9, and z-a1 in 3." in refusal.value.details[0]
+    world = replace(world, members=(*world.members[:2], ahead))
+    found = refused_for(plan_roll, lab.desired, world)[0]
+    assert (found.id, found.evidence) == ("other-term", "9, and z-a1 in 3")
+    assert "z-a3" in found.what
 
 
 def test_a_machine_that_cannot_be_looked_into():
     lab = zone(desired(3))
     lab.named("z-a2").ssh = False
-    assert only_gate(lab) is gates.machines_inspected
-    assert "z-a2" in only_reason(lab)
+    assert "z-a2" in only_reason(lab, "machine-uninspected")
 
 
 def test_nobody_holds_the_vip():
@@ -254,7 +239,7 @@ def test_two_hold_the_vip():
 def test_the_vip_on_a_follower():
     lab = zone(desired(3))
     lab.named("z-a1").vip, lab.named("z-a3").vip = False, True
-    assert "z-a3 holds it, z-a1 leads" in only_reason(lab)
+    assert blockers(lab) == [("vip-not-on-leader", "z-a3 holds it, z-a1 leads")]
 
 
 def test_a_missing_vip_is_not_excused_by_a_retirement():
@@ -266,7 +251,7 @@ def test_a_missing_vip_is_not_excused_by_a_retirement():
 
 def test_another_schema_is_a_cut_over_that_has_to_be_rehearsed():
     lab = zone(desired(3, of=image("7.0.2", schema=NEXT_SCHEMA)))
-    assert only_reason(lab) == (
+    assert only_reason(lab, "not-rehearsed") == (
         "the change of the schema to 7.0.0 was never rehearsed: the zone's is 6.10.0, and there "
         "is no rehearsal of onebaton/z:7.0.2.\n"
         "→ Rehearse it: `onebaton rehearse --version 7.0.2`."
@@ -275,16 +260,13 @@ def test_another_schema_is_a_cut_over_that_has_to_be_rehearsed():
 
 def test_schemas_are_compared_as_strings_both_of_them():
     lab = zone(desired(3, of=image("6.10.5", schema=Schema("6.10.0", "6.10.1"))))
-    assert only_reason(lab).startswith("the change of the schema to 6.10.0/6.10.1")
+    assert "6.10.0/6.10.1" in only_reason(lab, "not-rehearsed")
 
 
 def test_a_follower_of_another_schema():
     lab = zone(desired(3))
     lab.named("z-a2").schema = NEXT_SCHEMA
-    assert only_reason(lab).startswith(
-        "the wanted image has another database schema: this is a cut-over, not a roll: "
-        "z-a2: 7.0.0; 6.10.5 requires 6.10.0."
-    )
+    assert blockers(lab) == [("other-schema", "z-a2: 7.0.0; 6.10.5 requires 6.10.0")]
 
 
 def test_an_image_that_was_never_asked_for_its_schema():
@@ -295,12 +277,12 @@ def test_an_image_that_was_never_asked_for_its_schema():
 def test_an_unknown_schema_of_a_member():
     lab = zone(desired(3))
     lab.named("z-a2").schema = None
-    assert only_reason(lab).startswith("the database schema of z-a2 is unknown")
+    assert "z-a2" in only_reason(lab, "schema-unknown")
 
 
 def test_an_older_image():
     lab = zone(desired(3, of=image("6.10.0")), version="6.10.5")
-    assert "z-a3 runs 6.10.5, the image has 6.10.0" in only_reason(lab)
+    assert blockers(lab) == [("image-older", "z-a3 runs 6.10.5, the image has 6.10.0")]
 
 
 def test_versions_are_compared_as_numbers():
@@ -311,25 +293,23 @@ def test_versions_are_compared_as_numbers():
 
 def test_settings_that_were_not_seen():
     lab = zone(desired(3))
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, replace(lab.observe(), settings=None))
-    assert "the leader's settings are unknown" in refusal.value.details[0]
+    assert blockers(lab, replace(lab.observe(), settings=None))[0] == ("settings-unknown", ANY)
 
 
 def test_an_endless_timeout():
     lab = settings(zone(desired(3)), xmlrpc_timeout_ms=0)
-    assert "XMLRPC_TIMEOUT_MS is 0" in only_reason(lab)
+    assert blockers(lab) == [("no-rpc-timeout", "XMLRPC_TIMEOUT_MS is 0")]
 
 
 def test_steering_at_the_pace_of_heartbeats():
     """Measured: a timeout equal to the heartbeat's broke the zone for seconds."""
     lab = settings(zone(desired(3)), broadcast_timeout_ms=501)
-    assert "1000 ms, and heartbeats come every 501 ms" in only_reason(lab)
+    assert blockers(lab) == [("steering-too-short", "1000 ms, and heartbeats come every 501 ms")]
 
 
 def test_steering_that_would_not_win():
     lab = zone(desired(3, election_timeout_ms=1000))
-    assert only_gate(lab) is gates.steering
+    assert blockers(lab) == [("steering-too-long", ANY)]
 
 
 def test_a_leader_that_was_steered_itself_can_be_rolled_again():
@@ -344,14 +324,13 @@ def test_a_log_that_outruns_the_seeds():
     lab.records_per_second = 1000
     assert plan_roll(lab.desired, lab.observe()).steps
     lab.named("z-a2").database_bytes = 10 << 30
-    assert "1000.0 records/s for 1084 s are 1084000" in only_reason(lab)
+    assert "1000.0 records/s for 1084 s are 1084000" in only_reason(lab, "log-too-short")
 
 
 def test_secrets_that_cannot_be_read():
     lab = zone(desired(3))
     lab.named("z-a2").secret = None
-    assert only_gate(lab) is gates.secrets_readable
-    assert "z-a2" in only_reason(lab)
+    assert "z-a2" in only_reason(lab, "secrets-unreadable")
 
 
 def test_a_name_that_is_in_use_elsewhere():
@@ -359,9 +338,8 @@ def test_a_name_that_is_in_use_elsewhere():
     lab = zone(desired(3), slot=None)
     old = lab.servers[2]
     lab.servers[2] = Server(old.id, "z-a1", old.endpoint)
-    assert only_reason(lab).startswith(
-        f"the name of the new node z-a1 is in use: server 2 at http://{ELSEWHERE[2]}:2633/RPC2."
-    )
+    reason = only_reason(lab, "name-in-use")
+    assert f"z-a1 is in use: server 2 at http://{ELSEWHERE[2]}:2633/RPC2." in reason
 
 
 def test_both_slots_in_use():
@@ -369,14 +347,14 @@ def test_both_slots_in_use():
     address = SLOTS["b"][1]
     lab.servers.append(Server(9, "alien", lab.desired.endpoint(address)))
     lab.machines[address] = replace(lab.named("z-a2"), name="alien", address=address, spec=None)
-    assert only_reason(lab).startswith("the address of the new node z-b2 is in use: server 9")
+    assert "z-b2 is in use: server 9" in only_reason(lab, "address-in-use")
 
 
 def test_too_few_addresses():
     goal = replace(desired(3), slots={"a": SLOTS["a"], "b": SLOTS["b"][:2]})
-    assert only_reason(zone(goal)).startswith(
-        "network.generations.b has too few addresses: 2 of 3."
-    )
+    reason = only_reason(zone(goal), "too-few-addresses")
+    assert "network.generations.b" in reason
+    assert "2 of 3" in reason
 
 
 def test_a_removed_server_that_still_runs():
@@ -384,15 +362,14 @@ def test_a_removed_server_that_still_runs():
     spec = image("6.9.0")
     node = replace(desired(3, of=spec).specs("b")[0], name="z-x1", address="10.0.0.99")
     lab.machines[node.address] = Machine(node.name, node.address, "6.9.0", node, oned=True)
-    assert only_gate(lab) is gates.no_strays
-    assert "z-x1" in only_reason(lab)
+    assert "z-x1" in only_reason(lab, "stray-server")
 
 
 def test_a_stopped_machine_of_a_new_member_is_not_replaced():
     """It may hold what others lack; only a machine that is permanently gone is re-created."""
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     lab.named("z-b3").state = NodeState.STOPPED
-    assert "server 5 (z-b3) is unhealthy" in only_reason(lab)
+    assert "server 5 (z-b3)" in only_reason(lab, "server-unhealthy")
 
 
 def test_everything_at_once():
@@ -401,13 +378,13 @@ def test_everything_at_once():
     lab.named("z-a2").oned = False
     lab.named("z-a3").vip = True
     lab.named("z-a3").schema = Schema("6.6.0", "6.6.0")
-    assert [reason.split(":")[0] for reason in reasons(lab)] == [
-        "the zone is disabled",
-        "a dead server would block the others forever",
-        "server 1 (z-a2) is unhealthy",
-        "more than one machine holds the virtual IP",
-        "the wanted image has another database schema",
-        "the steered election timeout would not win the election",
+    assert [cause for cause, _ in blockers(lab)] == [
+        "zone-disabled",
+        "no-rpc-timeout",
+        "server-unhealthy",
+        "vip-on-several",
+        "other-schema",
+        "steering-too-long",
     ]
 
 
@@ -422,9 +399,9 @@ def with_local_images(lab: Lab, name: str):
 
 def test_images_on_the_disk_of_a_machine_that_would_be_destroyed():
     lab = zone(desired(3))
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, with_local_images(lab, "z-a2"))
-    assert refusal.value.details[0].startswith("z-a2 holds images on its own disk: files in")
+    (found,) = refused_for(plan_roll, lab.desired, with_local_images(lab, "z-a2"))
+    assert found.id == "local-images"
+    assert "z-a2" in found.what
 
 
 def test_images_on_a_machine_that_stays_are_no_reason():
@@ -441,8 +418,8 @@ def test_a_revoked_image_is_refused_before_and_in_the_middle_of_a_roll():
             lab.desired = replace(lab.desired, revoked="")
             advance(lab, until)
         lab.desired = replace(lab.desired, revoked="it has a hole")
-        reason = only_reason(lab)
-        assert "was revoked: it has a hole" in reason
+        reason = only_reason(lab, "image-revoked")
+        assert "it has a hole" in reason
         assert "onebaton abort" in reason
 
 
@@ -450,6 +427,6 @@ def test_an_election_to_a_revoked_image_is_completed():
     lab = advance(zone(desired(3)), "hand-over:0:z-a1:z-b1")
     hand_over = plan_roll(lab.desired, lab.observe()).steps[0]
     lab.desired = replace(lab.desired, revoked="it has a hole")
-    assert "was revoked" in only_reason(lab)
+    assert blockers(lab) == [("image-revoked", ANY)]
     lab.steps(hand_over)[0]()
     assert plan_roll(lab.desired, lab.observe()).steps[0] == hand_over

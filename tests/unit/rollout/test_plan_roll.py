@@ -1,12 +1,13 @@
 """The roll planner: what a plan looks like, and that it is its own rest after every prefix."""
 
 import contextlib
+from unittest.mock import ANY
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.desired import desired, image
-from tests.fakes.planned.plans import carry_out, ids
+from tests.fakes.planned.plans import blockers, carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UnavailableError
@@ -195,9 +196,7 @@ def test_nobody_is_steered_once_a_new_server_leads():
 
 def test_no_zone_is_rolled_down_to_one_server():
     lab = zone(desired(1), 3)
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, lab.observe())
-    assert "a zone of one server cannot be rolled" in refusal.value.details[0]
+    assert blockers(lab)[0] == ("zone-of-one", ANY)
 
 
 def test_a_restart_that_would_cost_the_quorum_is_refused_with_its_arithmetic():

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.danger import DangerError
 from tests.fakes.desired import desired, image, next_release
-from tests.fakes.planned.plans import carry_out, ids
+from tests.fakes.planned.plans import carry_out, ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UnavailableError
@@ -47,10 +47,8 @@ def assert_swapped(lab: Lab, servers: list[Server]) -> None:
     assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
-def reasons(lab: Lab) -> str:
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, lab.observe())
-    return " ".join([refusal.value.message, *refusal.value.details, str(refusal.value.resolution)])
+def reasons(lab: Lab) -> dict[str, str]:
+    return reasons_by_id(plan_roll, lab.desired, lab.observe())
 
 
 # What a plan looks like
@@ -143,49 +141,46 @@ def test_a_leader_that_was_swapped_needs_no_hand_over():
 
 @pytest.mark.parametrize("size", [1, 2])
 def test_a_zone_without_a_spare_server(size):
-    assert f"a zone of {'one server' if size == 1 else 'two servers'} cannot be swapped" in reasons(
-        of(size)
-    )
+    assert ("one server" if size == 1 else "two servers") in reasons(of(size))["swap-too-small"]
 
 
 @pytest.mark.parametrize("goal", [3, 7])
 def test_another_size(goal):
     lab = of(5)
     lab.desired = desired(goal, "swap")
-    assert f"5 servers listed, {goal} wanted" in reasons(lab)
-    assert "rollout.strategy to surge" in reasons(lab)
+    assert f"5 servers listed, {goal} wanted" in reasons(lab)["swap-changes-size"]
+    assert "rollout.strategy to surge" in reasons(lab)["swap-changes-size"]
 
 
 def test_machines_of_another_owner():
-    assert "is not in a place of generation" in reasons(of(slot=None))
+    assert "swap-out-of-place" in reasons(of(slot=None))
     lab = of()
     lab.named("z-a2").spec = None
-    assert "the machine of z-a2 is not managed by onebaton" in reasons(lab)
+    assert "z-a2" in reasons(lab)["swap-unmanaged"]
 
 
 def test_another_schema_and_its_remedy():
     lab = zone(replace(next_release(3), strategy="swap"))
-    message = reasons(lab)
-    assert "cannot be swapped" in message
+    message = reasons(lab)["swap-changes-schema"]
     assert "Set rollout.strategy to surge" in message
 
 
 def test_another_server_that_is_down_or_late_or_parked():
     lab = of()
     lab.named("z-a3").oned = False
-    assert "z-a3" in reasons(lab)
+    assert "z-a3" in reasons(lab)["server-unhealthy"]
     lab = of()
     lab.named("z-a2").index = 0
-    assert "records behind" in reasons(lab)
+    assert "records behind" in reasons(lab)["server-unhealthy"]
     lab = of()
     lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.named("z-a3").oned = False
-    assert "no quorum" in reasons(lab)
+    assert "no-quorum" in reasons(lab)
     lab = of()
     machine = lab.named("z-a2")
     machine.is_stopped_and_masked()
     machine.parked_at = 1.0
-    assert "onebaton unpark z-a2" in reasons(lab)
+    assert "onebaton unpark z-a2" in reasons(lab)["server-parked"]
 
 
 def test_a_machine_that_is_switched_off_may_come_back():
@@ -193,7 +188,7 @@ def test_a_machine_that_is_switched_off_may_come_back():
     machine = lab.named("z-a2")
     machine.is_stopped_and_masked()
     machine.state = NodeState.STOPPED
-    assert "z-a2" in reasons(lab)
+    assert "z-a2" in reasons(lab)["server-unhealthy"]
 
 
 def test_a_new_machine_that_is_switched_off_is_not_recreated():
@@ -204,7 +199,7 @@ def test_a_new_machine_that_is_switched_off_is_not_recreated():
     before = list(lab.servers)
     new = lab.named("z-a2")
     new.state, new.oned = NodeState.STOPPED, False
-    assert "server 1 (z-a2) is unhealthy" in reasons(lab)
+    assert "z-a2" in reasons(lab)["server-unhealthy"]
     new.state, new.oned = NodeState.RUNNING, True
     carry_out(lab)
     assert_swapped(lab, before)
@@ -248,7 +243,7 @@ def test_a_log_that_outruns_the_seeds():
     """The old machines in the places hold databases, and the new ones none."""
     lab = of()
     lab.records_per_second = 10_000.0
-    assert "may delete records that new servers still need" in reasons(lab)
+    assert "log-too-short" in reasons(lab)
 
 
 def test_a_surge_that_is_half_done_is_not_swapped_nor_a_swap_surged():
@@ -256,12 +251,12 @@ def test_a_surge_that_is_half_done_is_not_swapped_nor_a_swap_surged():
     for _ in range(4):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.desired = desired(3, "swap")
-    assert "is not in a place of generation" in reasons(lab)
+    assert "swap-out-of-place" in reasons(lab)
     lab = of()
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.desired = desired(3)
-    assert "the address of the new node z-a1 is in use" in reasons(lab)
+    assert "z-a1" in reasons(lab)["address-in-use"]
 
 
 def test_a_half_done_swap_is_swapped_back_though_its_first_image_is_older():

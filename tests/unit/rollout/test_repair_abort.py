@@ -6,7 +6,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.desired import desired, next_release
-from tests.fakes.planned.plans import ids
+from tests.fakes.planned.plans import ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError
@@ -60,10 +60,8 @@ def assert_old(lab: Lab, before: Lab) -> None:
     assert all(lab.caught_up(s) for s in lab.servers)
 
 
-def reasons(lab: Lab) -> str:
-    with pytest.raises(RefusedError) as refusal:
-        plan_abort(lab.desired, lab.observe())
-    return " ".join(refusal.value.details)
+def reasons(lab: Lab) -> dict[str, str]:
+    return reasons_by_id(plan_abort, lab.desired, lab.observe())
 
 
 def test_after_all_joined() -> None:
@@ -123,9 +121,9 @@ def test_a_cut_over_that_was_only_prepared_leaves_the_zone_alone(stage: int) -> 
 def test_a_cut_over_that_was_carried_out_is_undone_by_rollback() -> None:
     lab = zone(next_release(3))
     assert forward(lab, 5)[-1] == "cut-over:z-b1"
-    assert "onebaton rollback" in reasons(lab)
+    assert "onebaton rollback" in reasons(lab)["already-cut-over"]
     forward(lab, 20)
-    assert "onebaton rollback" in reasons(lab)
+    assert "onebaton rollback" in reasons(lab)["already-cut-over"]
 
 
 def test_a_cut_over_that_was_begun_is_undone_by_rollback() -> None:
@@ -133,8 +131,7 @@ def test_a_cut_over_that_was_begun_is_undone_by_rollback() -> None:
     forward(lab, 4)
     for step in lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[:2]:
         step()
-    assert "a cut-over is in progress" in reasons(lab)
-    assert "onebaton rollback" in reasons(lab)
+    assert "onebaton rollback" in reasons(lab)["cutover-unfinished"]
 
 
 @pytest.mark.parametrize("strategy", ["surge", "one-by-one"])
@@ -144,8 +141,7 @@ def test_there_is_no_abort_once_an_old_server_of_three_is_retired(strategy) -> N
         done = forward(lab, 1)
         if done[0].startswith("retire"):
             break
-    assert "too small to run the zone" in reasons(lab)
-    assert "onebaton rollout" in reasons(lab)
+    assert "onebaton rollout" in reasons(lab)["old-generation-too-small"]
 
 
 def test_of_five_old_servers_three_are_enough() -> None:
@@ -165,16 +161,16 @@ def test_an_old_server_that_is_being_retired_is_not_left_behind() -> None:
         forward(lab, 1)
     retire = plan_roll(lab.desired, lab.observe()).steps[0]
     lab.steps(retire)[0]()
-    assert "z-a2 does not serve" in reasons(lab)
+    assert "z-a2" in reasons(lab)["old-server-down"]
 
 
 def test_a_new_leader_is_not_deposed() -> None:
     lab = zone(desired(3))
     while not forward(lab, 1)[0].startswith("hand-over"):
         pass
-    assert "a new server leads already" in reasons(lab)
+    assert "new-server-leads" in reasons(lab)
     forward(lab, 30)
-    assert "no older generation" in reasons(lab)
+    assert "all-servers-new" in reasons(lab)
 
 
 def test_a_hand_over_that_was_begun_is_completed() -> None:
@@ -182,7 +178,7 @@ def test_a_hand_over_that_was_begun_is_completed() -> None:
     while not plan_roll(lab.desired, lab.observe()).steps[0].id.startswith("hand-over"):
         forward(lab, 1)
     lab.steps(plan_roll(lab.desired, lab.observe()).steps[0])[0]()
-    assert "hand-over to the new generation is in progress" in reasons(lab)
+    assert "hand-over-unfinished" in reasons(lab)
 
 
 def test_the_quorum_is_kept_on_the_way() -> None:
@@ -190,7 +186,7 @@ def test_the_quorum_is_kept_on_the_way() -> None:
     lab = zone(desired(3))
     forward(lab, 4)
     lab.named("z-a2").oned = False
-    assert "the old server z-a2 does not serve" in reasons(lab)
+    assert "z-a2" in reasons(lab)["old-server-down"]
 
 
 labs = st.builds(

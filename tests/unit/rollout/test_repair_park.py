@@ -4,6 +4,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.desired import desired, image, next_release
+from tests.fakes.planned.plans import reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, Status, UsageError
@@ -30,10 +31,8 @@ def carry_out(lab: Lab, plan) -> list[str]:
     return done
 
 
-def reasons(plan, lab: Lab, name: str = "z-a2") -> str:
-    with pytest.raises(RefusedError) as refusal:
-        plan(lab.desired, lab.observe(), name)
-    return " ".join(refusal.value.details)
+def reasons(plan, lab: Lab, name: str = "z-a2") -> dict[str, str]:
+    return reasons_by_id(plan, lab.desired, lab.observe(), name)
 
 
 def parked_zone(goal=GOAL) -> Lab:
@@ -97,17 +96,17 @@ def test_nothing_is_done_twice():
 
 
 def test_the_leader_is_not_parked():
-    message = reasons(plan_park, zone(GOAL), "z-a1")
-    assert "z-a1 leads the zone" in message
+    message = reasons(plan_park, zone(GOAL), "z-a1")["server-leads"]
+    assert "z-a1" in message
     assert "onebaton switchover" in message
 
 
 def test_it_is_not_parked_where_the_others_have_no_majority():
     lab = zone(GOAL)
     lab.named("z-a3").oned = False
-    message = reasons(plan_park, lab)
+    message = reasons(plan_park, lab)["no-quorum-left"]
     assert "2 of 3 needed, 1 healthy seen, no quorum" in message
-    assert "no quorum" in reasons(plan_park, zone(desired(2, of=image("6.10.0"))))
+    assert "no-quorum-left" in reasons(plan_park, zone(desired(2, of=image("6.10.0"))))
 
 
 def test_one_that_is_down_can_be_parked():
@@ -119,7 +118,7 @@ def test_one_that_is_down_can_be_parked():
 def test_a_machine_that_does_not_answer_is_not_parked():
     lab = zone(GOAL)
     lab.named("z-a2").state = NodeState.STOPPED
-    assert "onebaton replace z-a2" in reasons(plan_park, lab)
+    assert "onebaton replace z-a2" in reasons(plan_park, lab)["machine-uninspected"]
 
 
 def test_a_name_that_nobody_has():
@@ -138,9 +137,8 @@ def test_servers_of_another_owner_are_parked_as_well():
 @pytest.mark.parametrize("goal", [GOAL, desired(3), desired(5), next_release(3)])
 def test_no_rollout_is_begun_meanwhile(goal):
     lab = parked_zone(goal)
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(goal, lab.observe())
-    assert "onebaton unpark z-a2" in " ".join(refusal.value.details)
+    found = reasons_by_id(plan_roll, goal, lab.observe())
+    assert "onebaton unpark z-a2" in found["server-parked"]
 
 
 @pytest.mark.parametrize("steps", range(1, 8))
@@ -153,9 +151,8 @@ def test_nor_is_one_resumed(strategy, steps):
         lab.write(25)
     name = next(s.name for s in lab.servers if s.id != lab.leader)
     lab.do(plan_park(lab.desired, lab.observe(), name).steps[0])
-    with pytest.raises(RefusedError) as refusal:
-        plan_roll(lab.desired, lab.observe())
-    assert f"onebaton unpark {name}" in " ".join(refusal.value.details)
+    found = reasons_by_id(plan_roll, lab.desired, lab.observe())
+    assert f"onebaton unpark {name}" in found["server-parked"]
     while plan := plan_unpark(lab.desired, lab.observe(), name).steps:
         lab.do(plan[0])
     while plan := plan_roll(lab.desired, lab.observe()).steps:
@@ -169,17 +166,15 @@ def test_nor_is_one_aborted():
     for _ in range(4):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     lab.do(plan_park(lab.desired, lab.observe(), "z-a2").steps[0])
-    with pytest.raises(RefusedError) as refusal:
-        plan_abort(lab.desired, lab.observe())
-    assert "onebaton unpark z-a2" in " ".join(refusal.value.details)
+    found = reasons_by_id(plan_abort, lab.desired, lab.observe())
+    assert "onebaton unpark z-a2" in found["server-parked"]
 
 
 def test_nor_does_a_bootstrap_start_it():
     lab = parked_zone()
     world = lab.observe()
-    with pytest.raises(RefusedError) as refusal:
-        plan_bootstrap(GOAL, world)
-    assert "onebaton unpark z-a2" in " ".join(refusal.value.details)
+    found = reasons_by_id(plan_bootstrap, GOAL, world)
+    assert "onebaton unpark z-a2" in found["server-parked"]
 
 
 def test_one_that_was_started_by_hand_is_still_noted():
@@ -196,7 +191,7 @@ def test_one_that_was_started_by_hand_is_still_noted():
 def test_without_a_leader_nobody_comes_back():
     lab = parked_zone()
     lab.leader = None
-    assert "the zone has no leader" in reasons(plan_unpark, lab)
+    assert "no-leader" in reasons(plan_unpark, lab)
 
 
 @relaxed
@@ -213,7 +208,7 @@ def test_killed_anywhere_it_resumes(size, leader, place, meanwhile, crashes):
     before = list(lab.servers)
     name = before[place % size].name
     if place % size == leader % size:
-        assert "leads the zone" in reasons(plan_park, lab, name)
+        assert "server-leads" in reasons(plan_park, lab, name)
         return
     number = 0
     for plan in (plan_park, plan_unpark):

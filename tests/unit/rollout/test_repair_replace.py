@@ -7,6 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.fakes.desired import desired, image
+from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UsageError
@@ -62,11 +63,9 @@ def assert_replaced(lab: Lab, one: Replacement) -> None:
     assert plan_roll(lab.desired, lab.observe()) == Plan()
 
 
-def reasons(lab: Lab, name: str) -> str:
+def reasons(lab: Lab, name: str) -> dict[str, str]:
     one = begin_replacement(lab.observe(), name)
-    with pytest.raises(RefusedError) as refusal:
-        plan_replace(goal_for(lab, one), lab.observe())
-    return " ".join([refusal.value.message, *refusal.value.details, str(refusal.value.resolution)])
+    return reasons_by_id(plan_replace, goal_for(lab, one), lab.observe())
 
 
 def test_a_suspect_follower():
@@ -134,16 +133,20 @@ def test_a_parked_server():
 def test_the_quorum_is_kept():
     lab = of()
     lab.named("z-a3").oned = False
-    assert "onebaton replace z-a3" in reasons(lab, "z-a2")
+    assert "onebaton replace z-a3" in reasons(lab, "z-a2")["server-unhealthy"]
     lab.named("z-a2").oned = False
-    assert "z-a3" in reasons(lab, "z-a2")
-    assert "quorum" in reasons(of(2), "z-a2")
+    one = begin_replacement(lab.observe(), "z-a2")
+    found = refused_for(plan_replace, goal_for(lab, one), lab.observe())
+    assert any(f.id == "server-unhealthy" and "z-a3" in f.what for f in found)
+    pair = of(2)
+    with pytest.raises(RefusedError, match="quorum"):
+        plan_replace(goal_for(pair, begin_replacement(pair.observe(), "z-a2")), pair.observe())
 
 
 def test_nobody_else_is_parked():
     lab = of()
     lab.do(plan_park(GOAL, lab.observe(), "z-a3").steps[0])
-    assert "onebaton unpark z-a3" in reasons(lab, "z-a2")
+    assert "onebaton unpark z-a3" in reasons(lab, "z-a2")["server-parked"]
 
 
 def test_images_of_machines_on_its_own_disk_are_not_destroyed():
@@ -156,9 +159,7 @@ def test_images_of_machines_on_its_own_disk_are_not_destroyed():
     ]
     world = replace(world, members=tuple(members))
     one = begin_replacement(world, "z-a2")
-    with pytest.raises(RefusedError) as refusal:
-        plan_replace(goal_for(lab, one), world)
-    assert "holds images on its own disk" in refusal.value.details[0]
+    assert refused_for(plan_replace, goal_for(lab, one), world)[0].id == "local-images"
 
 
 def test_machines_of_another_owner_and_names_that_nobody_has():
@@ -174,11 +175,13 @@ def test_a_roll_is_finished_first():
     for _ in range(3):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
     world = lab.observe()
-    with pytest.raises(RefusedError, match="1 problem"):
-        plan_removal(lab.desired, goal_of(lab.desired, 0.0), world.members[1], world)
+    (found,) = refused_for(
+        plan_removal, lab.desired, goal_of(lab.desired, 0.0), world.members[1], world
+    )
+    assert found.id == "machine-not-lost"
     # The same without a note of it: the image is that of the machine to be replaced.
     lab.desired = desired(3, of=image("6.10.0"))
-    assert "Finish the rollout" in reasons(lab, "z-a2")
+    assert "images-mixed" in reasons(lab, "z-a2")
 
 
 def test_the_new_machine_is_not_replaced_again():
