@@ -12,11 +12,14 @@ import os
 import re
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
 from tests.e2e.conftest import LATEST, NEW, OLD, remove_machines, wait_whole
 from tests.e2e.lab import ROOT, Lab
+from tests.e2e.running import running
 from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE, Updates
 
 LAB = Lab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
@@ -77,6 +80,14 @@ def measure(name: str, generation: str, *options: str) -> list[str]:
     ]
 
 
+@contextmanager
+def busy_loops(count: int) -> Iterator[None]:
+    with ExitStack() as loops:
+        for _ in range(count):
+            loops.enter_context(running(["sh", "-c", "while :; do :; done"]))
+        yield
+
+
 def fill(machines: int, generation: str) -> None:
     """Create one virtual machine, and copy it beneath the servers, the same on each."""
     LAB.call(LAB.vip, "one.vm.allocate", 'NAME="tiny"\nCPU=0.1\nMEMORY=32\nNOTE=web', True)
@@ -99,6 +110,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--machines", type=int, default=10_000)
     parser.add_argument("--no-roll", action="store_true", help=f"Cut over from {OLD}.")
+    parser.add_argument("--busy", type=int, default=0, help="Busy loops beside the cut-over.")
     options = parser.parse_args()
     machines, source = options.machines, OLD if options.no_roll else NEW
     old, new = "ab" if options.no_roll else "ba"
@@ -115,7 +127,8 @@ def main() -> int:
         LAB.onebaton("rollout", "--until", "held", *CUT, timeout_s=LONG_S)
         LAB.call(LAB.vip, "one.vm.update", 1, 'LABELS="web"', Updates.MERGE)
         name = f"cut-over {source} → {LATEST}, {machines} VMs, from the stage held"
-        print(*measure(name, new, *CUT), sep="\n", flush=True)  # noqa: T201 - the result
+        with busy_loops(options.busy):
+            print(*measure(name, new, *CUT), sep="\n", flush=True)  # noqa: T201 - the result
         require_labels(machines)
     finally:
         remove_machines(LAB)

@@ -26,8 +26,8 @@ from tests.real.lab import LOGS, built_estate
 from tests.real.packages import FIRST, LATEST, MissingPackagesError, Packages, find_packages
 from tests.real.zone import Zone
 
-#: With the smallest number of VMs: the write downtime, and its ratio to the one in place.
-MAX_DOWNTIME_S, MAX_RATIO = 10.0, 0.15
+#: The write downtime, its ratio to the one in place, and its growth with the number of VMs.
+MAX_DOWNTIME_S, MAX_RATIO, MAX_GROWTH = 3.0, 0.15, 1.3
 MAX_MEMORY_MB = 300
 #: Of a new node: the migrator holds whole tables in memory.
 NODE_MIB = 8192
@@ -52,7 +52,7 @@ class Result:
 
     def __str__(self) -> str:
         text = (
-            f"{self.machines} VMs, {self.database_mib} MiB: write downtime {self.downtime_s:.1f} "
+            f"{self.machines} VMs, {self.database_mib} MiB: write downtime {self.downtime_s:.2f} "
             f"s, {self.failed_calls} failed calls, {self.duration_s:.0f} s in all, "
             f"{self.memory_mb:.0f} MB"
         )
@@ -92,6 +92,7 @@ def cut_over(zone: Zone, administrator: Administrator, machines: int) -> Result:
     administrator.complete_single()
     with administrator.edit() as settings:
         settings["platform"]["memory_mib"] = NODE_MIB
+        settings.setdefault("rollout", {})["track_changes"] = True
     administrator.onebaton("bake")
     began = time.monotonic()
     peaks = [
@@ -140,7 +141,7 @@ def measure(packages: Packages, machines: int, *, size: int, in_place: bool) -> 
 def exceeded_limits(results: list[Result]) -> list[str]:
     first, *larger = results
     limits = [
-        ("write downtime", first.downtime_s, MAX_DOWNTIME_S),
+        *((f"downtime with {r.machines} VMs", r.downtime_s, MAX_DOWNTIME_S) for r in results),
         ("ratio to the upgrade in place", first.downtime_s / first.in_place_s, MAX_RATIO),
         *((f"memory with {one.machines} VMs", one.memory_mb, MAX_MEMORY_MB) for one in results),
     ]
@@ -148,7 +149,7 @@ def exceeded_limits(results: list[Result]) -> list[str]:
         linear = one.machines / first.machines
         limits += [
             (f"duration with {one.machines} VMs", one.duration_s, linear * first.duration_s),
-            (f"write downtime with {one.machines} VMs", one.downtime_s, linear * first.downtime_s),
+            (f"growth to {one.machines} VMs", one.downtime_s / first.downtime_s, MAX_GROWTH),
         ]
     return [f"{name}: {seen:.3g}, limit {most:.3g}" for name, seen, most in limits if seen > most]
 

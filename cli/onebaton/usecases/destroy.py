@@ -32,7 +32,8 @@ def _has_leftovers(context: Context) -> bool:
     notes, cutover = context.notes, context.notes.cutover.load()
     is_cutting = cutover is not None and cutover.phase is CutoverPhase.CUTTING
     pending = context.platform.pending([])
-    return any((pending, notes.rollout.load(), notes.replacement.load(), is_cutting))
+    begun = (notes.rollout, notes.replacement, notes.switchover, restore_note(context.store))
+    return bool(pending) or is_cutting or any(note.load() for note in begun)
 
 
 def _forget_cut_over(context: Context, destroyed: set[str]) -> None:
