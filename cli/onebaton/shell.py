@@ -7,6 +7,7 @@ another file with ``source unit.sh``; shellcheck understands both. On the machin
 
 import re
 import shlex
+from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
@@ -35,16 +36,18 @@ _TRACED = re.compile(r"onebaton-failed-line=(-?\d+)\n?")
 _COMMAND = re.compile(r"(?:.*(?:\\|\||&&)\n)*.*\n")
 
 
-def script(name: str, **parameters: object) -> str:
+def script(name: str, known: Mapping[str, object] | None = None, /, **parameters: object) -> str:
     """The text of a script, after its name and its parameters.
 
     Process lists show this text, so a secret is never a parameter: it goes through standard input.
 
     :param name: path below the package, e.g. ``node/cut_off.sh``.
+    :param known: values for the parameters that it names and that are not given.
     :raises TypeError: if these are not exactly the parameters that the script names.
     """
     text = text_of(name)
     named = parameters_of(name)
+    parameters = {k: value for k, value in (known or {}).items() if k in named} | parameters
     if named != parameters.keys():
         raise TypeError(f"{name} takes {sorted(named)}, and was given {sorted(parameters)}")
     values = (f"{key}={shlex.quote(str(value))}\n" for key, value in parameters.items())

@@ -26,7 +26,7 @@ class LocalShell:
         self._commands = commands
 
     def run(
-        self, host: SshTarget, script: str, *, timeout_s: float, what: str, check: bool = True
+        self, host: SshTarget, script: str, *, timeout_s: float = 30, what: str, check: bool = True
     ) -> Completed:
         done = subprocess.run(
             ["bash", "-c", f"{BOOTED}\n{self._commands}\n{script}"],

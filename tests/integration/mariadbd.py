@@ -49,7 +49,7 @@ class LocalDatabase:
     name: str
     place: str
 
-    def rows(self, statements: str | bytes, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002 - part of the interface
+    def rows(self, statements: str | bytes, *, what: str, timeout_s: float = 0) -> Rows:  # noqa: ARG002 - part of the interface
         return self._run(statements, what, private=False)
 
     def change(self, statements: str, *, what: str, timeout_s: float) -> Rows:  # noqa: ARG002 - part of the interface

@@ -4,11 +4,15 @@ import ast
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from onebaton import shell
+from onebaton.config.schema import DatabaseConfig
 from onebaton.node import mariadb
+from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.service import OnedService
 
 PACKAGE = Path(shell.__file__).parent
 SCRIPTS = sorted(str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.sh"))
@@ -20,6 +24,8 @@ def calls(*functions: str) -> Iterator[tuple[str, str, set[str]]]:
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Call) and ast.unparse(node.func) in functions:
                 where = f"{path.relative_to(PACKAGE)}:{node.lineno}"
+                if ast.unparse(node).endswith("(name, known, **parameters)"):
+                    continue  # a wrapper, whose own calls are checked
                 assert isinstance(node.args[0], ast.Constant), where
                 yield where, node.args[0].value, {str(word.arg) for word in node.keywords}
 
@@ -36,6 +42,23 @@ def test_every_call_gives_the_parameters_that_its_file_names(module, functions):
         if given != module.parameters_of(name)
     ]
     assert wrong == []
+
+
+@pytest.mark.parametrize(
+    ("functions", "build"),
+    [
+        (("self._script",), OnedService(None, Mock(**{"zone.vips": []}), None, None)._script),
+        (
+            ("self.script", "self.nodes.script", "self._nodes.script"),
+            NewNodes(None, DatabaseConfig(), "10.0.0.100", 2633, 22).script,
+        ),
+    ],
+)
+def test_a_wrapper_knows_the_parameters_that_its_callers_leave_out(functions, build):
+    found = [call for call in calls(*functions) if call[0].startswith("node/")]
+    assert found
+    for _, name, given in found:
+        assert build(name, **dict.fromkeys(given, 1)).startswith(f"# {name}\n")
 
 
 @pytest.mark.parametrize("name", SCRIPTS)

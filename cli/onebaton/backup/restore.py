@@ -109,7 +109,7 @@ class StoredDatabase(Dump):
         records.place = f"the backup {name}"
         what = "replaying the backup's log"
         (encoding, collation), *_ = own.rows(
-            "SELECT @@character_set_database, @@collation_database", what=what, timeout_s=30
+            "SELECT @@character_set_database, @@collation_database", what=what
         )
         own.administer(
             f"CREATE OR REPLACE DATABASE {records.name} CHARACTER SET {encoding} "

@@ -171,7 +171,7 @@ class Examiner:
             port=zone.port,
             old_address=host.address if host.address == zone.solo_address else "",
         )
-        done = self.ssh.run(host, script, timeout_s=30, what="examining the machine")
+        done = self.ssh.run(host, script, what="examining the machine")
         now = self.clock.now()
         found = understand(
             host.name, lambda: parse_examination(done.stdout, now=now, vip=zone.vips[0].address)

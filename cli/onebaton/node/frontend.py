@@ -23,8 +23,9 @@ from onebaton.node.inherit import ConfigurationCopier
 from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import copy_secrets, read_digest, read_secrets, write_auth, write_secrets
 from onebaton.node.seed import Seeding
-from onebaton.node.service import SHORT_TIMEOUT_S, OnedService
+from onebaton.node.service import OnedService
 from onebaton.node.setup import create_database, write_configuration
+from onebaton.node.ssh import SHORT_TIMEOUT_S
 from onebaton.parallel import on_all
 from onebaton.ports import FrontEnds
 from onebaton.waiting import Pending, wait_for

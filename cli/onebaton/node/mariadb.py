@@ -19,7 +19,7 @@ from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model import CORRUPTION_REMEDY, SshTarget
 from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
-from onebaton.node.ssh import REMOTE_GRACE_S, Ssh
+from onebaton.node.ssh import REMOTE_GRACE_S, SHORT_TIMEOUT_S, Ssh
 from onebaton.process import Completed, Pipe, ProgramError
 
 _SQL = shell.script("node/sql.sh")
@@ -74,7 +74,7 @@ class Client(Protocol):
 
     place: str
 
-    def rows(self, statements: str, *, what: str, timeout_s: float) -> Rows:
+    def rows(self, statements: str, *, what: str, timeout_s: float = SHORT_TIMEOUT_S) -> Rows:
         """The rows of all statements, one after another; NULL becomes the text ``NULL``.
 
         :raises SqlError: at the first statement that fails.
@@ -163,7 +163,7 @@ class NodeDatabase(Database):
         self.name = name
         self.place = host.name
 
-    def rows(self, statements: str, *, what: str, timeout_s: float) -> Rows:
+    def rows(self, statements: str, *, what: str, timeout_s: float = SHORT_TIMEOUT_S) -> Rows:
         script = f"{_READER}sql {self.name}"
         return self._run(script, statements, what, timeout_s, private=False)
 
@@ -211,7 +211,6 @@ def whole_timeout_s(database: Database) -> float:
         "SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables "
         "WHERE table_schema = DATABASE()",
         what="reading the database's size",
-        timeout_s=30,
     )
     return WHOLE_S + int(rows[0][0]) / SLOWEST_BYTES_S
 

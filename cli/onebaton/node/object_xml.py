@@ -148,9 +148,7 @@ def read_zone(database: Database) -> Zone:
 
 
 def _read_row(database: Database) -> tuple[int, bytes]:
-    rows = database.rows(
-        "SELECT oid, HEX(body) FROM zone_pool", what="reading the zone", timeout_s=30
-    )
+    rows = database.rows("SELECT oid, HEX(body) FROM zone_pool", what="reading the zone")
     try:
         ((oid, text),) = rows
         body = bytes.fromhex(text)

@@ -67,9 +67,7 @@ def decode(sqlcmd: str) -> bytes:
 
 
 def position(database: Client) -> LogPosition:
-    return position_of(
-        database.rows(POSITION_SQL, what="reading the log position", timeout_s=30)[0]
-    )
+    return position_of(database.rows(POSITION_SQL, what="reading the log position")[0])
 
 
 def position_of(row: Sequence[str]) -> LogPosition:
@@ -263,9 +261,7 @@ def _record_at(records: Sequence[Record], line: int | None) -> str:
 
 def _anchor(database: Client) -> tuple[int, int]:
     """Index and term of a database's last applied record; term 0 if there is none."""
-    rows = database.rows(
-        sql("node/last_applied.sql"), what="reading the log position", timeout_s=30
-    )
+    rows = database.rows(sql("node/last_applied.sql"), what="reading the log position")
     index, term = rows[0]
     return int(index), int(term)
 
@@ -323,7 +319,7 @@ class Contents:
 def contents_of(database: Database) -> Contents:
     """Read all tables of a database to which nothing writes."""
     what = "reading the tables of the copy"
-    names = [name for (name,) in database.rows(_TABLES_SQL, what=what, timeout_s=30)]
+    names = [name for (name,) in database.rows(_TABLES_SQL, what=what)]
     if not names:
         return Contents({}, {}, {})
     timeout_s = whole_timeout_s(database)
@@ -331,7 +327,7 @@ def contents_of(database: Database) -> Contents:
     rows = database.rows(counting, what=what, timeout_s=timeout_s)
     sums = database.rows(_checksum_sql(names), what=what, timeout_s=timeout_s)
     shapes: dict[str, tuple[str, ...]] = dict.fromkeys(names, ())
-    for table, *column in database.rows(_COLUMNS_SQL, what=what, timeout_s=30):
+    for table, *column in database.rows(_COLUMNS_SQL, what=what):
         if table in shapes:  # and no view
             shapes[table] += (" ".join(column),)
     return Contents(

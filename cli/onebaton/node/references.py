@@ -31,7 +31,7 @@ def find_references(
 
     def list_names(host: SshTarget) -> list[str]:
         script = shell.script("node/list_names.sh")
-        done = ssh.run(host, script, timeout_s=30, what="listing its names")
+        done = ssh.run(host, script, what="listing its names")
         return [*done.stdout.lower().split(), host.address.lower()]
 
     known = {name for names in on_all(hosts, list_names).values() for name in names}

@@ -158,7 +158,7 @@ class SqliteReader(MariaDbReader):
 
 
 def open_reader(client: Client) -> MariaDbReader:
-    version = client.rows("SELECT VERSION()", what=_WHAT, timeout_s=30)
+    version = client.rows("SELECT VERSION()", what=_WHAT)
     return SqliteReader(client) if version == [("SQLite",)] else MariaDbReader(client)
 
 

@@ -7,7 +7,6 @@ from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Secret, SshTarget
 from onebaton.node.archives import read_archive
-from onebaton.node.service import SHORT_TIMEOUT_S
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 
@@ -45,10 +44,7 @@ def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: SshTarge
 
 def read_digest(ssh: Ssh, host: SshTarget) -> str | None:
     script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
-    return (
-        ssh.run(host, script, timeout_s=SHORT_TIMEOUT_S, what="reading a digest").stdout.strip()
-        or None
-    )
+    return ssh.run(host, script, what="reading a digest").stdout.strip() or None
 
 
 def copy_secrets(

@@ -81,9 +81,7 @@ def read_seed_facts(
 def read_prerequisites(ssh: Ssh, host: SshTarget, source_database: str = "") -> list[str]:
     """The lines of ``look_before_seed.sh``; RefusedError if ``oned`` runs on a target."""
     script = shell.script("node/look_before_seed.sh", source_database=source_database)
-    return ssh.run(
-        host, script, timeout_s=30, what="checking the machine before a seed"
-    ).stdout.splitlines()
+    return ssh.run(host, script, what="checking the machine before a seed").stdout.splitlines()
 
 
 def dump_script(

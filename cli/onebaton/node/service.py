@@ -11,14 +11,13 @@ from onebaton.model import GRPC_PORT, Server, SshTarget, WaitingState
 from onebaton.node import object_xml, raft_log
 from onebaton.node.mariadb import NodeDatabase, sql
 from onebaton.node.oned_log import hide_secrets
-from onebaton.node.ssh import Ssh
+from onebaton.node.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.node.start_failure import explain_start
 from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
 from onebaton.process import Input
 from onebaton.waiting import Pending, wait_for
 
-SHORT_TIMEOUT_S = 30.0
 #: On an overloaded machine ``oned`` aborts its start if a driver loads too slowly.
 START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
@@ -44,6 +43,11 @@ class OnedService:
     def _vips(self) -> str:
         return " ".join(vip.address for vip in self.config.zone.vips)
 
+    def _script(self, name: str, /, **parameters: object) -> str:
+        ports = {"port": self.config.zone.port, "grpc_port": GRPC_PORT}
+        known = {"vips": self._vips, "database": self.config.database.name, **ports}
+        return shell.script(name, known, **parameters)
+
     def _db(self, host: SshTarget) -> NodeDatabase:
         return NodeDatabase(self.ssh, host, self.config.database.name)
 
@@ -54,7 +58,7 @@ class OnedService:
             seen = self._try_start(host, timeout_s)
             if seen is None:
                 return
-            script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=1)
+            script = self._script("node/stop.sh", sigterm_s=1)
             self._run_slow(host, script, "cleaning up a failed start")
             if attempt == START_ATTEMPTS:
                 raise self._failed_start(host, seen)
@@ -84,25 +88,15 @@ class OnedService:
         database = self._db(host)
         lists = (future, object_xml.held(server)) if future else ()
         statements = [object_xml.statement(database, servers, enabled=False) for servers in lists]
-        keeper = shell.script(
+        keeper = self._script(
             "node/keep_waiting.sh",
-            vips=self._vips,
             address=host.address,
-            port=self.config.zone.port,
-            database=database.name,
             timeout_ms=f"{(self.config.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
             attempts=START_ATTEMPTS,
             patience_s=ADMIT_AFTER_S,
         )
-        script = shell.script(
-            "node/start_waiting.sh",
-            vips=self._vips,
-            address=host.address,
-            port=self.config.zone.port,
-            grpc_port=GRPC_PORT,
-            database=database.name,
-            term=term,
-            keeper=keeper,
+        script = self._script(
+            "node/start_waiting.sh", address=host.address, term=term, keeper=keeper
         )
         stdin = "".join(f"{statement}\n" for statement in statements).encode()
         self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)
@@ -158,14 +152,12 @@ class OnedService:
             sqlcmd=raft_log.encode(alone.encode()),
             no_index=raft_log.NO_INDEX,
         )
-        script = shell.script(
-            "node/lead_alone.sh", vips=self._vips, database=database.name, server=server.known_as
-        )
+        script = self._script("node/lead_alone.sh", server=server.known_as)
         stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
         self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
 
     def _read_unit_state(self, host: SshTarget) -> dict[str, str]:
-        script = shell.script("node/look_start.sh", port=self.config.zone.port)
+        script = self._script("node/look_start.sh")
         output = self._run(host, script, "reading the state of opennebula.service")
         pairs = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         # Older versions of systemd leave out empty values.
@@ -196,7 +188,7 @@ class OnedService:
             self.cut_off_leader(host, drain_s=DRAIN_S)
         else:
             sigterm_s = f"{max(timeout_s - SIGKILL_RESERVE_S, timeout_s / 2):.0f}"
-            script = shell.script("node/stop.sh", vips=self._vips, sigterm_s=sigterm_s)
+            script = self._script("node/stop.sh", sigterm_s=sigterm_s)
             self._end(host, script, timeout_s)
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
@@ -204,11 +196,8 @@ class OnedService:
 
     def _cut_off(self, host: SshTarget, drain_s: float, ending: str) -> None:
         poll_s = 0.03  # one poll for unanswered requests, with the pause after it
-        script = shell.script(
+        script = self._script(
             "node/cut_off.sh",
-            vips=self._vips,
-            port=self.config.zone.port,
-            grpc_port=GRPC_PORT,
             looks=f"{drain_s * 5 / poll_s:.0f}",
             looks_in_drain=f"{drain_s / poll_s:.0f}",
             pause_s=poll_s / 3,
@@ -219,7 +208,7 @@ class OnedService:
     def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         # All scripts start at once, and each ends its server even if this run dies.
         wait_s = 5 * drain_s + LEADER_STOP_S
-        follower = shell.script("node/freeze.sh", vips=self._vips, wait_s=f"{wait_s:.1f}")
+        follower = self._script("node/freeze.sh", wait_s=f"{wait_s:.1f}")
         leader_ended = threading.Event()
 
         def wait_for_leader() -> bytes:
@@ -260,7 +249,7 @@ class OnedService:
         self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
     def _run(self, host: SshTarget, script: str, what: str, *, stdin: Input | None = None) -> str:
-        return self.ssh.run(host, script, stdin=stdin, timeout_s=SHORT_TIMEOUT_S, what=what).stdout
+        return self.ssh.run(host, script, stdin=stdin, what=what).stdout
 
     def _run_slow(
         self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None

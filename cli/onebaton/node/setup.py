@@ -12,8 +12,7 @@ from onebaton.errors import RefusedError
 from onebaton.model import HOOKS, Secret, Server, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import NodeDatabase, literal
-from onebaton.node.service import SHORT_TIMEOUT_S
-from onebaton.node.ssh import Ssh
+from onebaton.node.ssh import SHORT_TIMEOUT_S, Ssh
 
 
 def create_database(host: SshTarget, database: NodeDatabase) -> None:

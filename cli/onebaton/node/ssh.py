@@ -31,6 +31,8 @@ from onebaton.model import SshTarget
 from onebaton.node.script_errors import explain_failure
 from onebaton.process import Completed, Pipe
 
+#: Deadline of a script or a statement whose duration does not depend on the size of the cloud.
+SHORT_TIMEOUT_S = 30.0
 #: ``ssh`` itself ends with this status when there is no connection (ssh(1), EXIT STATUS).
 NO_CONNECTION = 255
 #: Idle timeout of a master connection, which also ends those of a killed run.
@@ -93,7 +95,7 @@ class Ssh:
         script: str,
         *,
         stdin: process.Input | None = None,
-        timeout_s: float,
+        timeout_s: float = SHORT_TIMEOUT_S,
         what: str,
         check: bool = True,
         scale: bool = True,

@@ -509,7 +509,7 @@ def revoked(situation: Situation) -> Finding:
         "image-revoked",
         f"the image {image.short} was revoked",
         situation.desired.revoked,
-        f"Bake {image.version} again (`onebaton bake`), or choose another version. To undo a "
+        f"Bake {image.version} again (`onebaton bake`), or choose another version. To undo an "
         "unfinished rollout to it, run `onebaton abort`.",
     )
 

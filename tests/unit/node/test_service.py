@@ -45,7 +45,7 @@ class SlowSystemd:
 
     has_started = False
 
-    def run(self, _host: SshTarget, script: str, *, timeout_s: float, what: str, **_: object):
+    def run(self, _host: SshTarget, script: str, *, timeout_s: float = 30, what: str, **_: object):
         if script.startswith("# node/start.sh"):
             if timeout_s < 45:
                 raise DeadlineError(f"{what} did not end within {timeout_s:g} s")

@@ -23,22 +23,17 @@ class SshAutoRestart:
     def arm_auto_restart(
         self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
     ) -> bool:
-        ssh_port = self.nodes.ssh_port
-        return_script = shell.script(
+        return_script = self.nodes.script(
             "node/cutover/return.sh",
             address=new.address,
-            ssh_port=ssh_port,
             after_s=f"{after_s:.0f}",
             ask_s=f"{ASK_NEW_NODE_S * self.nodes.ssh.deadline_factor:.0f}",
             new=new.name,
             decide=f"{DECISION}decide given-up",
             start=shell.script("node/start.sh", address=old.address),
         )
-        text = shell.script(
-            "node/cutover/safeguard.sh",
-            address=new.address,
-            ssh_port=ssh_port,
-            return_script=return_script,
+        text = self.nodes.script(
+            "node/cutover/safeguard.sh", address=new.address, return_script=return_script
         )
         output = self.nodes.run(old, text, "arming the automatic restart", stdin=host_keys)
         return output.strip() == "answered"

@@ -41,14 +41,7 @@ class SshCopies:
 
     def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
         self._bookmarks.pop(host, None)
-        names = self._names
-        text = shell.script(
-            "node/cutover/set_aside.sh",
-            database=names.migrated,
-            warm=names.warm,
-            notes=names.notes,
-            batch=names.batch,
-        )
+        text = self.nodes.script("node/cutover/set_aside.sh")
         self.nodes.run(host, text, "setting the seed aside", timeout_s=timeout_s)
         with self._copy(host, timeout_s) as copy:
             copy.track_changes()
@@ -165,27 +158,11 @@ class SshCopies:
         self.nodes.run(host, text, "removing the stage")
 
     def settle(self, host: SshTarget) -> None:
-        names, user = self._names, self.nodes.database.user
-        text = shell.script(
-            "node/cutover/settle.sh",
-            user=user,
-            warm=names.warm,
-            notes=names.notes,
-            batch=names.batch,
-        )
+        text = self.nodes.script("node/cutover/settle.sh")
         what = "removing the cut-over's temporary databases"
         self.nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)
 
     def discard(self, host: SshTarget) -> None:
-        names = self._names
-        text = shell.script(
-            "node/cutover/discard.sh",
-            vips=self.nodes.vips,
-            user=self.nodes.database.user,
-            database=names.migrated,
-            warm=names.warm,
-            notes=names.notes,
-            batch=names.batch,
-        )
+        text = self.nodes.script("node/cutover/discard.sh")
         what = "discarding the copy"
         self.nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S)

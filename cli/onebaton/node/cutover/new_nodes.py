@@ -7,19 +7,18 @@ is read from a file on the node.
 import math
 import time
 from collections.abc import Sequence
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, asdict, dataclass, field
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model import OnedbRun, Server, SshTarget
 from onebaton.node import object_xml
-from onebaton.node.mariadb import NodeDatabase
+from onebaton.node.mariadb import NodeDatabase, standby_names
 from onebaton.node.script_errors import explain_failure, read_error
-from onebaton.node.ssh import Ssh
+from onebaton.node.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.node.start_failure import explain_start
 from onebaton.shell import script
 
-SHORT_TIMEOUT_S = 30.0
 #: For dropping databases and for comparing rows.
 LONG_TIMEOUT_S = 600.0
 #: Number of last output lines that an error shows.
@@ -47,6 +46,14 @@ class NewNodes:
     monitored_at: str = ""
     began_at: float = field(default_factory=time.time)
 
+    def script(self, name: str, /, **parameters: object) -> str:
+        """A script with the zone's own values, and the names of a stand-by's databases."""
+        database = self.database
+        known = asdict(standby_names(database.name))
+        known |= {"database": database.name, "user": database.user, "vips": self.vips}
+        known |= {"port": self.port, "ssh_port": self.ssh_port, "monitored_at": self.monitored_at}
+        return script(name, known, **parameters)
+
     def run(
         self,
         host: SshTarget,
@@ -60,14 +67,8 @@ class NewNodes:
 
         :param timeout_s: holds as given, because it may be the rest of the allowed downtime.
         """
-        done = self.ssh.run(
-            host,
-            text,
-            stdin=stdin,
-            timeout_s=timeout_s or SHORT_TIMEOUT_S,
-            what=what,
-            scale=timeout_s is None,
-        )
+        limit_s, scale = timeout_s or SHORT_TIMEOUT_S, timeout_s is None
+        done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, scale=scale)
         return done.stdout
 
     def own(self, host: SshTarget) -> NodeDatabase:
@@ -80,12 +81,10 @@ class NewNodes:
         # This is safe while oned runs: it reads the list only when it stands for election.
         own = self.own(host)
         statement = object_xml.statement(own, servers, enabled=enabled)
-        own.rows(statement, what="writing the server list", timeout_s=SHORT_TIMEOUT_S)
+        own.rows(statement, what="writing the server list")
 
     def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
-        text = script(
-            "node/cutover/copy_database.sh", original=original, copy=copy, user=self.database.user
-        )
+        text = self.script("node/cutover/copy_database.sh", original=original, copy=copy)
         self.run(host, text, "copying the database", timeout_s=timeout_s)
 
     def onedb(
@@ -95,12 +94,10 @@ class NewNodes:
 
         :param way: ``alone``, ``once``, ``beside`` or ``scratch``; see ``onedb.sh``.
         """
-        text = script(
+        text = self.script(
             "node/cutover/onedb.sh",
             command=command,
             database=database,
-            user=self.database.user,
-            port=self.port,
             way=way,
             time=int(self.began_at),
             limit_s=math.ceil(timeout_s) + 1,
@@ -122,13 +119,7 @@ class NewNodes:
 
     def fence(self, host: SshTarget, table: str, *, outside: Sequence[str]) -> None:
         """Allow only ssh into and out of the node, and test that with the addresses ``outside``."""
-        text = script(
-            "node/cutover/fence.sh",
-            table=table,
-            port=self.port,
-            ssh_port=self.ssh_port,
-            outside=" ".join(outside),
-        )
+        text = self.script("node/cutover/fence.sh", table=table, outside=" ".join(outside))
         self.run(host, text, "setting up the fence")
 
     def start_fenced(

@@ -53,11 +53,7 @@ class SshSingleFrontEnd:
 
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         nodes = self.nodes
-        text = shell.script(
-            "node/cutover/move_monitoring.sh",
-            monitored_at=nodes.monitored_at,
-            database=nodes.database.name,
-        )
+        text = self.nodes.script("node/cutover/move_monitoring.sh")
         output = nodes.run(old, text, "restarting the monitoring agents", timeout_s=LONG_TIMEOUT_S)
         return tuple(sorted(output.splitlines()))
 
@@ -72,18 +68,16 @@ class SshSingleFrontEnd:
         timeout_s: float,
     ) -> None:
         nodes, what = self.nodes, f"copying the images to {node.name}"
-        listing = shell.script("node/local_datastores.sh", database=nodes.database.name)
+        listing = self.nodes.script("node/local_datastores.sh")
         directories = "" if is_last else nodes.run(source, listing, "listing the datastores")
         target = shell.script("node/cutover/image_target.sh", directories=directories)
         host_keys = nodes.run(node, target, "reading host keys")
         if not host_keys and not is_last:
             return
-        script = shell.script(
+        script = self.nodes.script(
             "node/cutover/copy_images.sh",
             address=node.address,
-            ssh_port=nodes.ssh_port,
             new=node.name,
-            database=nodes.database.name,
             is_shared="yes" if is_shared else "no",
             is_last="yes" if is_last else "no",
         )

@@ -54,12 +54,7 @@ class SshStandBy:
             )
             raise RefusedError(problem, resolution=RESUME)
         nodes = self.nodes
-        command = shell.script(
-            "node/cutover/hold_look.sh",
-            vips=nodes.vips,
-            port=nodes.port,
-            database=nodes.database.name,
-        )
+        command = self.nodes.script("node/cutover/hold_look.sh")
         output = nodes.run(host, command, "reading the state of the stand-by")
         seen = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         token = _token(server, election_timeout_ms, seen["at_start"])
@@ -67,19 +62,16 @@ class SshStandBy:
         hooks = find_hook_paths(conf, host, server.id, election_timeout_ms)
         runs = is_held(seen, token)
         if not runs:
-            text = shell.script(
-                "node/cutover/hold_prepare.sh", token=token, hooks="\n".join(hooks), vips=nodes.vips
+            text = self.nodes.script(
+                "node/cutover/hold_prepare.sh", token=token, hooks="\n".join(hooks)
             )
             nodes.run(host, text, "isolating oned")
         nodes.fence(host, "onebaton_held", outside=outside)
         # Two more servers that never answer: with this list it can win no election.
         nodes.write_list(host, object_xml.held(server), enabled=False)
         if not runs:
-            text = shell.script(
-                "node/cutover/hold_start.sh",
-                vips=nodes.vips,
-                port=nodes.port,
-                timeout_ms=f"{timeout_s * 1000:.0f}",
+            text = self.nodes.script(
+                "node/cutover/hold_start.sh", timeout_ms=f"{timeout_s * 1000:.0f}"
             )
             self.copies.reporter.progress(f"starting oned on {host.name}, behind its fence")
             nodes.start_fenced(host, text, timeout_s=timeout_s)
@@ -102,7 +94,7 @@ class SshStandBy:
     def pause_election(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)
         self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
-        text = shell.script("node/cutover/pause_election.sh", database=own.name)
+        text = self.nodes.script("node/cutover/pause_election.sh")
         self.nodes.run(host, text, "locking the server list")
 
     def unfence(self, host: SshTarget, *, server: Server) -> None:
@@ -116,12 +108,7 @@ class SshStandBy:
         last = self.copies.last_batches.get(host)
         if statement is None or (last is not None and ZONES in last.rows):
             statement = object_xml.statement(own, (server,), enabled=True)
-        text = shell.script(
-            "node/cutover/release.sh",
-            server=server.known_as,
-            database=own.name,
-            vips=self.nodes.vips,
-        )
+        text = self.nodes.script("node/cutover/release.sh", server=server.known_as)
         self.nodes.run(host, text, "releasing oned", stdin=statement)
         # The cut-over does not depend on these services.
         with suppress(StepFailedError):

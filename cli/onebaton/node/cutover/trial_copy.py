@@ -109,10 +109,8 @@ class Migrations:
     def clear(self, host: SshTarget) -> bool:
         """Remove a rehearsal's leftovers, except the seeded database; True if there were any."""
         names = self._names
-        text = shell.script(
+        text = self._nodes.script(
             "node/cutover/trial_clear.sh",
-            vips=self._nodes.vips,
-            user=self._nodes.database.user,
             warm=names.warm,
             copies=f"{self._copy} {names.migrated} {names.notes} {names.batch}",
         )
@@ -120,7 +118,7 @@ class Migrations:
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
 
     def database_bytes(self, host: SshTarget) -> int:
-        text = shell.script("node/cutover/database_size.sh", database=self._warm)
+        text = self._nodes.script("node/cutover/database_size.sh")
         output = self._nodes.run(host, text, "measuring the database")
         return max(int(size) for size in output.split())
 
@@ -187,10 +185,8 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         found = self._nodes.run(host, "base64 -w 0 /etc/one/oned.conf", "reading oned.conf")
         conf = conf_for_copy(base64.b64decode(found).decode("utf-8", "surrogateescape"), self._copy)
         self._nodes.fence(host, "onebaton_rehearsal", outside=(outside,))
-        text = shell.script(
-            "node/cutover/trial_start.sh",
-            port=self._nodes.port,
-            timeout_ms=f"{timeout_s * 1000:.0f}",
+        text = self._nodes.script(
+            "node/cutover/trial_start.sh", timeout_ms=f"{timeout_s * 1000:.0f}"
         )
         stdin = base64.b64encode(conf.encode("utf-8", "surrogateescape")) + b"\n"
         output = self._nodes.start_fenced(host, text, stdin=stdin, timeout_s=timeout_s)
