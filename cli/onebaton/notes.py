@@ -43,7 +43,6 @@ class Notes:
         self.cutover.forget()
 
     def read_pending(self) -> PendingChanges:
-        """The unfinished changes, and the run that holds the lock."""
         owner, run = holder(self.store), ""
         if owner is not None:
             step = current_step(self.store, since=owner.at)

@@ -87,7 +87,6 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
 
 
 def next_step(situation: Situation) -> Choice | None:
-    """The next step; ``None`` if the zone is as desired."""
     if situation.cutting or situation.needs_cut_over:
         return first_of(cutover.RUNBOOK, situation)
     return next_in_roll(situation)

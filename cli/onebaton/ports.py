@@ -52,8 +52,6 @@ class Clock(Protocol):
 
 
 class Reporter(Protocol):
-    """Shows a run's progress to the operator, line by line."""
-
     def note(self, text: str) -> None: ...
 
     def progress(self, text: str) -> None:
@@ -556,8 +554,6 @@ class StandBy(Protocol):
 
 
 class SingleFrontEnd(Protocol):
-    """A single front-end as the old generation."""
-
     def assign_vips(self, old: SshTarget, vips: Sequence[Vip], *, is_routed: bool = False) -> None:
         """Give the virtual IPs to a front-end without Raft, now and at each start of its ``oned``.
 

@@ -4,8 +4,6 @@ The field names are the JSON keys. Times are seconds since the
 epoch, in UTC; ``None`` means that something was not observed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -81,7 +81,6 @@ def _merge(versions: Mapping[str, Item], count: int) -> Item:
 
 
 def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
-    """An item's configured fate, if any."""
     fates = config.fates
     kind, _, name = item.id.partition(":")
     fate = fates.fate_of(item.id)

@@ -68,7 +68,6 @@ def _join_hosts(proposals: Iterable[Proposal]) -> Iterator[Proposal]:
 
 
 def keep(fates: InventoryConfig) -> Iterator[Proposal]:
-    """The entries that are already configured."""
     data = fates.model_dump(mode="json")
     for key in _KEYS:
         section, _, name = key.rpartition(".")

@@ -48,7 +48,6 @@ class Scan:
         return list(dict.fromkeys(row[0] for row in self.rows(kind)))
 
     def by_path(self, kind: str) -> dict[str, str]:
-        """Index records of a value and a path by the path."""
         return {path: value for value, path in self.rows(kind)}
 
     @property
@@ -71,7 +70,6 @@ class Scan:
 
     @cached_property
     def owners(self) -> Mapping[str, str]:
-        """The package of each path that has one."""
         return self.by_path("owned")
 
 

@@ -58,7 +58,6 @@ class Software:
 
     @cached_property
     def _in_image(self) -> frozenset[str]:
-        """Installed packages that every image has."""
         required = (name for name, (*_, rank) in self._packages.items() if rank == "required")
         base = self._closure((*required, "apt", *debian_packages("podman")))
         return frozenset(base | set(filter(IMPLIED_PACKAGES.fullmatch, self._packages)))

@@ -215,7 +215,6 @@ def vips_of(machine: ForeignMachine) -> list[tuple[str, IPv4Interface]]:
 
 
 def own_address(machine: ForeignMachine, address: str) -> IPv4Interface:
-    """The address of a machine in the zone's subnet."""
     vips = [vip for _, vip in vips_of(machine)]
     own = [cidr for _, cidr in machine.addresses if cidr.ip not in {vip.ip for vip in vips}]
     exact = [cidr for cidr in own if str(cidr.ip) == address]

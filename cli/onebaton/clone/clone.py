@@ -285,7 +285,6 @@ class CloneBuilder:
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 
     def change(self) -> Mapping[str, int]:
-        """Scrub the copy, and count the changed rows by table."""
         begin = self.ctx.clock.monotonic()
         self.ctx.reporter.progress(f"scrubbing the copy on {self.first.name}")
         counts = self.nodes.change(self.first, self.identity, self.rules)
@@ -348,7 +347,6 @@ class CloneBuilder:
         self.watch.since(begin, f"fence verified ({len(tried)} production endpoints probed)")
 
     def exists(self) -> bool:
-        """Whether all of the clone's original nodes are running."""
         present = {n.spec for n in self.ctx.platform.nodes() if n.state is NodeState.RUNNING}
         return present.issuperset(self.specs)
 

@@ -155,8 +155,6 @@ _PRIVATE_KEY = b"-----BEGIN"
 
 
 class Place(NamedTuple):
-    """A TCP endpoint."""
-
     address: str
     port: int
 

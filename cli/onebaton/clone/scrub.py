@@ -177,7 +177,6 @@ def digest(key: str, secret: bytes) -> str:
 
 
 def find_secrets(found: Iterable[Element]) -> Iterator[bytes]:
-    """Passwords, tokens and keys among the elements of a user."""
     for element in found:
         is_secret = element.path in ("/USER/PASSWORD", "/USER/LOGIN_TOKEN/TOKEN")
         if element.text and (is_secret or is_credential(element.path)):
@@ -361,7 +360,6 @@ class Copy:
     def _batches(
         self, table: str, column: str, where: str
     ) -> Iterator[list[tuple[tuple[int, ...], bytes]]]:
-        """Primary keys and bodies in the order of the keys, in batches."""
         names = identifiers(self._keys[table])
         after = "TRUE"
         while True:

@@ -147,7 +147,6 @@ class Probe:
         return {name: " ".join(error.replace("\\n", " ").split())[:300] for name, _, error in rows}
 
     def log_in_to_web(self, leader: SshTarget, address: str, user: str, password: Secret) -> Result:
-        """Log in to FireEdge at one of the leader's addresses."""
         script = shell.script("cloud/web_login.sh", vip=address)
         login = json.dumps({"user": user, "token": password.reveal()})
         output = self._run(leader, script, "logging in to FireEdge", stdin=login)
@@ -155,7 +154,6 @@ class Probe:
         return Result("absent", reason) if status == "absent" else _result(status == "ok", reason)
 
     def check_local(self, host: SshTarget, targets: Targets, servers: Iterable[str]) -> Results:
-        """Datastores, hooks, LDAP, baked units, interfaces, and the names of these servers."""
         fates = self.config.fates
         rows = [
             *(("datastore", number, path) for number, path in targets.datastores.items()),

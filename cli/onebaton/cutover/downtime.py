@@ -33,7 +33,6 @@ class Downtime:
         self.ctx.reporter.note(f"write downtime: {now - self.record.began_at:.1f} s at most")
 
     def require_time(self) -> float:
-        """The seconds that are left; DeadlineError if there are none."""
         limit_s = self.limit_s
         passed_s = self.ctx.clock.now() - self.record.began_at
         if passed_s >= limit_s:

@@ -56,7 +56,6 @@ class Prepare(Step):
         return f"migrate copies ahead on {', '.join(self.targets)}"
 
     def world_after(self, situation: Situation) -> World:
-
         def migrated(facts: FrontEndFacts) -> FrontEndFacts:
             warm = facts.ahead.warm if facts.ahead is not None else facts.database
             return replace(
@@ -103,7 +102,6 @@ class Hold(Step):
         return f"start the next release on {self.node}, held: it cannot win an election"
 
     def world_after(self, situation: Situation) -> World:
-
         def held(facts: FrontEndFacts) -> FrontEndFacts:
             ahead = facts.ahead and replace(facts.ahead, stage=PremigrationStage.HELD)
             return replace(facts, oned_active=True, oned_masked=False, ahead=ahead)

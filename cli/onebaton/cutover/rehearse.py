@@ -154,7 +154,6 @@ class Rehearsal:
         return is_cleared
 
     def _create_and_seed(self, situation: Situation, spec: NodeSpec) -> tuple[Member, SshTarget]:
-        """Create and seed one node of the new image; return the source server and the node."""
         ctx, source = self.ctx, situation.source
         if source is None:
             raise RefusedError(

@@ -76,7 +76,6 @@ class DoctorInputs:
 
     @property
     def machines(self) -> dict[str, Examination]:
-        """Successful examinations of the members' machines, by name."""
         return {name: exam for name, exam in self._examinations() if isinstance(exam, Examination)}
 
     def facts(self, read: Callable[[FrontEndFacts], T | None]) -> dict[str, T]:
@@ -138,7 +137,6 @@ class Check:
     evaluate: CheckFunction
 
     def diagnose(self, case: DoctorInputs) -> Iterator[Diagnosis]:
-        """All problems and unknowns, or else the evidence."""
         results = list(self.evaluate(case))
         problems = [result for result in results if result.verdict is not Verdict.OK]
         for found in problems or results:

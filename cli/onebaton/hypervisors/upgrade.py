@@ -164,7 +164,6 @@ class FleetUpgrade:
                 self.machines.hold_drivers(leader_of(world), machine)
 
     def list_left(self) -> tuple[str, ...]:
-        """The hosts that stay as they are, with the reasons."""
         names, details = defaultdict[str, list[str]](list), dict[str, str]()
         for host, work in list_work(self.goal, self.fleet, self.records.hosts):
             if isinstance(work, str):
@@ -185,7 +184,6 @@ class FleetUpgrade:
         return self._explain(unfinished) if unfinished else None
 
     def _unfinished(self) -> list[HostRecord]:
-        """The records of the hosts that this run is responsible for."""
         goal, found = self.goal, []
         for record in self.records.hosts.values():
             host = self.fleet.hosts[record.id]

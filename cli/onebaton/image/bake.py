@@ -269,7 +269,6 @@ def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
 
 
 def read_facts(output: str) -> dict[str, list[str]]:
-    """Collect the values of each fact, in order."""
     facts: dict[str, list[str]] = defaultdict(list)
     for line in output.splitlines():
         if line.startswith(_FACT):

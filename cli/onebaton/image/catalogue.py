@@ -28,16 +28,12 @@ _REPAIR_COMMANDS = {IMAGES: "bake", CHANNELS: "promote", REVOKED: "revoke"}
 
 @dataclass(frozen=True, slots=True)
 class ImageRow(Image):
-    """An image of the catalogue, its channels, and why it was revoked if it was."""
-
     channels: tuple[str, ...] = ()
     revoked: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class ImageView:
-    """An image, whether the platform has it, and the nodes that run it."""
-
     image: ImageRow
     present: bool
     nodes: tuple[str, ...]

@@ -137,8 +137,6 @@ class Packer:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """The template in a build directory, with the values of its variables."""
-
     packer: Packer
     directory: Path
     variables: Mapping[str, str]
@@ -220,7 +218,6 @@ class Template:
 
 
 def _artifact(manifest: Path) -> str | None:
-    """Read the last build's artifact id; ``None`` if the manifest names none."""
     try:
         content = json.loads(manifest.read_text("utf-8"))
         run = content["last_run_uuid"]

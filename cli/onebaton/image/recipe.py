@@ -70,7 +70,6 @@ class Recipe:
 
     @property
     def digest(self) -> str:
-        """``sha256:…`` over the whole recipe."""
         parts = [("version", self.version), ("platform", self.platform), ("base", self.base)]
         parts += [(f"package {name}", version) for name, version in sorted(self.packages)]
         parts += [(f"file {name}", sha256) for name, sha256 in sorted(self.ingredients)]
@@ -259,7 +258,6 @@ def _versions_of(name: str, packages: Iterable[Package]) -> str:
 
 
 def _read(repository: RepositoryConfig, path: str) -> bytes | None:
-    """Read a file of a local repository; ``None`` if there is none."""
     file = local_directory(repository) / path
     try:
         return file.read_bytes()
@@ -377,7 +375,6 @@ def script_order(files: Mapping[str, bytes]) -> list[str]:
 
 
 def read_custom_scripts(image: ImageConfig) -> dict[str, bytes]:
-    """Read the scripts of ``image.scripts``; raises ConfigError."""
     problems, found = [], {}
     for number, path in enumerate(image.scripts):
         try:
@@ -451,7 +448,6 @@ def read_key(path: Path) -> tuple[str, bytes]:
 
 
 def render_auth_conf(repository: RepositoryConfig) -> str | None:
-    """Render the URL's credentials as apt's auth.conf."""
     if is_local(repository):
         return None
     parts = urlsplit(repository.url)

@@ -1,7 +1,5 @@
 """The record of a cut-over, and the results of its migrations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum

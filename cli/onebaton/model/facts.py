@@ -1,7 +1,5 @@
 """Facts read from a front-end over ssh."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Images, and the database schema that each needs."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

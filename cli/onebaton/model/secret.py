@@ -1,7 +1,5 @@
 """A string that is hidden from ``repr``, ``str``, formats, logs and JSON."""
 
-from __future__ import annotations
-
 
 class Secret:
     __slots__ = ("_value",)

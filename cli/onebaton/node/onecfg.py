@@ -36,7 +36,6 @@ def version_of(image: Files) -> str:
 
 
 def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) -> frozenset[str]:
-    """The changed files that ``onecfg`` migrates to an image, if any."""
     is_upgrade = () < version_key(edited.version) < version_key(version_of(image))
     if not is_upgrade or FILE_LIST not in image:
         return frozenset()

@@ -50,8 +50,6 @@ class ConfigSyntaxError(StepFailedError):
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """A value, and its place in the text (with its quotes)."""
-
     text: str
     start: int
     end: int

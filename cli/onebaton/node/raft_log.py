@@ -260,7 +260,6 @@ def _record_at(records: Sequence[Record], line: int | None) -> str:
 
 
 def _anchor(database: Client) -> tuple[int, int]:
-    """Index and term of a database's last applied record; term 0 if there is none."""
     rows = database.rows(sql("node/last_applied.sql"), what="reading the log position")
     index, term = rows[0]
     return int(index), int(term)

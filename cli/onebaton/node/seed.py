@@ -3,8 +3,6 @@
 This is the part that :mod:`~onebaton.node.seed_pipes` and :mod:`~onebaton.node.seed_s3` share.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping, Sequence
@@ -124,7 +122,6 @@ def reason(error: ProgramError) -> str:
 
 
 def wait_for_source(dump: Pipe, name: str, *, timeout_s: float) -> list[str]:
-    """Wait for the end of a dump; return the reason if it is incomplete."""
     try:
         dump.finish(timeout_s=timeout_s, what=f"dumping the database of {name}")
     except ProgramError as error:

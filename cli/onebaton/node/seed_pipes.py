@@ -1,7 +1,5 @@
 """Seeding through this machine: one dump is piped to all targets at the same time."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import queue

@@ -140,7 +140,6 @@ class S3Staging:
         return Secret(self.service.call("sign a link to", f"{SEED_PREFIX}/{name}", sign))
 
     def _first_page(self, client: S3Client) -> list[tuple[str, str]]:
-        """Names and versions of the first objects, delete markers included."""
         answer = client.list_object_versions(
             Bucket=self.service.bucket, Prefix=f"{self.service.prefix}{SEED_PREFIX}/", MaxKeys=PAGE
         )

@@ -183,8 +183,6 @@ def _leads_to(route: RouteTypeDef, ranges: Sequence[IPv4Network]) -> Iterator[st
 
 
 class RemoteShell(Protocol):
-    """Runs scripts on machines over ssh."""
-
     def run(
         self, host: SshTarget, script: str, *, timeout_s: float, what: str, check: bool = True
     ) -> Completed:

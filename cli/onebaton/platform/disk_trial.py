@@ -102,7 +102,6 @@ class DiskTrial:
             )
 
     def read_console(self) -> list[str]:
-        """The last lines of the machine's console."""
         console = self.directory / "console"
         text = console.read_text(errors="replace") if console.exists() else ""
         lines = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text).splitlines()

@@ -122,7 +122,6 @@ class Libvirt:
         return found
 
     def read_guest_file(self, machine: str, path: str) -> bytes:
-        """Read a small file through a machine's guest agent."""
         handle = self._call_agent(machine, "guest-file-open", path=path)
         read = self._call_agent(machine, "guest-file-read", handle=handle)
         self._call_agent(machine, "guest-file-close", handle=handle)

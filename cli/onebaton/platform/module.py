@@ -276,7 +276,6 @@ class ModulePlatform(TerraformPlatform):
 
     @property
     def _places(self) -> dict[str, int]:
-        """The position of each address in its generation."""
         return {str(a): i for _, group in self.network.generations for i, a in enumerate(group)}
 
     def _first_boot(self, spec: NodeSpec) -> FirstBoot:
@@ -345,7 +344,6 @@ class ModulePlatform(TerraformPlatform):
         return {n: Seen(node.instance, node.state) for n, node in nodes.items() if n not in gone}
 
     def _run_command(self, what: str, argv: Sequence[str]) -> str:
-        """Run an operator's command in the module's directory, and return its output."""
         directory, timeout_s = self.settings.module, self.settings.inventory_s
         try:
             return process.run(argv, cwd=directory, timeout_s=timeout_s).stdout

@@ -444,7 +444,6 @@ class PodmanPlatform(TerraformPlatform):
                 )
 
     def _addresses_on_network(self, guests: Sequence[Container]) -> dict[str, str]:
-        """Container names by their address on the cluster's network."""
         found = {}
         for guest in guests:
             shown = self.podman.run(["container", "inspect", guest.id], check=False)

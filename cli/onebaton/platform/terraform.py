@@ -316,7 +316,6 @@ class Terraform:
             raise
 
     def _follow(self, command: str, *args: str, timeout_s: float, **options: object) -> None:
-        """Run a command that locks the state, and report its progress from its JSON lines."""
         errors: list[tuple[str, str]] = []
 
         def on_event(line: str) -> None:
@@ -464,7 +463,6 @@ def describe(event: Mapping[str, Any]) -> str | None:
 
 
 def parse_state(text: str) -> tuple[Resource, ...]:
-    """Parse the resources of a stored state; raises UnavailableError for an unknown format."""
     stored = json.loads(text or "{}")
     if stored and stored.get("version") != STORED_VERSION:
         raise UnavailableError(

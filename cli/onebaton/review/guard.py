@@ -153,8 +153,6 @@ def _pair(state: StateIdentity | None) -> tuple[str, int] | None:
 
 @dataclass
 class PlanGuard(SingleUse[Artefact]):
-    """Guards one run of a rollout."""
-
     alternative = ", or roll back (`onebaton abort`)"
 
     _read_inputs: Callable[[], PlanInputs]

@@ -42,7 +42,6 @@ CONTEXT = b"onebaton plan 1\n"
 
 
 def write(path: Path, artefact: Artefact | HostsArtefact, key: Secret | None) -> str:
-    """Write the file atomically, signed if there is a key; return its digest."""
     plan = plain(artefact)
     signatures = (sign(canonical(plan), key),) if key is not None else ()
     digest = digest_of(plan)

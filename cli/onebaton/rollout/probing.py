@@ -53,7 +53,6 @@ class ServerProbe:
         self._probe.follow({server.name: server.endpoint for server in servers})
 
     def gaps(self) -> Sequence[GapRow]:
-        """End the probe, and return the longest gaps that it saw."""
         # A server that the first step stopped may have got no request: that is no gap.
         rows = self._probe.stop().gaps
         return [row for row in rows if row.requests or row.longest_s >= UNANSWERED_S]

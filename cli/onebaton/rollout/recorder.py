@@ -70,7 +70,6 @@ class RunRecorder:
         return bool(self.steps or self.stages) or self.ending != "finished"
 
     def view(self, title: str, gaps: Sequence[GapRow], notes: Sequence[str]) -> ReportView:
-        """Build the report; the run ends now."""
         return ReportView(
             title=title,
             steps=tuple(self.steps),

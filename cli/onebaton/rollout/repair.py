@@ -390,7 +390,6 @@ def _reachable(world: World, member: Member) -> Iterator[Finding]:
 
 
 def begin_replacement(world: World, name: str) -> Replacement:
-    """Record the machine that has this name now."""
     node = find_member(world, name).node
     if node is None:
         raise RefusedError(

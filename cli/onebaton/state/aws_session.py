@@ -282,8 +282,6 @@ def ignore_missing(work: Callable[[C], T]) -> Callable[[C], T | None]:
 
 
 def catch_codes(work: Callable[[C], T], codes: Collection[str]) -> Callable[[C], T | Pending]:
-    """Make ``work`` return Pending if it fails with one of these error codes."""
-
     def answer(client: C) -> T | Pending:
         try:
             return work(client)

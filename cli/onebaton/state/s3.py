@@ -154,8 +154,6 @@ class S3Store:
             self._is_tested = True
 
     def _ignored(self, client: "S3Client") -> tuple[str, ...]:
-        """The conditional headers that the store ignored."""
-
         def written(header: Literal["IfNoneMatch", "IfMatch"], tag: str) -> bool:
             request = self._request(self._prefix + PROOF, TEST_OBJECT_TEXT)
             request[header] = tag
@@ -208,7 +206,6 @@ def fetch(place: str, config: S3Config, into: Path, *, timeout_s: float) -> None
 
 
 def _download(bucket: str, name: str, into: Path, client: "S3Client") -> bool:
-    """Download an object to a file; returns ``False`` if there is no such object."""
     try:
         body = client.get_object(Bucket=bucket, Key=name)["Body"]
     except client.exceptions.NoSuchKey:

@@ -122,7 +122,6 @@ def _run_command(words: Sequence[str], key: str) -> str:
 
 
 def _read_parameter(name: str, key: str, config: SecretsConfig) -> str:
-    """Read and decrypt a parameter of SSM, by its name or ARN."""
     from onebaton.state.aws_session import secret_service  # boto3 is large
 
     service = secret_service("ssm", config)

@@ -62,7 +62,6 @@ def read_backups(context: Context) -> tuple[Backup, ...]:
 
 
 def choose_backup(context: Context, name: str | None) -> Backup:
-    """The backup of this name, or the newest."""
     found, zone = read_backups(context), context.config.zone.name
     if not found:
         raise RefusedError(

@@ -249,7 +249,6 @@ class Change:
 
 @contextlib.contextmanager
 def begin_change(context: Context, command: str) -> Iterator[Change]:
-    """Check that the platform works, and lock the zone."""
     context.platform.check()
     with context.hold_lock(command) as lock:
         yield Change(context, lock, command)
@@ -307,7 +306,6 @@ def name_run(context: Context, command: str) -> str:
 
 
 def warn_of_operations(context: Context, world: World, plan: Plan) -> None:
-    """Warn if the plan has a hand-over, which aborts OpenNebula's running operations."""
     hands_over = any(isinstance(step, HandOver) for step in plan.steps)
     if hands_over and (running := operations(context.api, world)):
         context.reporter.warn(f"the leader change aborts running operations: {running}")

@@ -49,7 +49,6 @@ def _describe(context: Context, findings: Sequence[str]) -> Iterator[str]:
 
 
 def _choose_node(context: Context) -> SshTarget:
-    """A follower, if there is one."""
     members = observe(context).leader_first
     hosts = [member.host for member in members if member.node and member.facts is not None]
     if not hosts:

@@ -15,7 +15,6 @@ from onebaton.usecases.target import read_revoked
 
 
 def list_images(context: Context, images: tuple[Image, ...] = ()) -> tuple[ImageRow, ...]:
-    """These images, or all."""
     channels, revoked = context.catalogue.channels(), read_revoked(context)
     return tuple(
         ImageRow(

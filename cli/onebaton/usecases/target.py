@@ -119,7 +119,6 @@ def read_revoked(context: Context) -> Mapping[str, str]:
 
 
 def find_present_image(context: Context, digest: str) -> Image | None:
-    """The image with this digest, if both the catalogue and the platform have it."""
     image = context.catalogue.by_digest(digest)
     return image if image is not None and context.platform.image_present(image) else None
 

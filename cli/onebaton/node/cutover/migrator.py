@@ -24,8 +24,6 @@ WHERE db = DATABASE() AND state LIKE 'Waiting for table%lock'"""
 
 @dataclass(frozen=True, slots=True)
 class Migrator:
-    """A migrator that is blocked by the connection ``lock``."""
-
     lock: Session
     run: Running[OnedbRun]
 

@@ -32,7 +32,6 @@ def count_errors(fsck: OnedbRun) -> int | None:
 
 
 def list_findings(fsck: OnedbRun) -> tuple[str, ...]:
-    """The findings of a run with ``-v``."""
     lines = dropwhile(lambda line: not line.startswith("> Running fsck"), _clean(fsck.lines))
     return tuple(takewhile(lambda line: not _TOTAL.match(line), lines))[1:]
 

@@ -97,7 +97,6 @@ class Repairer:
         return self._fsck(host, "fsck --dry -v", self.nodes.database.name)
 
     def repair(self, host: SshTarget, only: Collection[Row] | None = None) -> Repaired:
-        """Repair these rows, or all that can be."""
         seen: dict[str, None] = {}
         earlier: Mapping[Row, set[str]] = {}
         try:

@@ -137,7 +137,6 @@ class Migrations:
         return contents_of(self._nodes.open_database(host, self._copy))
 
     def secret_files(self, host: SshTarget) -> Mapping[str, str]:
-        """SHA-256 of each file in ``/var/lib/one/.one``, by its path there."""
         text = """cd /var/lib/one/.one 2>/dev/null || exit 0
 find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         output = self._nodes.run(host, text, "listing secrets")
