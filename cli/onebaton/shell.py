@@ -73,6 +73,10 @@ def locate_failure(text: str, stderr: str) -> tuple[str, str]:
     return _TRACED.sub("", stderr), location
 
 
+def read_pairs(output: str) -> dict[str, str]:
+    return dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+
+
 def parameters_of(name: str) -> set[str]:
     lines = "".join(_PARAMETERS_LINE.findall(text_of(name)))
     return set(re.findall(r"\$\{(\w+)", lines))

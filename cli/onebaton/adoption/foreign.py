@@ -11,7 +11,7 @@ from typing import NamedTuple
 from onebaton import shell
 from onebaton.model import RaftHook, SshTarget
 from onebaton.node import oned_conf
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 
 #: The first query of a large database on a cold disk may take minutes.
@@ -74,11 +74,11 @@ class ForeignMachine:
 def read(ssh: Ssh, host: SshTarget) -> ForeignMachine:
     script = shell.script("adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED))
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="inspecting the machine")
-    return understand(host.name, lambda: parse(done.stdout))
+    return parse_or_raise(host.name, lambda: parse(done.stdout))
 
 
 def parse(output: str) -> ForeignMachine:
-    values = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+    values = shell.read_pairs(output)
     distribution, release, name = values["system"].split(" ")
     places = (word.split(",") for word in values["addresses"].split())
     return ForeignMachine(
@@ -152,7 +152,7 @@ def find_taken(
         "adoption/taken.sh", addresses=" ".join(map(str, desired)), database=database
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="checking for free addresses")
-    return understand(host.name, lambda: frozenset(_taken(done.stdout, desired)))
+    return parse_or_raise(host.name, lambda: frozenset(_taken(done.stdout, desired)))
 
 
 def _taken(output: str, addresses: Iterable[IPv4Address]) -> Iterator[IPv4Address]:

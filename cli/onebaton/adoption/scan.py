@@ -9,7 +9,7 @@ from onebaton import shell
 from onebaton.adoption import debian
 from onebaton.errors import StepFailedError
 from onebaton.model import SshTarget
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 
 TIMEOUT_S = 300.0
@@ -83,7 +83,7 @@ def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:
         data=" ".join(debian.SERVICE_DATA),
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="taking the inventory")
-    found = understand(host.name, lambda: parse(done.stdout, ssh.resolve(host.address)))
+    found = parse_or_raise(host.name, lambda: parse(done.stdout, ssh.resolve(host.address)))
     if len(found.entries) + sum(bool(file.target) for file in found.entries) >= MAX_FILES:
         raise StepFailedError(
             f"{host.name} has more than {MAX_FILES} files in {', '.join(debian.SEARCHED)}",

@@ -57,6 +57,6 @@ def survey_solo(
         port=machine.settings.get("PORT", "2633"),
     )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="searching for uses of its address")
-    values = dict(line.split("=", 1) for line in done.stdout.splitlines() if "=" in line)
+    values = shell.read_pairs(done.stdout)
     references = tuple(read_references(values, str(solo.vip.ip)))
     return Solo(solo.address, solo.vip, solo.has_vip, references)

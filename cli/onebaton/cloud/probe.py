@@ -14,7 +14,7 @@ from onebaton.cloud.checks import Key, Result, Results
 from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
 from onebaton.model import Secret, SshTarget
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.oned_conf import choose_hostname
 from onebaton.node.ssh import Ssh
 
@@ -124,7 +124,7 @@ class Probe:
     def read_targets(self, host: SshTarget) -> Targets:
         script = shell.script("cloud/targets.sh", database=self.config.database.name)
         output = self._run(host, script, "listing hypervisors, datastores and hooks")
-        return understand(host.name, lambda: parse_targets(output))
+        return parse_or_raise(host.name, lambda: parse_targets(output))
 
     def read_services(self, host: SshTarget) -> Services:
         output = self._run(host, shell.script("cloud/services.sh"), "listing services")
@@ -169,7 +169,7 @@ class Probe:
             stdin="".join("\t".join(row) + "\n" for row in rows),
             timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
         )
-        results = understand(host.name, lambda: dict(_parse_results(output)))
+        results = parse_or_raise(host.name, lambda: dict(_parse_results(output)))
         for number, names in targets.images.items():
             keys = ((f"datastore:{number}", name) for name in names)
             results |= {key: Result("fail") for key in keys if key not in results}

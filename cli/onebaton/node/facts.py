@@ -52,7 +52,7 @@ def query_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dic
     }
 
 
-def understand(place: str, read: Callable[[], T]) -> T:
+def parse_or_raise(place: str, read: Callable[[], T]) -> T:
     """The result of ``read``; StepFailedError if a machine's output is incomplete or malformed."""
     try:
         return read()
@@ -61,10 +61,6 @@ def understand(place: str, read: Callable[[], T]) -> T:
             f"the output of {place} cannot be parsed: {error}",
             resolution=f"Log in to {place} and check for a shell startup file that prints.",
         ) from None
-
-
-def _pairs(output: str) -> dict[str, str]:
-    return dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
 
 
 def _settings(coded: str, file: str = "oned.conf") -> dict[str, str]:
@@ -99,7 +95,7 @@ def facts_script(*, vips: str, database: str) -> str:
 
 
 def parse_facts(output: str) -> FrontEndFacts:
-    values = _pairs(output)
+    values = shell.read_pairs(output)
     status, _, version = values["package"].partition(" ")
     conf = _settings(values["config"])
     position = None
@@ -173,10 +169,12 @@ class Examiner:
         )
         done = self.ssh.run(host, script, what="examining the machine")
         now = self.clock.now()
-        found = understand(
+        found = parse_or_raise(
             host.name, lambda: parse_examination(done.stdout, now=now, vip=zone.vips[0].address)
         )
-        return self._check_sqlite(host, found) if "sqlite" in _pairs(done.stdout) else found
+        return (
+            self._check_sqlite(host, found) if "sqlite" in shell.read_pairs(done.stdout) else found
+        )
 
     def _check_sqlite(self, host: SshTarget, found: Examination) -> Examination:
         script = shell.script("node/check_sqlite.sh", limit=NAMED_MISFITS)
@@ -195,7 +193,7 @@ class Examiner:
 
 def parse_examination(output: str, *, now: float, vip: str = "") -> Examination:
     """Read the output of ``examine.sh``; ``now`` is this machine's time when it arrived."""
-    values = _pairs(output)
+    values = shell.read_pairs(output)
     conf = _settings(values["config"]) | _settings(values["network"], "monitord.conf")
     sizes = [int(word) for word in values["sizes"].split()]
     # Without a table logdb there is no OpenNebula database, and the sizes mean nothing.
@@ -275,7 +273,7 @@ class Configurations:
 
     def _read(self, host: SshTarget) -> NodeConfiguration:
         done = self.ssh.run(host, files_script(), timeout_s=60, what="reading configuration files")
-        return understand(host.name, lambda: parse_configuration(done.stdout))
+        return parse_or_raise(host.name, lambda: parse_configuration(done.stdout))
 
     def settings(self, *, server_id: int) -> Mapping[str, str]:
         """The settings that onebaton would write to a server's ``oned.conf``, without passwords."""

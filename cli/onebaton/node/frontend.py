@@ -18,7 +18,7 @@ from onebaton.model import (
 )
 from onebaton.node import carried, object_xml, raft_log, row_sync
 from onebaton.node.declared import apply_declared
-from onebaton.node.facts import facts_script, parse_facts, query_each, understand
+from onebaton.node.facts import facts_script, parse_facts, parse_or_raise, query_each
 from onebaton.node.inherit import ConfigurationCopier
 from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import copy_secrets, read_digest, read_secrets, write_auth, write_secrets
@@ -66,7 +66,7 @@ class SshFrontEnds(OnedService, FrontEnds):
         done = self.ssh.run(
             host, script, timeout_s=FACTS_TIMEOUT_S, what="reading the machine's facts"
         )
-        return understand(host.name, lambda: parse_facts(done.stdout))
+        return parse_or_raise(host.name, lambda: parse_facts(done.stdout))
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         return query_each(hosts, self.facts)

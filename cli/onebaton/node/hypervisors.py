@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from onebaton import shell
 from onebaton.errors import OnebatonError
 from onebaton.model import Hypervisor, SshTarget
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Hypervisors
 
@@ -43,7 +43,7 @@ class SshHypervisors(Hypervisors):
         script = shell.script("node/hypervisors.sh", database=self.database)
         what = "listing hypervisors with outdated drivers"
         done = self.ssh.run(leader, script, timeout_s=QUERY_TIMEOUT_S, what=what)
-        return understand(leader.name, lambda: find_outdated(done.stdout, every=every))
+        return parse_or_raise(leader.name, lambda: find_outdated(done.stdout, every=every))
 
     def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
         script = shell.script(
@@ -75,7 +75,7 @@ def find_misplaced_vms(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[st
     what = "comparing virtual machines with the hypervisors"
     try:
         done = ssh.run(frontend, script, timeout_s=ANSWERS_TIMEOUT_S, what=what)
-        return understand(frontend.name, lambda: tuple(compare_placements(done.stdout)))
+        return parse_or_raise(frontend.name, lambda: tuple(compare_placements(done.stdout)))
     except OnebatonError as error:
         return (f"where virtual machines run is not known: {error.message}",)
 

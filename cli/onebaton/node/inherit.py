@@ -12,7 +12,7 @@ from onebaton.node import configuration, onecfg
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.declared import mount
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 
@@ -34,7 +34,7 @@ class ConfigurationCopier:
 
     def compare(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         edited = self._parse(host.name, self.read(host))
-        fresh = understand(host.name, lambda: read_files(image))
+        fresh = parse_or_raise(host.name, lambda: read_files(image))
         migrated = onecfg.list_migrated(edited, fresh)
         changes = configuration.inherit(edited, fresh).changes
         return tuple(onecfg.preview(change, migrated) for change in changes)
@@ -74,7 +74,7 @@ class ConfigurationCopier:
                 "image was baked by an earlier onebaton"
             )
             return
-        fresh = understand(names, lambda: read_files(image))
+        fresh = parse_or_raise(names, lambda: read_files(image))
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
         found = configuration.inherit(edited, fresh)
@@ -135,7 +135,7 @@ class ConfigurationCopier:
 
     def _parse(self, origin: str, archive: bytes) -> Edited:
         """Read an archive. Mounts that the inventory names are left to it."""
-        edited, fates = understand(origin, lambda: read_edited(archive)), self.config.fates
+        edited, fates = parse_or_raise(origin, lambda: read_edited(archive)), self.config.fates
         mounts = tuple(line for line in edited.mounts if fates.fate_of(_item(line)) is None)
         return replace(edited, mounts=mounts)
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from onebaton import shell
 from onebaton.model import Reference, SshTarget
 from onebaton.node.configuration import MOVED_SETTINGS
-from onebaton.node.facts import understand
+from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 
@@ -43,7 +43,7 @@ def find_references(
         script = shell.script("node/references.sh", names=names, database=pools)
         what = "searching for the old front-ends' addresses"
         output = ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what).stdout
-        return understand(host.name, lambda: [*parse_references(output, vips[0])])
+        return parse_or_raise(host.name, lambda: [*parse_references(output, vips[0])])
 
     return tuple(dict.fromkeys(one for found in on_all(hosts, search).values() for one in found))
 

@@ -159,7 +159,7 @@ class OnedService:
     def _read_unit_state(self, host: SshTarget) -> dict[str, str]:
         script = self._script("node/look_start.sh")
         output = self._run(host, script, "reading the state of opennebula.service")
-        pairs = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+        pairs = shell.read_pairs(output)
         # Older versions of systemd leave out empty values.
         return {"Job": "", "Result": "", **pairs}
 

@@ -56,6 +56,10 @@ class FailedCallError(Exception):
         self.code = code
 
 
+class NoAnswerError(UnavailableError):
+    """``oned`` itself gave no answer, unlike a transport that did not reach its machine."""
+
+
 # HTTP
 
 
@@ -413,7 +417,7 @@ class OneZone:
     ) -> UnavailableError | ZoneRefusal:
         text = failure.text
         if failure.code is None:
-            return UnavailableError(
+            return NoAnswerError(
                 f"{endpoint} did not answer {method}: {text}",
                 resolution="Check that opennebula.service runs there and the address is right, "
                 "then run the same command again.",

@@ -47,7 +47,7 @@ LINES = {
 def parse(**changes: str | None):
     lines = {**LINES, **changes}
     output = "".join(f"{key}={value}\n" for key, value in lines.items() if value is not None)
-    return facts.understand("n1", lambda: facts.parse_examination(output, now=1000.0))
+    return facts.parse_or_raise("n1", lambda: facts.parse_examination(output, now=1000.0))
 
 
 def test_an_answer_is_parsed():

@@ -6,7 +6,7 @@ import pytest
 
 from onebaton.errors import StepFailedError
 from onebaton.model import LogPosition, PremigratedCopy, PremigrationStage, Schema, WaitingState
-from onebaton.node.facts import facts_script, parse_facts, understand
+from onebaton.node.facts import facts_script, parse_facts, parse_or_raise
 
 CONFIG = """FEDERATION = [
     MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = 4, MASTER_ONED = ""
@@ -41,7 +41,7 @@ LINES = {
 def _parse(**changes: str | None):
     lines = {**LINES, **changes}
     output = "".join(f"{key}={value}\n" for key, value in lines.items() if value is not None)
-    return understand("n1", lambda: parse_facts(output))
+    return parse_or_raise("n1", lambda: parse_facts(output))
 
 
 def test_a_serving_node():

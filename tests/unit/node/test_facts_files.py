@@ -89,7 +89,7 @@ class Machine:
         )
         assert "s3" not in done.stdout
         assert done.stderr == ""
-        return facts.understand("n1", lambda: facts.parse_configuration(done.stdout))
+        return facts.parse_or_raise("n1", lambda: facts.parse_configuration(done.stdout))
 
 
 def told(found: NodeConfiguration) -> dict[str, str]:
@@ -161,4 +161,4 @@ def test_the_first_statement_and_the_first_attribute_count():
 @pytest.mark.parametrize("output", ["", "decided\t\t\nend\n", "decided\t\t?\nnetwork\t\t\nend\n"])
 def test_an_answer_that_lacks_something_is_refused(output):
     with pytest.raises(StepFailedError, match="n1"):
-        facts.understand("n1", lambda: facts.parse_configuration(output))
+        facts.parse_or_raise("n1", lambda: facts.parse_configuration(output))

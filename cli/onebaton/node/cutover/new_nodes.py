@@ -145,22 +145,6 @@ class NewNodes:
         message = f"oned exited during startup {where}"
         raise explain_start(host, log, StepFailedError, message, remedy)
 
-    def ask(self, host: SshTarget, body: bytes, *, timeout_s: float) -> str:
-        """Send a request to ``oned`` from its own node, because its fence blocks other machines.
-
-        The request goes through standard input, because it contains a password.
-
-        :returns: the response with its HTTP headers; empty if nothing listens.
-        """
-        head = (
-            f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{self.port}\r\nContent-Type: text/xml\r\n"
-            f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
-        )
-        text = f"exec 3<>/dev/tcp/127.0.0.1/{self.port}; cat >&3; cat <&3"
-        stdin, what = head.encode() + body, "asking oned"
-        done = self.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
-        return done.stdout
-
 
 def read_onedb(output: str) -> OnedbRun:
     status, ms, peak_kib, *lines = output.splitlines()

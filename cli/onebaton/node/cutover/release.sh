@@ -26,3 +26,5 @@ lead="[ -n \"\$(ip -o address show to ${vips%% *}/32)\" ] || {
 }"
 systemd-run --quiet --collect --on-active=$((10 * ${DEADLINE_FACTOR:-1})) bash -c "$lead"
 systemctl daemon-reload
+# The cut-over does not depend on these.
+start_web_services || true

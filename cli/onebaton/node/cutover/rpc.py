@@ -3,34 +3,33 @@
 import re
 
 from onebaton.errors import DeadlineError
-from onebaton.model import SshTarget, xmlrpc_endpoint
+from onebaton.model import Secret, SshTarget
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.zone.api import FailedCallError
+from onebaton.zone.api import FailedCallError, OneZone
 
 #: For one request to the held ``oned``.
 ASK_TIMEOUT_S = 5.0
 
 
-class SshRpcTransport:
-    """Sends requests to a node's API from the node itself (``OneZone`` takes its ``post``).
+def post_on_node(nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float) -> bytes:
+    """Raises FailedCallError if ssh reaches the node, but ``oned`` does not answer."""
+    head = (
+        f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
+        f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
+    )
+    # The request goes through standard input, because it contains a password.
+    text = f"exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; cat >&3; cat <&3"
+    stdin, what = head.encode() + body, "asking oned"
+    try:
+        done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
+    except DeadlineError as error:
+        raise FailedCallError(error.message) from None
+    return response_body(done.stdout)
 
-    :ivar reached: whether ssh reached the node, even if ``oned`` did not answer.
-    """
 
-    def __init__(self, nodes: NewNodes, host: SshTarget) -> None:
-        self._nodes = nodes
-        self._host = host
-        self.endpoint = xmlrpc_endpoint(host.name, nodes.port)
-        self.reached = False
-
-    def post(self, endpoint: str, body: bytes) -> bytes:  # noqa: ARG002 - one node
-        try:
-            answer = self._nodes.ask(self._host, body, timeout_s=ASK_TIMEOUT_S)
-        except DeadlineError as error:
-            self.reached = True
-            raise FailedCallError(error.message) from None
-        self.reached = True
-        return response_body(answer)
+def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret) -> OneZone:
+    """Its calls take any ``endpoint``, which only appears in messages."""
+    return OneZone(session, post=lambda _, body: post_on_node(nodes, host, body, ASK_TIMEOUT_S))
 
 
 def response_body(answer: str) -> bytes:

@@ -8,12 +8,11 @@ from dataclasses import dataclass
 from functools import partial
 
 from onebaton import shell
-from onebaton.model import Secret, SshTarget, Vip
+from onebaton.model import Secret, SshTarget, Vip, xmlrpc_endpoint
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
-from onebaton.node.cutover.rpc import SshRpcTransport
+from onebaton.node.cutover.rpc import api_on_node
 from onebaton.node.script_errors import explain_failure
 from onebaton.process import ProgramError
-from onebaton.zone.api import OneZone
 
 BAR_WIDTH = 20
 #: A line of ``copy_images.sh``, or of rsync: bytes, per cent, speed.
@@ -39,8 +38,8 @@ class SshSingleFrontEnd:
         address = self.nodes.ssh.resolve(old.address)
         text = shell.script("node/cutover/log_in_to_itself.sh", address=address)
         self.nodes.run(old, text, "logging in to the hypervisor")
-        transport = SshRpcTransport(self.nodes, old)
-        call = partial(OneZone(self.session(), post=transport.post).request, transport.endpoint)
+        api = api_on_node(self.nodes, old, self.session())
+        call = partial(api.request, xmlrpc_endpoint(old.name, self.nodes.port))
         for kind, _, number in (entry.partition(":") for entry in objects):
             if kind == "host":
                 call("host.rename", int(number), address)

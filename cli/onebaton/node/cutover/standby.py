@@ -12,15 +12,15 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from onebaton import shell
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import PremigrationStage, RaftStatus, Secret, Server, SshTarget
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model import PremigrationStage, RaftStatus, Secret, Server, SshTarget, xmlrpc_endpoint
 from onebaton.node import object_xml, oned_conf
 from onebaton.node.cutover.auto_restart import DECISION
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.cutover.premigration import ZONES
-from onebaton.node.cutover.rpc import SshRpcTransport
-from onebaton.zone.api import OneZone
+from onebaton.node.cutover.rpc import api_on_node
+from onebaton.zone.api import NoAnswerError
 
 #: Directories in which ``oned`` searches for the commands of Raft's hooks.
 HOOK_DIRECTORIES = ("/var/lib/one/remotes/hooks", "/var/lib/one/remotes")
@@ -56,7 +56,7 @@ class SshStandBy:
         nodes = self.nodes
         command = self.nodes.script("node/cutover/hold_look.sh")
         output = nodes.run(host, command, "reading the state of the stand-by")
-        seen = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+        seen = shell.read_pairs(output)
         token = _token(server, election_timeout_ms, seen["at_start"])
         conf = base64.b64decode(seen["config"]).decode("utf-8", "replace")
         hooks = find_hook_paths(conf, host, server.id, election_timeout_ms)
@@ -79,17 +79,14 @@ class SshStandBy:
         return not runs
 
     def held_status(self, host: SshTarget) -> RaftStatus | None:
-        transport = SshRpcTransport(self.nodes, host)
-        try:
-            return OneZone(self.session(), post=transport.post).raft_status(transport.endpoint)
-        except UnavailableError:
-            if not transport.reached:
-                raise
-            return None
+        with suppress(NoAnswerError):
+            api = api_on_node(self.nodes, host, self.session())
+            return api.raft_status(xmlrpc_endpoint(host.name, self.nodes.port))
+        return None
 
     def heartbeat(self, host: SshTarget, term: int) -> None:
-        transport = SshRpcTransport(self.nodes, host)
-        OneZone(self.session(), post=transport.post).heartbeat(transport.endpoint, term)
+        api = api_on_node(self.nodes, host, self.session())
+        api.heartbeat(xmlrpc_endpoint(host.name, self.nodes.port), term)
 
     def pause_election(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)
@@ -110,10 +107,6 @@ class SshStandBy:
             statement = object_xml.statement(own, (server,), enabled=True)
         text = self.nodes.script("node/cutover/release.sh", server=server.known_as)
         self.nodes.run(host, text, "releasing oned", stdin=statement)
-        # The cut-over does not depend on these services.
-        with suppress(StepFailedError):
-            text = f"{shell.script('node/unit.sh')}start_web_services"
-            self.nodes.run(host, text, "starting web services")
 
     def start(self, host: SshTarget) -> None:
         start = shell.script("node/start.sh", address=host.address)

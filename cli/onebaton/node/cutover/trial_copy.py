@@ -20,7 +20,7 @@ from onebaton.node import oned_conf
 from onebaton.node.cutover.change_log import delete_sql
 from onebaton.node.cutover.new_nodes import NewNodes, read_onedb
 from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration
-from onebaton.node.cutover.rpc import response_body
+from onebaton.node.cutover.rpc import post_on_node
 from onebaton.node.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.raft_log import Contents, contents_of
 from onebaton.node.tables import Table, read_tables
@@ -280,9 +280,9 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
 
     def _pool(self, host: SshTarget, session: Secret, method: str, arguments: Sequence[int]) -> int:
         body = encode(f"one.{method}", (session.reveal(), *arguments))
-        answer = self._nodes.ask(host, body, timeout_s=LONG_TIMEOUT_S)
         try:
-            return count_objects(str(decode(response_body(answer))[1]))
+            answer = post_on_node(self._nodes, host, body, LONG_TIMEOUT_S)
+            return count_objects(str(decode(answer)[1]))
         except FailedCallError as failed:
             problem = failed.text
         except ElementTree.ParseError as error:
@@ -346,11 +346,4 @@ def count_objects(pool: str) -> int:
 def conf_for_copy(conf: str, copy: str) -> str:
     """An ``oned.conf`` that uses the copy, without Raft's hooks, which move the virtual IP."""
     text = oned_conf.set_attribute(conf, "DB", "DB_NAME", copy, file="oned.conf")
-    hooks = [
-        statement
-        for statement in oned_conf.parse(text, file="oned.conf")
-        if statement.name in ("RAFT_LEADER_HOOK", "RAFT_FOLLOWER_HOOK")
-    ]
-    for statement in reversed(hooks):
-        text = text[: statement.start] + text[statement.end :]
-    return text
+    return oned_conf.without(oned_conf.without(text, "RAFT_LEADER_HOOK"), "RAFT_FOLLOWER_HOOK")
