@@ -41,7 +41,6 @@ CARRIED_FILE = "carried.tar"
 NAME, SCHEMA, VERSION, TERM = "backup", "schema", "version", "term"
 #: For a database dump at any rate limit.
 DUMP_TIMEOUT_S = 24 * 3600.0
-SHORT_TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +250,6 @@ class BackupTaker:
         rows = NodeDatabase(self.frontends.ssh, host, self._database).rows(
             f"SELECT term FROM logdb WHERE log_index = {index} AND applied = 1",  # noqa: S608 - a number
             what="reading the log",
-            timeout_s=SHORT_TIMEOUT_S,
         )
         return int(rows[0][0]) if rows else None
 

@@ -1,6 +1,7 @@
 """Applies ``inventory.declared`` to a node: names, DNS, time, routes, mounts and links."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from onebaton import shell
 from onebaton.config.inventory import DeclaredConfig
@@ -13,6 +14,7 @@ TIMEOUT_S = 60.0
 
 def apply_declared(ssh: Ssh, target: SshTarget, declared: DeclaredConfig) -> None:
     """Idempotent. The order matters: a mount may need a name, and a link a mount."""
+    run = partial(ssh.run, target, timeout_s=TIMEOUT_S)
     lists = (declared.hosts, declared.routes, declared.nameservers, declared.search)
     if any(lists) or declared.time_servers:
         script = shell.script(
@@ -23,23 +25,13 @@ def apply_declared(ssh: Ssh, target: SshTarget, declared: DeclaredConfig) -> Non
             search=" ".join(declared.search),
             time_servers=" ".join(declared.time_servers),
         )
-        ssh.run(
-            target,
-            shell.script("node/install_declared.sh"),
-            stdin=script,
-            timeout_s=TIMEOUT_S,
-            what="applying inventory.declared",
-        )
+        what = "applying inventory.declared"
+        run(shell.script("node/install_declared.sh"), stdin=script, what=what)
     if declared.mounts:
         mount(ssh, target, [entry.fstab_line for entry in declared.mounts])
     if declared.links:
-        ssh.run(
-            target,
-            shell.script("node/link.sh"),
-            stdin="".join(f"{link.path}\n{link.target}\n" for link in declared.links),
-            timeout_s=TIMEOUT_S,
-            what="creating the links of inventory.declared",
-        )
+        links = "".join(f"{link.path}\n{link.target}\n" for link in declared.links)
+        run(shell.script("node/link.sh"), stdin=links, what="creating the declared links")
 
 
 def mount(ssh: Ssh, target: SshTarget, lines: Sequence[str]) -> None:

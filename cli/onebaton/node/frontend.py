@@ -21,13 +21,12 @@ from onebaton.node.declared import apply_declared
 from onebaton.node.facts import facts_script, parse_facts, parse_or_raise, query_each
 from onebaton.node.inherit import ConfigurationCopier
 from onebaton.node.reachability import find_reachable
-from onebaton.node.secrets import copy_secrets, read_digest, read_secrets, write_auth, write_secrets
+from onebaton.node.secrets import NodeSecrets, write_auth
 from onebaton.node.seed import Seeding
-from onebaton.node.service import OnedService
-from onebaton.node.setup import create_database, write_configuration
+from onebaton.node.setup import NodeSetup
 from onebaton.node.ssh import SHORT_TIMEOUT_S
 from onebaton.parallel import on_all
-from onebaton.ports import FrontEnds
+from onebaton.ports import Checksums, FrontEnds
 from onebaton.waiting import Pending, wait_for
 
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
@@ -55,10 +54,7 @@ class FrontEndFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class SshFrontEnds(OnedService, FrontEnds):
-    """Without a password for the database's user, each node gets a random one."""
-
-    password: Secret | None
+class SshFrontEnds(NodeSetup, NodeSecrets, FrontEnds):
     seeding: Seeding
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
@@ -92,21 +88,15 @@ class SshFrontEnds(OnedService, FrontEnds):
     def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:
         """Read what a backup needs besides the database; carried files of ``others`` come first."""
         carried_files = carried.read_carried(self.ssh, [*others, host], self.config.fates)
-        return FrontEndFiles(read_secrets(self.ssh, host), self._copier.read(host), carried_files)
+        return FrontEndFiles(self.read_secrets(host), self._copier.read(host), carried_files)
 
     def write_files(
         self, files: FrontEndFiles, target: SshTarget, *, accepted: Collection[str]
     ) -> None:
         """Install files read on another node; otherwise like :meth:`inherit_configuration`."""
-        write_secrets(self.ssh, files.secrets, self._vips.split(), target)
+        self.write_secrets(files.secrets, target)
         self._apply_inventory(files.carried, target)
         self._copier.write(files.configuration, [target], accepted)
-
-    def secret_digest(self, host: SshTarget) -> str | None:
-        return read_digest(self.ssh, host)
-
-    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
-        copy_secrets(self.ssh, source, targets, self._vips.split())
 
     def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         write_auth(self.ssh, host, user, password)
@@ -174,39 +164,16 @@ class SshFrontEnds(OnedService, FrontEnds):
     def stored_zone(self, host: SshTarget) -> Zone:
         return object_xml.read_zone(self._db(host))
 
-    def table_checksums(self, host: SshTarget) -> tuple[LogPosition, raft_log.Sums]:
+    def table_checksums(self, host: SshTarget) -> Checksums:
         self.reporter.progress(f"computing the checksums of the tables on {host.name}")
         return raft_log.read_checksums(self._db(host), self.config.deadline_factor)
 
     def checksums_at_equal_index(
         self, one: SshTarget, other: SshTarget
-    ) -> tuple[tuple[LogPosition, raft_log.Sums], tuple[LogPosition, raft_log.Sums]]:
+    ) -> tuple[Checksums, Checksums]:
         self.reporter.progress(f"comparing the tables of {one.name} and {other.name}")
         return raft_log.read_checksum_pair(
             self._db(one), self._db(other), self.config.deadline_factor
-        )
-
-    def create_database(self, host: SshTarget) -> None:
-        create_database(host, self._db(host))
-
-    # Configuration
-
-    def configure(
-        self,
-        host: SshTarget,
-        *,
-        server_id: int,
-        election_timeout_ms: int,
-        servers: Sequence[Server] = (),
-    ) -> None:
-        write_configuration(
-            self.ssh,
-            self.config,
-            host,
-            password=self.password,
-            server_id=server_id,
-            election_timeout_ms=election_timeout_ms,
-            servers=servers,
         )
 
     def unreached(

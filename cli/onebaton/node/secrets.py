@@ -7,6 +7,7 @@ from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model import Secret, SshTarget
 from onebaton.node.archives import read_archive
+from onebaton.node.service import OnedService
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_all
 
@@ -25,38 +26,29 @@ def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
     ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
 
 
-def read_secrets(ssh: Ssh, host: SshTarget) -> bytes:
-    script = shell.script("node/pack_secrets.sh")
-    return read_archive(ssh, host, script, f"reading the secrets of {host.name}")
+class NodeSecrets(OnedService):
+    def read_secrets(self, host: SshTarget) -> bytes:
+        script = shell.script("node/pack_secrets.sh")
+        return read_archive(self.ssh, host, script, f"reading the secrets of {host.name}")
 
+    def write_secrets(self, packed: bytes, target: SshTarget) -> str | None:
+        """Unpack an archive of secrets; returns their digest."""
+        names, what = ",".join([target.address, *self._vips.split()]), "installing secrets"
+        script = shell.script("node/unpack_secrets.sh", names=names)
+        done = self.ssh.run(target, script, stdin=packed, timeout_s=SECRETS_TIMEOUT_S, what=what)
+        return done.stdout.strip() or None
 
-def write_secrets(ssh: Ssh, packed: bytes, vips: Sequence[str], target: SshTarget) -> str | None:
-    """Unpack an archive of secrets; returns their digest."""
-    done = ssh.run(
-        target,
-        shell.script("node/unpack_secrets.sh", names=",".join([target.address, *vips])),
-        stdin=packed,
-        timeout_s=SECRETS_TIMEOUT_S,
-        what="installing secrets",
-    )
-    return done.stdout.strip() or None
+    def secret_digest(self, host: SshTarget) -> str | None:
+        script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
+        return self._run(host, script, "reading a digest").strip() or None
 
-
-def read_digest(ssh: Ssh, host: SshTarget) -> str | None:
-    script = f"{shell.script('node/secret_digest.sh')}\nsecret_digest"
-    return ssh.run(host, script, what="reading a digest").stdout.strip() or None
-
-
-def copy_secrets(
-    ssh: Ssh, source: SshTarget, targets: Sequence[SshTarget], vips: Sequence[str]
-) -> None:
-    packed = read_secrets(ssh, source)
-    digest = read_digest(ssh, source)
-    for target, written in on_all(targets, partial(write_secrets, ssh, packed, vips)).items():
-        if written != digest:
-            raise StepFailedError(
-                f"the secrets of {target.name} are not those of {source.name} after copying",
-                details=["SHA-256 over /var/lib/one/.one differs"],
-                resolution="Run the same command again. If it fails again, find out what writes "
-                "to that directory.",
-            )
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
+        packed, digest = self.read_secrets(source), self.secret_digest(source)
+        for target, written in on_all(targets, partial(self.write_secrets, packed)).items():
+            if written != digest:
+                raise StepFailedError(
+                    f"the secrets of {target.name} are not those of {source.name} after copying",
+                    details=["SHA-256 over /var/lib/one/.one differs"],
+                    resolution="Run the same command again. If it fails again, find out what "
+                    "writes to that directory.",
+                )

@@ -189,7 +189,7 @@ class OnedService:
         else:
             sigterm_s = f"{max(timeout_s - SIGKILL_RESERVE_S, timeout_s / 2):.0f}"
             script = self._script("node/stop.sh", sigterm_s=sigterm_s)
-            self._end(host, script, timeout_s)
+            self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         self._cut_off(host, drain_s, "end_at_once")
@@ -203,7 +203,7 @@ class OnedService:
             pause_s=poll_s / 3,
             ending=ending,
         )
-        self._end(host, script, 5 * drain_s + SHORT_TIMEOUT_S)
+        self.ssh.run(host, script, timeout_s=5 * drain_s + SHORT_TIMEOUT_S, what="stopping oned")
 
     def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         # All scripts start at once, and each ends its server even if this run dies.
@@ -244,9 +244,6 @@ class OnedService:
             resolution="Reach the machine and stop oned there, or switch it off; then run the "
             "same command again.",
         )
-
-    def _end(self, host: SshTarget, script: str, timeout_s: float) -> None:
-        self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
     def _run(self, host: SshTarget, script: str, what: str, *, stdin: Input | None = None) -> str:
         return self.ssh.run(host, script, stdin=stdin, what=what).stdout

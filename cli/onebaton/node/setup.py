@@ -2,79 +2,80 @@
 
 import base64
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from pathlib import PurePosixPath
 from secrets import token_hex
 
 from onebaton import shell
-from onebaton.config.schema import ClusterConfig
 from onebaton.errors import RefusedError
 from onebaton.model import HOOKS, Secret, Server, SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import NodeDatabase, literal
-from onebaton.node.ssh import SHORT_TIMEOUT_S, Ssh
+from onebaton.node.service import OnedService
 
 
-def create_database(host: SshTarget, database: NodeDatabase) -> None:
-    name = database.name
-    tables = database.administer(
-        f"SELECT COUNT(*) FROM information_schema.tables "  # noqa: S608 - a checked name
-        f"WHERE table_schema = '{name}'",
-        what="checking for a database",
-    )
-    if tables != [("0",)]:
-        raise RefusedError(
-            f"{host.name} has a database {name!r} with tables already",
-            resolution="A new zone begins with an empty one. If nothing of it is needed, run "
-            f"there: mariadb -e 'DROP DATABASE {name}'",
+@dataclass(frozen=True)
+class NodeSetup(OnedService):
+    """Without a password for the database's user, each node gets a random one."""
+
+    password: Secret | None
+
+    def create_database(self, host: SshTarget) -> None:
+        database, name = self._db(host), self.config.database.name
+        tables = database.administer(
+            f"SELECT COUNT(*) FROM information_schema.tables "  # noqa: S608 - a checked name
+            f"WHERE table_schema = '{name}'",
+            what="checking for a database",
         )
-    database.administer(
-        f"CREATE DATABASE IF NOT EXISTS `{name}` CHARACTER SET utf8mb4",
-        what="creating the database",
-    )
+        if tables != [("0",)]:
+            raise RefusedError(
+                f"{host.name} has a database {name!r} with tables already",
+                resolution="A new zone begins with an empty one. If nothing of it is needed, run "
+                f"there: mariadb -e 'DROP DATABASE {name}'",
+            )
+        database.administer(
+            f"CREATE DATABASE IF NOT EXISTS `{name}` CHARACTER SET utf8mb4",
+            what="creating the database",
+        )
 
-
-def write_configuration(
-    ssh: Ssh,
-    config: ClusterConfig,
-    host: SshTarget,
-    *,
-    password: Secret | None,
-    server_id: int,
-    election_timeout_ms: int,
-    servers: Sequence[Server],
-) -> None:
-    run = partial(ssh.run, host, timeout_s=SHORT_TIMEOUT_S)
-    found = run(shell.script("node/packaged_conf.sh"), what="reading oned.conf").stdout
-    packaged, monitord, known = (
-        base64.b64decode(line).decode("utf-8", "surrogateescape") for line in found.splitlines()[:3]
-    )
-    password = password or Secret(known or token_hex(20))
-    managed = oned_conf.render_managed(
-        config,
-        password=password,
-        server_id=server_id,
-        election_timeout_ms=election_timeout_ms,
-    )
-    monitored_at = config.zone.monitored_at
-    contents = [
-        oned_conf.with_hostname(oned_conf.merge(packaged, managed), host.address, config),
-        oned_conf.set_attribute(
-            monitord, "NETWORK", "MONITOR_ADDRESS", monitored_at, file="monitord.conf"
-        ),
-        password.reveal(),
-        " ".join(server.known_as for server in sorted(servers)),
-        config.zone.name,
-    ]
-    _grant_access(NodeDatabase(ssh, host, config.database.name), config.database.user, password)
-    lines = [base64.b64encode(text.encode("utf-8", "surrogateescape")) for text in contents]
-    hook = oned_conf.hook_of(config, "leader")
-    script = shell.script(
-        "node/write_conf.sh",
-        hook=str(PurePosixPath(HOOKS, hook.command or "")),
-        interfaces=" ".join(interface for interface, _ in hook.vips),
-    )
-    run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
+    def configure(
+        self,
+        host: SshTarget,
+        *,
+        server_id: int,
+        election_timeout_ms: int,
+        servers: Sequence[Server] = (),
+    ) -> None:
+        config, run = self.config, partial(self.ssh.run, host)
+        found = run(shell.script("node/packaged_conf.sh"), what="reading oned.conf").stdout
+        packaged, monitord, known = (
+            base64.b64decode(line).decode("utf-8", "surrogateescape")
+            for line in found.splitlines()[:3]
+        )
+        password = self.password or Secret(known or token_hex(20))
+        managed = oned_conf.render_managed(
+            config, password=password, server_id=server_id, election_timeout_ms=election_timeout_ms
+        )
+        monitored_at = config.zone.monitored_at
+        contents = [
+            oned_conf.with_hostname(oned_conf.merge(packaged, managed), host.address, config),
+            oned_conf.set_attribute(
+                monitord, "NETWORK", "MONITOR_ADDRESS", monitored_at, file="monitord.conf"
+            ),
+            password.reveal(),
+            " ".join(server.known_as for server in sorted(servers)),
+            config.zone.name,
+        ]
+        _grant_access(self._db(host), config.database.user, password)
+        lines = [base64.b64encode(text.encode("utf-8", "surrogateescape")) for text in contents]
+        hook = oned_conf.hook_of(config, "leader")
+        script = shell.script(
+            "node/write_conf.sh",
+            hook=str(PurePosixPath(HOOKS, hook.command or "")),
+            interfaces=" ".join(interface for interface, _ in hook.vips),
+        )
+        run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
 
 
 def _grant_access(database: NodeDatabase, name: str, password: Secret) -> None:
