@@ -129,6 +129,7 @@ SLICE_S = 0.1
 GRACE_S = 1.0
 #: Seconds that cleaning up may take.
 CLEANING_S = 10.0
+_NOT_IN_TIME = f"documents named {PREFIX}… were not removed in time"
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,6 +161,7 @@ class _Lane:
     skipped: int = 0
 
 
+@dataclass
 class Probe:
     """Probes targets from :meth:`start` to :meth:`stop`.
 
@@ -169,35 +171,27 @@ class Probe:
     :ivar expects_downtime: if not, these rates apply only to targets that answer late or fail.
     """
 
-    def __init__(
-        self,
-        api: ZoneApi,
-        clock: Clock,
-        *,
-        vip_endpoint: str,
-        rate_hz: float,
-        member_write_rate_hz: float,
-        timeout_s: float = 2.0,
-    ) -> None:
-        self._api = api
-        self._clock = clock
-        self._vip_endpoint = vip_endpoint
-        self._rate_hz = rate_hz
-        self._member_write_rate_hz = member_write_rate_hz
-        self._timeout_s = timeout_s
+    api: ZoneApi
+    clock: Clock
+    vip_endpoint: str
+    rate_hz: float
+    member_write_rate_hz: float
+    timeout_s: float = 2.0
+
+    def __post_init__(self) -> None:
         self.expects_downtime = True
         self._lock = threading.Lock()
         self._lanes: list[_Lane] = []
         self._threads: list[threading.Thread] = []
         self._stopping = False
         self._result: ProbeResult | None = None
-        self._epoch = clock.now() - clock.monotonic()
+        self._epoch = self.clock.now() - self.clock.monotonic()
         # The time in the name shows which documents were left by earlier runs.
-        self._run_began = math.floor(clock.now())
+        self._run_began = math.floor(self.clock.now())
         self._run_prefix = f"{PREFIX}{self._run_began}-{os.urandom(3).hex()}-"
 
     def start(self) -> None:
-        self.add(VIP_TARGET, self._vip_endpoint)
+        self.add(VIP_TARGET, self.vip_endpoint)
 
     def follow(self, members: Mapping[str, str]) -> None:
         """Probe the VIP and exactly these members, including those that do not answer."""
@@ -209,24 +203,18 @@ class Probe:
             self.add(name, endpoint)
 
     def add(self, name: str, endpoint: str) -> None:
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         with self._lock:
             probed = {lane.target for lane in self._lanes if lane.ledger.end is None}
             if self._stopping or name in probed:
                 return
-            write_hz = self._rate_hz if name == VIP_TARGET else self._member_write_rate_hz
-            rates: tuple[tuple[Kind, float], ...] = (("read", self._rate_hz), ("write", write_hz))
+            write_hz = self.rate_hz if name == VIP_TARGET else self.member_write_rate_hz
+            rates: tuple[tuple[Kind, float], ...] = (("read", self.rate_hz), ("write", write_hz))
             for kind, hz in rates:
                 # Spread by the golden ratio, so that not all lanes send at the same time.
                 phase = len(self._lanes) * 0.618 % 1
-                lane = _Lane(
-                    name,
-                    kind,
-                    endpoint,
-                    period_s=1 / hz,
-                    ledger=Ledger(now, worth_s=max(MIN_LISTED_GAP_S, 2.5 / hz)),
-                    due=now + phase / hz,
-                )
+                ledger = Ledger(now, worth_s=max(MIN_LISTED_GAP_S, 2.5 / hz))
+                lane = _Lane(name, kind, endpoint, 1 / hz, ledger, due=now + phase / hz)
                 self._lanes.append(lane)
                 thread = threading.Thread(
                     target=self._work, args=(lane,), name=f"probe {name} {kind}", daemon=True
@@ -235,7 +223,7 @@ class Probe:
                 thread.start()
 
     def remove(self, name: str) -> None:
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         with self._lock:
             for lane in self._lanes:
                 if lane.target == name:
@@ -243,7 +231,7 @@ class Probe:
 
     def reset(self, name: str) -> None:
         """Forget what was measured through a target."""
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         with self._lock:
             for lane in self._lanes:
                 if lane.target == name and lane.ledger.end is None:
@@ -251,7 +239,7 @@ class Probe:
 
     def gaps(self) -> tuple[GapRow, ...]:
         """The longest gaps, ordered as in ``ProbeResult``; an ongoing gap ends now."""
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         with self._lock:
             ledgers: dict[tuple[bool, str, Kind], list[Ledger]] = {}
             for lane in self._lanes:
@@ -265,32 +253,32 @@ class Probe:
     def stop(self) -> ProbeResult:
         if self._result is not None:
             return self._result
-        now = self._clock.monotonic()
+        now = self.clock.monotonic()
         with self._lock:
             self._stopping = True
             for lane in self._lanes:
                 lane.ledger.close(now)
         # A write in progress may still create a document.
-        until = time.monotonic() + self._timeout_s + GRACE_S
+        until = time.monotonic() + self.timeout_s + GRACE_S
         for thread in self._threads:
             thread.join(max(0.0, until - time.monotonic()))
-        limit_s = CLEANING_S + self._timeout_s
+        limit_s = CLEANING_S + self.timeout_s
         try:
             removed, problem = within(limit_s, self._clean_up, name="probe cleaning")
         except TimeoutError:
-            removed, problem = 0, f"documents named {PREFIX}… were not removed in time"
+            removed, problem = 0, _NOT_IN_TIME
         self._result = ProbeResult(self.gaps(), removed, problem)
         return self._result
 
     def _work(self, lane: _Lane) -> None:
         """Send requests at their times until the lane ends; missed times are left out."""
         while lane.ledger.end is None:
-            if (left := lane.due - self._clock.monotonic()) > 0:
-                self._clock.sleep(min(left, SLICE_S))
+            if (left := lane.due - self.clock.monotonic()) > 0:
+                self.clock.sleep(min(left, SLICE_S))
                 continue
             if self._take_turn(lane):
                 self._ask(lane)
-            missed = math.floor((self._clock.monotonic() - lane.due) / lane.period_s)
+            missed = math.floor((self.clock.monotonic() - lane.due) / lane.period_s)
             lane.due += (missed + 1) * lane.period_s
 
     def _take_turn(self, lane: _Lane) -> bool:
@@ -298,35 +286,35 @@ class Probe:
             is_calm = not self.expects_downtime and lane.ledger.is_answering
             if is_calm and lane.skipped < IDLE_FACTOR - 1:
                 lane.skipped += 1
-                lane.ledger.skip(self._clock.monotonic())
+                lane.ledger.skip(self.clock.monotonic())
                 return False
             lane.skipped = 0
             return True
 
     def _ask(self, lane: _Lane) -> None:
-        slow_at = self._clock.monotonic() + SLOW_SHARE * self._timeout_s
+        slow_at = self.clock.monotonic() + SLOW_SHARE * self.timeout_s
         try:
             if lane.kind == "read":
-                self._api.zone(lane.endpoint)
+                self.api.zone(lane.endpoint)
             else:
                 self._write(lane)
             is_good = True
         except OnebatonError:
             is_good = False
         with self._lock:
-            now = self._clock.monotonic()
+            now = self.clock.monotonic()
             lane.ledger.take(now, is_good=is_good, is_slow=now > slow_at)
 
     def _write(self, lane: _Lane) -> None:
         """Create the lane's document, or change it; returns when the write is acknowledged."""
         if lane.document is None:
             name = f"{self._run_prefix}{lane.target}"
-            lane.document = self._api.create_document(lane.endpoint, name)
+            lane.document = self.api.create_document(lane.endpoint, name)
             return
         lane.written += 1
         content = f"write {lane.written} of {lane.target}"
         try:
-            self._api.update_document(lane.endpoint, lane.document, content)
+            self.api.update_document(lane.endpoint, lane.document, content)
         except ZoneRefusal as refusal:
             if refusal.code == NO_EXISTS:  # it was removed: create a new one next time
                 lane.document = None
@@ -341,16 +329,13 @@ class Probe:
             )
         until = time.monotonic() + CLEANING_S
         removed, problem = 0, None
-        for endpoint in dict.fromkeys([lane.endpoint for lane in order] or [self._vip_endpoint]):
+        for endpoint in dict.fromkeys([lane.endpoint for lane in order] or [self.vip_endpoint]):
             try:
-                for number, name in self._api.documents(endpoint, "onebaton-").items():
+                for number, name in self.api.documents(endpoint, "onebaton-").items():
                     if time.monotonic() > until:
-                        return (
-                            removed,
-                            f"documents named {PREFIX}… are left: the clean-up timed out",
-                        )
+                        return removed, _NOT_IN_TIME
                     if self._is_leftover(name):
-                        self._api.delete_document(endpoint, number)
+                        self.api.delete_document(endpoint, number)
                         removed += 1
             except OnebatonError as error:
                 problem = f"documents named {PREFIX}… are left: {error.message}"
