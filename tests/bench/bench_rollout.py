@@ -22,14 +22,24 @@ from tests.e2e.lab import ROOT, Lab
 from tests.e2e.running import running
 from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE, Updates
 
-LAB = Lab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
+
+class RoomyLab(Lab):
+    @property
+    def platform(self) -> dict[str, object]:
+        """The migrator holds whole tables in memory."""
+        return {**super().platform, "memory_mib": 4096}
+
+
+LAB = RoomyLab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
 WRITES_HZ = 20.0
 #: As docs/roll.md recommends.
 CLIENT_TIMEOUT_S = 10.0
 CUT = ("--version", LATEST, "--accept-loss", "document_pool")
 #: For a command in which the migrator may take most of the time.
 LONG_S = 3600.0
-LABEL = """
+#: The scheduler of 6.x fetches all VMs that have not ended in each cycle, so only 10,000 have not.
+END_AND_LABEL = """
+UPDATE vm_pool SET state = 6, body = REPLACE(body, '<STATE>2<', '<STATE>6<') WHERE oid >= 10000;
 UPDATE vm_pool SET body = REPLACE(body, 'NOTE>', 'LABELS>') WHERE oid % 5 = 0;
 UPDATE user_pool SET body = REPLACE(body, '<TEMPLATE>', '<TEMPLATE><LABELS>web</LABELS>')
 WHERE oid = 0;
@@ -94,9 +104,10 @@ def fill(machines: int, generation: str) -> None:
     # Only what was there is rehearsed.
     LAB.call(LAB.vip, "one.document.allocate", DOCUMENT.format("before"), SERVICE_TYPE)
     wait_whole(LAB)
-    statements = Path(__file__).with_name("copy_machine.sql").read_text() + LABEL
+    statements = Path(__file__).with_name("copy_machine.sql").read_text() + END_AND_LABEL
+    statements = f"BEGIN; SET @machines = {machines};\n{statements}COMMIT;"
     for address in LAB.addresses(generation):
-        LAB.sh(address, f"mariadb opennebula <<'SQL'\nSET @machines = {machines};\n{statements}SQL")
+        LAB.sh(address, f"mariadb opennebula <<'SQL'\n{statements}\nSQL")
 
 
 def require_labels(machines: int) -> None:
