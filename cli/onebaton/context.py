@@ -15,7 +15,11 @@ from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import CutoverPhase, Reference, Secret, SshTarget, xmlrpc_endpoint
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
+from onebaton.model.secret import Secret
+from onebaton.model.zone import xmlrpc_endpoint
 from onebaton.node.cutover.auto_restart import SshAutoRestart
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.databases import SshDatabases

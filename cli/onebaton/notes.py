@@ -2,7 +2,8 @@
 
 from dataclasses import dataclass
 
-from onebaton.model import CutoverRecord, SshTarget
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.node import SshTarget
 from onebaton.options import MACHINES
 from onebaton.ports import Store
 from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TypeVar
 
 from onebaton.errors import OnebatonError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 
 K = TypeVar("K")
 T = TypeVar("T")

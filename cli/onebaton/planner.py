@@ -7,8 +7,9 @@ from datetime import UTC, datetime
 from onebaton.cutover import rules as cutover
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
-from onebaton.model import World, is_table
+from onebaton.model.cutover import is_table
 from onebaton.model.finding import refuse_if_any
+from onebaton.model.world import World
 from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
 from onebaton.rollout.plan import (
     Choice,

@@ -11,31 +11,22 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-from onebaton.model import (
-    Batch,
-    ConfigChange,
-    FrontEndFacts,
+from onebaton.model.cutover import Batch, OnedbRun, WritesSinceCut
+from onebaton.model.facts import ConfigChange, FrontEndFacts, LogPosition, Unknown
+from onebaton.model.hosts import Placement
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeSpec, Preview, SshTarget, StateIdentity
+from onebaton.model.secret import Secret
+from onebaton.model.zone import (
     Hypervisor,
-    Image,
-    LogPosition,
-    Node,
-    NodeSpec,
-    OnedbRun,
     OnedSettings,
-    Preview,
     RaftStatus,
-    Secret,
     Server,
-    SshTarget,
-    StateIdentity,
     Transients,
-    Unknown,
     Vip,
     VirtualMachine,
-    WritesSinceCut,
     Zone,
 )
-from onebaton.model.hosts import Placement
 
 #: A database's position in Raft's log, and ``CHECKSUM TABLE`` of each of its tables there.
 Checksums = tuple[LogPosition, dict[str, int | None]]

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from onebaton.errors import DeadlineError, OnebatonError
-from onebaton.model import Member, Server
+from onebaton.model.world import Member
+from onebaton.model.zone import Server
 from onebaton.ports import Clock, Reporter
 
 #: Never a string: the type checker then rejects a reason that is not wrapped in Pending.

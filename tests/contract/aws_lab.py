@@ -21,7 +21,8 @@ from tests.integration.ec2_cloud import OURS, REGION, SECRET, Cloud, cloud, keys
 from onebaton.config import schema
 from onebaton.config.aws import AwsConfig
 from onebaton.context import SystemClock
-from onebaton.model import Image, NodeSpec, Schema
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec
 from onebaton.platform.aws import AwsPlatform
 from onebaton.platform.terraform import S3Backend
 from onebaton.ports import Clock

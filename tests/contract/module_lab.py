@@ -17,7 +17,8 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
 from onebaton.config import schema
-from onebaton.model import Image, NodeSpec, Schema
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec
 from onebaton.platform import disks
 from onebaton.platform.module import ModulePlatform
 from onebaton.platform.podman_images import Podman

@@ -24,7 +24,11 @@ from tests.integration.frontend_lab import endpoint, front_ends
 from onebaton.config.schema import DatabaseConfig
 from onebaton.context import SystemClock
 from onebaton.errors import UnavailableError
-from onebaton.model import ConfigChange, RaftState, Schema, Secret, Server, SshTarget
+from onebaton.model.facts import ConfigChange
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftState, Server
 from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.ports import Clock, FrontEnds, ZoneApi

@@ -14,7 +14,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton.config.schema import SecretsConfig
 from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.state import aws_session
 from onebaton.state.aws_session import RetryPolicy
 from onebaton.state.secrets import resolve

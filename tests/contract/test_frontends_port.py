@@ -21,7 +21,10 @@ from tests.contract.node_lab import (
 from tests.integration.frontend_lab import endpoint
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import FrontEndFacts, RaftState, Secret, Server, SshTarget, WaitingState
+from onebaton.model.facts import FrontEndFacts, WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftState, Server
 from onebaton.ports import FrontEnds
 
 pytestmark = pytest.mark.contract

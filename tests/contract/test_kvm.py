@@ -12,7 +12,7 @@ from tests.contract.kvm_lab import IMAGES, ONEADMIN, KvmLab, host, kvm_lab
 from tests.contract.module_lab import programs
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 from onebaton.platform.kvm import render_domain
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]

@@ -14,7 +14,8 @@ from tests.integration.ec2_cloud import cloud, keys_of
 from onebaton.config.starter import write_module
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import NodeState, Schema
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeState
 from onebaton.platform import disks
 from onebaton.platform.module import CACHE_S, RULES, describe_external_image, parse_machines
 from onebaton.state.store import DirectoryStore

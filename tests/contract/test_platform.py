@@ -17,7 +17,8 @@ from tests.fakes.platform import FakePlatform
 from tests.integration.podman_lab import podman_lab
 
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.model import Image, NodeSpec, NodeState, Preview, Schema
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec, NodeState, Preview
 from onebaton.ports import Platform
 
 pytestmark = pytest.mark.contract

@@ -25,17 +25,10 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model import (
-    Batch,
-    PremigratedCopy,
-    PremigrationStage,
-    RaftState,
-    Server,
-    SshTarget,
-    Vip,
-    VirtualMachine,
-    WritesSinceCut,
-)
+from onebaton.model.cutover import Batch, WritesSinceCut
+from onebaton.model.facts import PremigratedCopy, PremigrationStage
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import RaftState, Server, Vip, VirtualMachine
 from onebaton.ports import AutoRestart, Copies, Databases, SingleFrontEnd, StandBy
 
 pytestmark = pytest.mark.contract

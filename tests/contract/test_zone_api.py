@@ -15,7 +15,8 @@ from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.cluster import quiet_zone
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model import RaftState, Secret
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftState
 from onebaton.ports import ZoneApi
 from onebaton.zone.api import OneZone
 

@@ -9,7 +9,7 @@ from tests.contract import loopback
 from tests.contract.loopback import SESSION, Replay, serving
 
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.zone.api import OneZone, session_of
 
 pytestmark = pytest.mark.contract

@@ -3,7 +3,7 @@
 from tests.fakes.platform import FakePlatform
 
 from onebaton.image.recipe import Recipe
-from onebaton.model import UNKNOWN_SCHEMA, Image
+from onebaton.model.image import UNKNOWN_SCHEMA, Image
 
 
 class FakeBuilder:

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field, replace
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings
 from onebaton.errors import OnebatonError
-from onebaton.model import Member, SshTarget, World
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey
+from onebaton.model.world import Member, World
 from onebaton.rollout.steps.step import StepContext
 
 

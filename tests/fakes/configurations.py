@@ -4,7 +4,9 @@ from collections.abc import Mapping, Sequence
 
 from tests.fakes.examiner import VIP
 
-from onebaton.model import SshTarget, Unknown, Vip
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Vip
 from onebaton.node.facts import NodeConfiguration
 
 STATEMENTS = (("LOG", "d1"), ("VM_MAD", "d2"))

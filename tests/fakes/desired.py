@@ -6,7 +6,7 @@ from typing import Literal
 from tests.fakes.simulated.machines import SCHEMA
 
 from onebaton.config.schema import Gates, OnedConfig
-from onebaton.model import Image, Schema
+from onebaton.model.image import Image, Schema
 from onebaton.rollout.situation import CutoverOptions, DesiredState, Strategy
 from onebaton.views import RehearsalView, TableRow
 

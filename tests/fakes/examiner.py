@@ -2,7 +2,9 @@
 
 from collections.abc import Sequence
 
-from onebaton.model import Examination, RaftHook, SshTarget, Unknown, Vip
+from onebaton.model.facts import Examination, RaftHook, Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Vip
 
 VIP = Vip("10.0.0.100", 24, "eth0")
 HOOK = RaftHook("leader", "raft/vip.sh", ("leader", "eth0", "10.0.0.100/24"))

@@ -3,8 +3,10 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from onebaton.model import Hypervisor, SshTarget, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
+from onebaton.model.zone import Hypervisor
 
 
 def software(system: str = "debian 12", node: str = "6.10.5", manager: str = "apt") -> HostSoftware:

@@ -6,17 +6,9 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.model import (
-    Image,
-    Node,
-    NodeSpec,
-    NodeState,
-    Preview,
-    RecordedChange,
-    Schema,
-    StateIdentity,
-)
 from onebaton.model.hosts import Placement
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChange, StateIdentity
 
 
 @dataclass

@@ -2,7 +2,7 @@
 
 import subprocess
 
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.process import Completed, ProgramError
 
 BOOTED = """

@@ -22,7 +22,9 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.config.schema import SshConfig
 from onebaton.context import SystemClock
-from onebaton.model import Secret, Server, SshTarget, Vip
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server, Vip
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.ssh import Ssh

@@ -15,7 +15,8 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
 from onebaton.config import schema
-from onebaton.model import Image, NodeSpec, Schema
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec
 from onebaton.platform.podman import PodmanPlatform
 from onebaton.platform.podman_images import Podman
 

@@ -16,7 +16,7 @@ from tests.integration.ec2_cloud import REGION
 from onebaton.clone.clone import Clone
 from onebaton.context import Context
 from onebaton.errors import RefusedError
-from onebaton.model import NodeSpec
+from onebaton.model.node import NodeSpec
 from onebaton.options import Options
 from onebaton.ports import Platform
 from onebaton.usecases.cloning import write_config

@@ -20,7 +20,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, RefusedError, Status, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.recipe import Recipe
-from onebaton.model import Image, Schema
+from onebaton.model.image import Image, Schema
 from onebaton.platform.aws_changes import Ec2Changes
 from onebaton.platform.aws_images import REMOVED_WITH, AwsBuild, AwsImages
 from onebaton.platform.podman_images import Podman

@@ -12,7 +12,7 @@ from tests.contract.aws_lab import BOUNDARY, HOST_KEY, STATE, SUBNETS, AwsLab, a
 from tests.contract.objectstore import BUCKET
 
 from onebaton.errors import ConfigError, DeadlineError, LockedError, RefusedError, UnavailableError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 
 pytestmark = pytest.mark.integration
 

@@ -12,7 +12,7 @@ from tests.fakes.remote_shell import LocalShell
 from tests.integration.ec2_lag import EMPTY, Lag
 
 from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
-from onebaton.model import UNKNOWN_SCHEMA, Image
+from onebaton.model.image import UNKNOWN_SCHEMA, Image
 from onebaton.platform.aws_changes import PROPAGATION_S
 from onebaton.platform.aws_images import AwsBuild
 

@@ -13,7 +13,7 @@ import pytest
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.errors import UnavailableError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 
 pytestmark = pytest.mark.integration
 

@@ -24,7 +24,10 @@ from tests.integration.frontend_lab import (
 )
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import Schema, Secret, Server, SshTarget
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.facts import facts_script
 from onebaton.node.hypervisors import find_misplaced_vms

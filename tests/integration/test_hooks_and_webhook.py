@@ -11,7 +11,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton import process
 from onebaton.config.schema import EVENTS
 from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.rollout.boundaries import run_program
 from onebaton.rollout.notices import Notice, Webhook
 

@@ -22,7 +22,7 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.hypervisors import machines
 from onebaton.hypervisors.model import Inspection, Machine
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 
 pytestmark = pytest.mark.integration
 

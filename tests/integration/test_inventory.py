@@ -18,7 +18,7 @@ from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.yaml_file import YamlFile
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.oned_log import read_logs

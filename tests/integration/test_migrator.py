@@ -11,7 +11,8 @@ from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model import OnedbRun, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.migrator import start_migrator
 from onebaton.node.cutover.new_nodes import NewNodes
 

@@ -16,7 +16,9 @@ from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import LogPosition, PremigrationStage, Server, SshTarget, VirtualMachine
+from onebaton.model.facts import LogPosition, PremigrationStage
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Server, VirtualMachine
 from onebaton.node import object_xml, raft_log
 from onebaton.node.cutover.change_log import USED
 from onebaton.node.cutover.copies import SshCopies

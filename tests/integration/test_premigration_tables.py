@@ -13,7 +13,8 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import StepFailedError
-from onebaton.model import OnedbRun, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.change_log import SMALL_ROWS
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.premigration import Premigration

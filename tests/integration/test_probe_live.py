@@ -7,7 +7,10 @@ from collections.abc import Sequence
 import pytest
 from tests.standin.harness import SECRET, mariadb, wait_for, zone
 
-from onebaton.model import Health, Secret, SshTarget, Unknown, World
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.world import Health, World
 from onebaton.zone.api import OneZone
 from onebaton.zone.observe import Observer
 from onebaton.zone.probe import PREFIX, VIP_TARGET, Probe

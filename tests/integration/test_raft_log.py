@@ -13,7 +13,7 @@ import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import LogPosition
+from onebaton.model.facts import LogPosition
 from onebaton.node import raft_log
 from onebaton.node.mariadb import SqlError
 

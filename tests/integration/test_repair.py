@@ -9,7 +9,8 @@ import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
-from onebaton.model import OnedbRun, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.repair import Repairer, Row
 

@@ -28,7 +28,7 @@ from onebaton.backup.backup import (
 )
 from onebaton.backup.restic import Restic
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.process import Pipe
 
 pytestmark = pytest.mark.integration

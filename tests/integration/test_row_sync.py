@@ -13,7 +13,7 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton import process, shell
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import LogPosition
+from onebaton.model.facts import LogPosition
 from onebaton.node import raft_log, row_sync
 from onebaton.node.mariadb import Session, SqlError, sql
 from onebaton.node.script_errors import CORRUPT, read_error

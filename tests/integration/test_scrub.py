@@ -10,7 +10,8 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 from onebaton.clone import isolation, scrub
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Secret, Server
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 
 pytestmark = [
     pytest.mark.integration,

@@ -6,7 +6,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton import process
 from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError, DeadlineError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.state import secrets
 
 pytestmark = pytest.mark.integration

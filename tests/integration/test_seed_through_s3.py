@@ -18,7 +18,7 @@ from tests.integration.frontend_lab import ROOT, Lab, front_ends, wait_for
 
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node import raft_log, seed_s3
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.node.seed_s3 import S3Staging, SeedInParts
@@ -233,7 +233,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton.node.seed_s3 import S3Staging, SeedInParts
 from onebaton.node.ssh import Ssh
 from onebaton.config.schema import S3Config, SshConfig
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.state.aws_session import S3Service
 folder, url, place, size, *machines = sys.argv[1:]
 source, *targets = [SshTarget(*machine.split("=")) for machine in machines]

@@ -15,7 +15,10 @@ from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, 
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import PremigrationStage, RaftState, Secret, Server, SshTarget, Unknown
+from onebaton.model.facts import PremigrationStage, Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftState, Server
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.zone.api import session_of
 

@@ -14,7 +14,7 @@ from tests.contract import terraform_provider
 from tests.integration.podman_lab import KEY, PodmanLab, podman_lab
 
 from onebaton.errors import LockedError, RefusedError, StepFailedError
-from onebaton.model import NodeSpec, NodeState
+from onebaton.model.node import NodeSpec, NodeState
 from onebaton.platform.terraform import find_executable
 from onebaton.templates import part
 

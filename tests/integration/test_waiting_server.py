@@ -9,7 +9,10 @@ import pytest
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model import Secret, Server, SshTarget, WaitingState
+from onebaton.model.facts import WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 from onebaton.zone.api import OneZone
 
 pytestmark = pytest.mark.integration

@@ -23,7 +23,8 @@ from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import AREAS, DriftView
 from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
 from onebaton.main import COMMANDS
-from onebaton.model import CutoverRecord, Image
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.image import Image
 from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView

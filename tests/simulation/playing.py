@@ -18,7 +18,8 @@ from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.simulation.schedules import FLAP_S, Fault, Schedule, draw_start_s
 
 from onebaton.errors import OnebatonError
-from onebaton.model import World, majority
+from onebaton.model.world import World
+from onebaton.model.zone import majority
 from onebaton.rollout.situation import DesiredState
 from onebaton.zone.observe import Observer
 

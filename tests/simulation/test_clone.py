@@ -13,7 +13,9 @@ from onebaton.clone.clone import CloneBuilder, identity_of
 from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Production
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Schema, Secret, SshTarget
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.seed_pipes import Dump, DumpFile
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Stopwatch

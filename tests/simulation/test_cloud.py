@@ -19,7 +19,7 @@ from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import make_failure
 from onebaton.cloud.guard import Findings
 from onebaton.main import main
-from onebaton.model import World
+from onebaton.model.world import World
 
 NO_LOGIN = Findings((make_failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
 NO_PORT = Findings((make_failure("port:443", "z-b1", "nothing listens"),))

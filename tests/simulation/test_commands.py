@@ -24,7 +24,7 @@ from onebaton.errors import StepFailedError
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main
-from onebaton.model import Hypervisor, Transient
+from onebaton.model.zone import Hypervisor, Transient
 from onebaton.report import console
 
 

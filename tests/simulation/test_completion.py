@@ -9,7 +9,7 @@ from tests.fakes.simulated.tool import running_zone
 
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main
-from onebaton.model import short_name
+from onebaton.model.image import short_name
 from onebaton.report.kept import keep
 from onebaton.state.store import DirectoryStore
 from onebaton.views import ReportView

@@ -29,7 +29,8 @@ from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import LockedError, OnebatonError
-from onebaton.model import RaftState, RaftStatus, Schema
+from onebaton.model.image import Schema
+from onebaton.model.zone import RaftState, RaftStatus
 from onebaton.rollout.situation import CutWay, DesiredState
 from onebaton.rollout.steps.step import Step
 

@@ -8,7 +8,7 @@ from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
 from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
-from onebaton.model import RaftState
+from onebaton.model.zone import RaftState
 from onebaton.rollout.progress import PendingChanges, goal_of
 from onebaton.rollout.situation import DesiredState
 

@@ -9,7 +9,7 @@ from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import Health
+from onebaton.model.world import Health
 from onebaton.rollout.runner import UnexaminedError
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Seed

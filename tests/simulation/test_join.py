@@ -10,7 +10,7 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 import onebaton
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import RaftState
+from onebaton.model.zone import RaftState
 from onebaton.node.service import ADMIT_AFTER_S
 from onebaton.rollout.situation import DesiredState
 

@@ -9,7 +9,7 @@ from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError
-from onebaton.model import Health
+from onebaton.model.world import Health
 
 GOAL = desired(3, of=OLD)
 

@@ -7,7 +7,7 @@ from tests.fakes.simulated.cutover import WAYS, assert_served_by_the_new, go_on,
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import Vip
+from onebaton.model.zone import Vip
 from onebaton.report.status import status_view
 from onebaton.rollout.situation import DesiredState
 

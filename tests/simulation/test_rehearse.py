@@ -14,14 +14,10 @@ from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
 
 from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    NodeState,
-    PremigrationStage,
-    Schema,
-    SshTarget,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import PremigrationStage
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeState, SshTarget
 from onebaton.rollout.situation import CutoverOptions, DesiredState
 from onebaton.views import ObjectRow, RehearsalView
 

@@ -19,7 +19,8 @@ from onebaton.cloud.baseline import baselines
 from onebaton.config.load import load
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import SOLO_ID, CutoverPhase
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.zone import SOLO_ID
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
 from onebaton.state import journal

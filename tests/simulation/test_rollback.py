@@ -18,7 +18,7 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import CutoverPhase
+from onebaton.model.cutover import CutoverPhase
 
 
 def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:

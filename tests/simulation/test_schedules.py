@@ -16,7 +16,7 @@ from tests.simulation.playing import play
 from tests.simulation.schedules import drawn
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Join

@@ -17,7 +17,7 @@ from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Transient
+from onebaton.model.zone import Transient
 from onebaton.rollout.stage_progress import Approval
 from onebaton.rollout.stages import CUT, ROLL
 from onebaton.views import ReportView

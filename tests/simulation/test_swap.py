@@ -12,7 +12,7 @@ from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError
-from onebaton.model import Server
+from onebaton.model.zone import Server
 from onebaton.rollout.steps import retire
 from onebaton.rollout.steps.step import Step
 

@@ -15,7 +15,7 @@ from tests.fakes.store import notes_in
 from tests.fakes.terminal import Terminal
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
-from onebaton.model import Transient
+from onebaton.model.zone import Transient
 
 GOAL = desired(3, of=OLD)
 TO_SECOND = ["restart:z-a2", "hand-over:0:z-a1:z-a2", "restart:z-a1", "restore:z-a2"]

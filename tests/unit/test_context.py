@@ -14,7 +14,10 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.context import Context
 from onebaton.errors import RefusedError
-from onebaton.model import CutoverPhase, CutoverRecord, Image, NodeSpec, Schema, Zone
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec
+from onebaton.model.zone import Zone
 from onebaton.node.seed_pipes import SeedByPipes
 from onebaton.node.seed_s3 import SeedInParts
 from onebaton.options import Options

@@ -26,7 +26,7 @@ from onebaton.errors import (
     UnreadableError,
     UsageError,
 )
-from onebaton.model import Image, Schema
+from onebaton.model.image import Image, Schema
 from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import error_block

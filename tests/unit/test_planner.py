@@ -7,7 +7,7 @@ from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.finalize import plan_finalize
 from onebaton.cutover.rollback import plan_rollback
-from onebaton.model import CutoverPhase
+from onebaton.model.cutover import CutoverPhase
 from onebaton.planner import PlanView, describe_roll, describe_step, plan_roll
 from onebaton.rollout.plan import Plan
 

@@ -17,7 +17,8 @@ from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import SshTarget, version_key
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import version_key
 from onebaton.node.names import ServerNames
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter

@@ -21,7 +21,7 @@ from onebaton.adoption.survey import ForeignZone, vips_of
 from onebaton.config.packages import is_removed
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
-from onebaton.model import VENDOR_HOOK, describe_bound, is_same_charset
+from onebaton.model.facts import VENDOR_HOOK, describe_bound, is_same_charset
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.

@@ -9,7 +9,8 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from typing import NamedTuple
 
 from onebaton import shell
-from onebaton.model import RaftHook, SshTarget
+from onebaton.model.facts import RaftHook
+from onebaton.model.node import SshTarget
 from onebaton.node import oned_conf
 from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh

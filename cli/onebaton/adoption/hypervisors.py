@@ -7,7 +7,8 @@ from ipaddress import IPv4Network
 from xml.etree import ElementTree
 
 from onebaton import shell
-from onebaton.model import SshTarget, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.zone.api import OneZone
 

@@ -18,7 +18,8 @@ from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.errors import ConfigError
 from onebaton.image import baked
 from onebaton.lists import grouped, name_some
-from onebaton.model import SshTarget, Undecided, Unknown
+from onebaton.model.facts import Undecided, Unknown
+from onebaton.model.node import SshTarget
 from onebaton.node.configuration import File, has_digest, read_files
 from onebaton.node.facts import query_each
 from onebaton.node.ssh import Ssh

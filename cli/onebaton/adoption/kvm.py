@@ -9,7 +9,7 @@ from onebaton.adoption.foreign import Size
 from onebaton.adoption.hypervisors import Attachment, Candidate
 from onebaton.adoption.survey import ForeignZone
 from onebaton.config.kvm import IMAGES
-from onebaton.model import Unknown
+from onebaton.model.facts import Unknown
 from onebaton.plural import plural
 
 #: The least and the most that is drafted: an old server may be a whole physical machine.

@@ -13,7 +13,7 @@ from onebaton.adoption.item import Item
 from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
 from onebaton.config.starter import LINE, render_value
 from onebaton.errors import writing
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.carried import read_paths
 from onebaton.node.ssh import Ssh
 

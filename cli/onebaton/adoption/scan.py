@@ -8,7 +8,7 @@ from functools import cached_property
 from onebaton import shell
 from onebaton.adoption import debian
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 

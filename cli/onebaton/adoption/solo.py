@@ -7,7 +7,8 @@ from ipaddress import IPv4Address, IPv4Interface
 from onebaton import shell
 from onebaton.adoption.foreign import TIMEOUT_S, ForeignMachine
 from onebaton.errors import RefusedError
-from onebaton.model import Reference, SshTarget, read_references
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference, read_references
 from onebaton.node.ssh import Ssh
 
 

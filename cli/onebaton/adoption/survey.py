@@ -16,19 +16,11 @@ from onebaton.adoption.inventory import Inventory, take
 from onebaton.adoption.solo import Solo, survey_solo
 from onebaton.cutover.rules import too_old
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.model import (
-    OLDEST_RELEASE,
-    SOLO_ID,
-    FrontEndFacts,
-    RaftState,
-    Reference,
-    Server,
-    SshTarget,
-    Unknown,
-    Zone,
-    version_key,
-)
+from onebaton.model.facts import FrontEndFacts, Unknown
 from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
+from onebaton.model.zone import OLDEST_RELEASE, SOLO_ID, RaftState, Server, Zone, version_key
 from onebaton.node.facts import facts_script, parse_facts, query_each
 from onebaton.node.references import find_references
 from onebaton.node.script_errors import CORRUPT, explain_failure, read_error

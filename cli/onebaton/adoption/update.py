@@ -9,7 +9,7 @@ from onebaton.adoption import proposal
 from onebaton.adoption.inventory import take, without_fate
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import UnavailableError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 
 

@@ -17,7 +17,9 @@ from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.schema import ModuleConfig, PlatformConfig, PodmanConfig
 from onebaton.errors import UnavailableError
-from onebaton.model import EMPTY_LOG_INDEX, Member, SshTarget, World
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member, World
+from onebaton.model.zone import EMPTY_LOG_INDEX
 from onebaton.node.configuration import File, pack_files
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.mariadb import NodeDatabase

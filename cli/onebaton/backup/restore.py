@@ -12,7 +12,8 @@ from onebaton import shell
 from onebaton.backup.backup import CARRIED_FILE, CONFIGURATION_FILE, SECRETS_FILE, Backup
 from onebaton.backup.restic import Restic
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Node, NodeSpec, NodeState, Server, SshTarget, grpc_endpoint
+from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
+from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node import raft_log
 from onebaton.node.configuration import read_files
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds

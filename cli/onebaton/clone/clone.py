@@ -14,24 +14,19 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from onebaton.clone.isolation import CloneNodes, Place, list_endpoints
+from onebaton.clone.isolation import CloneNodes, list_endpoints
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.config.aws import AwsConfig
 from onebaton.config.schema import ClusterConfig, PodmanConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import (
-    ClonePhase,
-    NodeSpec,
-    NodeState,
-    Schema,
-    Secret,
-    Server,
-    SshTarget,
-    World,
-    grpc_endpoint,
-)
+from onebaton.lists import name_some
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.image import Schema
+from onebaton.model.node import ClonePhase, NodeSpec, NodeState, SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.world import World
+from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node.seed_pipes import Dump
 from onebaton.plural import plural
 from onebaton.ports import Store
@@ -340,7 +335,9 @@ class CloneBuilder:
         if reached:
             raise RefusedError(
                 f"the clone {self.desired.zone} has no fence: production answers",
-                details=[f"{name} reaches {_listed(found)}" for name, found in reached.items()],
+                details=[
+                    f"{name} reaches {name_some(found, 6)}" for name, found in reached.items()
+                ],
                 resolution="Isolate the clone's subnet from production's servers and hosts "
                 f"(clones.fence: platform does). {_REFRESH_OR_DESTROY}",
             )
@@ -379,8 +376,3 @@ def identity_of(
     own = desired.endpoint(spec.address)
     server = Server(FIRST_ID, spec.name, own, grpc_endpoint(own, desired.image.version))
     return Identity(zone_id, desired.zone, server, endpoint, user, password)
-
-
-def _listed(found: Sequence[Place]) -> str:
-    shown = ", ".join(map(str, found[:6]))
-    return shown if len(found) <= 6 else f"{shown} and {len(found) - 6} more"

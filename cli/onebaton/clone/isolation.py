@@ -21,7 +21,8 @@ from onebaton.clone.scrub import (
     ScrubRule,
     TableChange,
 )
-from onebaton.model import GRPC_PORT, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import GRPC_PORT
 from onebaton.node.mariadb import Database, NodeDatabase
 from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import write_auth

@@ -27,7 +27,8 @@ from pydantic import ConfigDict, Field, model_validator
 from onebaton.config.load import load_section
 from onebaton.config.types import Many, Section
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Secret, Server
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 from onebaton.node import object_xml
 from onebaton.node.mariadb import Database, Session, identifiers, literal
 from onebaton.node.object_xml import Element, New, edited, elements, selector

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.ports import Store
 from onebaton.state.store import Note
 

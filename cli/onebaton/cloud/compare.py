@@ -15,9 +15,10 @@ from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.lists import name_some
-from onebaton.model import Member, SshTarget, World
 from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
+from onebaton.model.world import Member, World
 from onebaton.node.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural

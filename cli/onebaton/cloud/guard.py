@@ -13,9 +13,11 @@ from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import CloudError, list_failures, list_remedies
 from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
-from onebaton.model import Member, PremigrationStage, SshTarget, World
+from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
+from onebaton.model.world import Member, World
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import Itinerary

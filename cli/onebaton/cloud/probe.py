@@ -13,7 +13,8 @@ from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
-from onebaton.model import Secret, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.facts import parse_or_raise
 from onebaton.node.oned_conf import choose_hostname
 from onebaton.node.ssh import Ssh

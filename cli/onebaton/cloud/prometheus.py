@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.model import SshTarget, World
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import on_each
 

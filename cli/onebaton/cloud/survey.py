@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 from onebaton import shell
 from onebaton.cloud.probe import AT_ONCE, NO_ANSWER, Probe
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.model import Member, Unknown
+from onebaton.model.facts import Unknown
 from onebaton.model.survey import (
     CloudSurvey,
     DriverKind,
@@ -17,6 +17,7 @@ from onebaton.model.survey import (
     Logins,
     is_older_series,
 )
+from onebaton.model.world import Member
 from onebaton.zone.api import OneZone
 
 #: STATE of a host.

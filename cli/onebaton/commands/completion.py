@@ -129,7 +129,7 @@ def _names(what: str | None, state: Path, local: Path) -> Iterator[str]:
     if what == "NODE":
         yield from (one["name"] for one in json.loads((local / MACHINES).read_text())["note"])
     elif what == "IMAGE":
-        from onebaton.model import short_name  # a fifth of the time of a completion
+        from onebaton.model.image import short_name
 
         yield from (short_name(unquote(path.stem)) for path in (state / "images").glob("*.json"))
     elif what == "RUN":

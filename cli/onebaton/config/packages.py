@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from onebaton.model import version_key
+from onebaton.model.zone import version_key
 
 WEB_PACKAGES = frozenset({"opennebula-fireedge", "opennebula-sunstone"})
 #: The series that removed each package, and the package that replaces it.

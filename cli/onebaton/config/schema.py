@@ -53,7 +53,7 @@ from onebaton.config.types import (
     files_are_here,
     require_file,
 )
-from onebaton.model import Vip
+from onebaton.model.zone import Vip
 
 S = TypeVar("S", bound=Section)
 

@@ -23,7 +23,7 @@ from onebaton.cutover.method import CutMethod
 from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import CutoverPhase
+from onebaton.model.cutover import CutoverPhase
 from onebaton.parallel import in_background, on_each
 from onebaton.rollout.steps.proof import leads
 from onebaton.rollout.steps.step import require_leads

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from onebaton.errors import DeadlineError
-from onebaton.model import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.rollout.situation import STANDBY_OUTAGE_S
 from onebaton.rollout.steps.proof import wait_write_through
 from onebaton.rollout.steps.step import StepContext, Timed

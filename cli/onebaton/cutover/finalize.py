@@ -12,18 +12,11 @@ from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.rollback import name_servers
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    Health,
-    Node,
-    NodeState,
-    Server,
-    World,
-    machine_of,
-    node_at,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.node import Node, NodeState, machine_of, node_at
+from onebaton.model.world import Health, World
+from onebaton.model.zone import Server
 from onebaton.parallel import on_each
 from onebaton.plural import plural
 from onebaton.rollout.gates import local_images_finding

@@ -3,16 +3,11 @@
 from datetime import UTC, datetime
 
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    FrontEndFacts,
-    SshTarget,
-    VirtualMachine,
-    World,
-    WritesSinceCut,
-    machine_of,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord, WritesSinceCut
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.node import SshTarget, machine_of
+from onebaton.model.world import World
+from onebaton.model.zone import VirtualMachine
 from onebaton.ports import Databases
 
 #: The table in which the probes of a rollout write.

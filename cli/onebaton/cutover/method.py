@@ -11,7 +11,8 @@ from onebaton.cutover.new_leader import NewLeader, forget
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.cutover.single import ImageCopy, prepare_solo
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import FrontEndFacts, SshTarget
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.node import SshTarget
 from onebaton.parallel import on_each
 from onebaton.rollout.steps.step import StepContext, require_leads
 

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.phase import has_written
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError, ZoneRefusal
-from onebaton.model import FrontEndFacts, NodeState, RaftState, Server, SshTarget
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.node import NodeState, SshTarget
+from onebaton.model.zone import RaftState, Server
 from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.proof import require_stopped_and_masked
 from onebaton.rollout.steps.step import StepContext

@@ -1,7 +1,7 @@
 """The cut by offline migration: the whole database is migrated during the downtime."""
 
 from onebaton.cutover.method import CutMethod, require_reached
-from onebaton.model import FrontEndFacts
+from onebaton.model.facts import FrontEndFacts
 from onebaton.parallel import in_background
 from onebaton.rollout.steps.proof import require_parity_before_start, ship_until_caught_up
 

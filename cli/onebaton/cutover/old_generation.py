@@ -8,7 +8,10 @@ from typing import Self
 from onebaton.cutover.downtime import Downtime, wait_first_write
 from onebaton.cutover.single import remove_change_log, route_vips_back
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import CutoverRecord, RaftStatus, Server, SshTarget, World, majority
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import RaftStatus, Server, majority
 from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import wait_one_vip_holder

@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 from enum import Enum
 
-from onebaton.model import CutoverRecord, FrontEndFacts, PremigrationStage
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.facts import FrontEndFacts, PremigrationStage
 from onebaton.rollout.situation import stage_of
 
 

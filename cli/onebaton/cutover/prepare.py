@@ -5,19 +5,11 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton.errors import RefusedError
-from onebaton.model import (
-    SOLO_ID,
-    FrontEndFacts,
-    PremigratedCopy,
-    PremigrationStage,
-    RaftState,
-    Server,
-    SshTarget,
-    World,
-    Zone,
-    grpc_endpoint,
-)
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.facts import FrontEndFacts, PremigratedCopy, PremigrationStage
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import SOLO_ID, RaftState, Server, Zone, grpc_endpoint
 from onebaton.parallel import on_all
 from onebaton.plural import plural
 from onebaton.rollout.situation import Situation, stage_of

@@ -19,17 +19,11 @@ from dataclasses import asdict, dataclass, field, replace
 
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import (
-    SOLO_ID,
-    Image,
-    Member,
-    NodeSpec,
-    NodeState,
-    OnedbRun,
-    SshTarget,
-    is_table,
-)
-from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun, is_table
+from onebaton.model.image import Image
+from onebaton.model.node import NodeSpec, NodeState, SshTarget
+from onebaton.model.world import Member
+from onebaton.model.zone import SOLO_ID
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.premigration import VERSIONS
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof

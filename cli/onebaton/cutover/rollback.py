@@ -12,20 +12,12 @@ from onebaton.cutover.losses import changed_machines, is_rolling_back, lost_writ
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.errors import DeadlineError, RefusedError, UnavailableError
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    FrontEndFacts,
-    NodeState,
-    Quorum,
-    Server,
-    SshTarget,
-    World,
-    machine_of,
-    majority,
-    node_at,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import FrontEndFacts
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.node import NodeState, SshTarget, machine_of, node_at
+from onebaton.model.world import World
+from onebaton.model.zone import Quorum, Server, majority
 from onebaton.parallel import on_each
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import wait_one_vip_holder

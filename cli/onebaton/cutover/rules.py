@@ -24,8 +24,10 @@ from collections.abc import Collection, Iterator
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
 from onebaton.cutover.step import CutOver
-from onebaton.model import OLDEST_RELEASE, NodeSpec, PremigrationStage, describe_bound, version_key
+from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.node import NodeSpec
+from onebaton.model.zone import OLDEST_RELEASE, version_key
 from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.situation import WAYS, CutWay, Situation, allowed_outage_s, stage_of

@@ -7,7 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import Server, SshTarget, World, describe_bound
+from onebaton.model.facts import describe_bound
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import Server
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
 from onebaton.rollout.steps.step import Step, StepContext, host_named, with_facts

@@ -12,7 +12,10 @@ from onebaton.cutover.prepare import future_server
 from onebaton.cutover.single import ImageCopy
 from onebaton.cutover.standby import StandbyCut
 from onebaton.errors import RefusedError
-from onebaton.model import CutoverPhase, CutoverRecord, LogPosition, Quorum, Server, World
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import LogPosition
+from onebaton.model.world import World
+from onebaton.model.zone import Quorum, Server
 from onebaton.rollout.situation import CutWay, Situation, allowed_outage_s
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import (

@@ -13,9 +13,10 @@ from typing import TypeVar
 from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
-from onebaton.model import Examination, FrontEndFacts, Member, RaftHook, Unknown
+from onebaton.model.facts import Examination, FrontEndFacts, RaftHook, Unknown
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement
+from onebaton.model.world import Member
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
 from onebaton.views import NOT_IN_JSON

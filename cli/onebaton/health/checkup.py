@@ -4,18 +4,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
-from onebaton.model import (
-    ConfigChange,
-    Examination,
-    Member,
-    Reference,
-    SshTarget,
-    Transients,
-    Undecided,
-    Unknown,
-    World,
-)
+from onebaton.model.facts import ConfigChange, Examination, Undecided, Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
 from onebaton.model.survey import CloudSurvey
+from onebaton.model.world import Member, World
+from onebaton.model.zone import Transients
 from onebaton.parallel import in_background, on_each
 from onebaton.ports import Clock, ZoneApi
 

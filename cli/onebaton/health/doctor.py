@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 
 from onebaton.health import host_checks, hypervisor_checks, machine_checks, zone_checks
 from onebaton.health.check import Check, Diagnosis, DoctorInputs, busy_members
-from onebaton.model import World
 from onebaton.model.finding import Finding
+from onebaton.model.world import World
 from onebaton.rollout.situation import DesiredState, Situation
 
 

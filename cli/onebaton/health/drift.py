@@ -10,21 +10,12 @@ from functools import cached_property, partial
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.evidence import ENABLE_UNIT, against, bake_remedy, differing, stays_down
 from onebaton.health.hypervisor_checks import find_incompatible
-from onebaton.model import (
-    UNKNOWN_SCHEMA,
-    Health,
-    Member,
-    Node,
-    NodeState,
-    RaftStatus,
-    Undecided,
-    Unknown,
-    Vip,
-    World,
-    short_name,
-    version_key,
-)
+from onebaton.model.facts import Undecided, Unknown
+from onebaton.model.image import UNKNOWN_SCHEMA, short_name
+from onebaton.model.node import Node, NodeState
 from onebaton.model.survey import CloudSurvey
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import RaftStatus, Vip, version_key
 from onebaton.node.facts import Configurations, NodeConfiguration
 from onebaton.parallel import call_each
 from onebaton.plural import plural

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from onebaton.lists import grouped
-from onebaton.model import FrontEndFacts
+from onebaton.model.facts import FrontEndFacts
 
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 #: How many names or ranges of names :func:`abridge` lists.

@@ -11,9 +11,10 @@ from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen,
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
 from onebaton.lists import grouped
-from onebaton.model import Unknown, World
+from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.survey import CloudSurvey, HostSoftware, is_older_series
+from onebaton.model.world import World
 from onebaton.plural import plural
 
 #: By package manager: the directory of its repositories, and its commands to upgrade and install.

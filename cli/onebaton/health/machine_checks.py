@@ -13,7 +13,14 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
-from onebaton.model import CORRUPTION_REMEDY, HOOKS, VENDOR_HOOK, Examination, RaftHook, Unknown
+from onebaton.model.facts import (
+    CORRUPTION_REMEDY,
+    HOOKS,
+    VENDOR_HOOK,
+    Examination,
+    RaftHook,
+    Unknown,
+)
 from onebaton.model.finding import Finding
 from onebaton.rollout import gates
 

@@ -15,8 +15,11 @@ from onebaton.health.evidence import (
     machines_by_value,
 )
 from onebaton.lists import name_some
-from onebaton.model import Health, NodeState, is_same_charset, supports_grpc
+from onebaton.model.facts import is_same_charset
 from onebaton.model.finding import Finding
+from onebaton.model.node import NodeState
+from onebaton.model.world import Health
+from onebaton.model.zone import supports_grpc
 from onebaton.plural import plural
 from onebaton.rollout import gates
 from onebaton.rollout.situation import Situation

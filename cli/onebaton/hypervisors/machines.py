@@ -16,8 +16,11 @@ from onebaton.hypervisors.model import Cause, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines
 from onebaton.hypervisors.repository import choose_repository, pack_repository
 from onebaton.image.recipe import public_url, with_login
-from onebaton.model import Member, Secret, SshTarget, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.model.survey import HostSoftware
+from onebaton.model.world import Member
 from onebaton.node.script_errors import read_error
 from onebaton.node.ssh import Ssh
 from onebaton.process import Completed

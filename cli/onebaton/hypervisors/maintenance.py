@@ -20,7 +20,8 @@ from onebaton.hypervisors.ports import HostMachines, HostPool
 from onebaton.hypervisors.preflight import check_reboot, front_ends_among, members_among
 from onebaton.hypervisors.record import HostRecord, Records
 from onebaton.hypervisors.waves import Goal, Wave, Work
-from onebaton.model import Member, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.world import Member
 from onebaton.parallel import map_limited
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.waiting import Pending

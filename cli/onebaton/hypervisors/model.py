@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from onebaton.model import SshTarget, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import HostSoftware
 
 HostState = Literal["on", "init", "error", "disabled", "offline"]

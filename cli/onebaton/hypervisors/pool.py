@@ -14,7 +14,7 @@ from onebaton.cloud.survey import is_machine
 from onebaton.errors import StepFailedError
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
-from onebaton.model import Member
+from onebaton.model.world import Member
 from onebaton.rollout.steps.step import StepContext
 from onebaton.zone.api import DONE, PAGE, OneZone, lcm_state_name, vm_state, vm_state_name
 

@@ -4,7 +4,8 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from onebaton.hypervisors.model import Host, Inspection, Machine, Vm
-from onebaton.model import Member, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.world import Member
 from onebaton.rollout.steps.step import StepContext
 
 

@@ -8,8 +8,8 @@ from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Cause, Fleet, Inspection, vm_id_of
 from onebaton.hypervisors.waves import Work
-from onebaton.model import Health, Member, World
 from onebaton.model.finding import Finding
+from onebaton.model.world import Health, Member, World
 
 SKIP = "To leave a host as it is, name it in hypervisors.skip."
 _PROBLEMS: Mapping[Cause, tuple[str, str]] = {

@@ -7,7 +7,7 @@ from typing import Literal
 from onebaton.hypervisors.model import Fleet, Host
 from onebaton.hypervisors.record import HostRecord
 from onebaton.hypervisors.waves import Goal, Work, list_work
-from onebaton.model import Unknown
+from onebaton.model.facts import Unknown
 from onebaton.model.survey import is_older_series
 
 HostStatus = Literal[

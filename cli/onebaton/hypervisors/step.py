@@ -4,7 +4,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from onebaton.hypervisors.waves import KINDS, Wave
-from onebaton.model import Quorum, World
+from onebaton.model.world import World
+from onebaton.model.zone import Quorum
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.step import Step, StepContext
 

@@ -15,8 +15,9 @@ from onebaton.hypervisors.model import Fleet, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines, HostPool
 from onebaton.hypervisors.record import HostRecord, Records
 from onebaton.hypervisors.waves import DEFERRED, Goal, Progress, Wave, Work, list_work, plan_waves
-from onebaton.model import Member, Unknown, World
+from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.world import Member, World
 from onebaton.parallel import map_limited
 from onebaton.plural import plural
 from onebaton.ports import Reporter

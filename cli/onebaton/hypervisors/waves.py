@@ -12,8 +12,9 @@ from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Fleet, Host, Machine
 from onebaton.hypervisors.record import HostRecord
 from onebaton.lists import grouped
-from onebaton.model import Unknown, version_key
+from onebaton.model.facts import Unknown
 from onebaton.model.survey import is_older_series
+from onebaton.model.zone import version_key
 from onebaton.options import HostRequest
 
 #: The kinds of steps: with packages, a drain or a reboot; and with the drivers alone.

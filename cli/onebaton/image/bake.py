@@ -33,7 +33,8 @@ from onebaton.image.recipe import (
     select,
     with_login,
 )
-from onebaton.model import UNKNOWN_SCHEMA, Image, Schema, Secret
+from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model.secret import Secret
 from onebaton.ports import Clock, Platform, Reporter, TrialNode
 from onebaton.shell import script
 

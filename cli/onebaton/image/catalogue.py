@@ -11,7 +11,8 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from onebaton.errors import RefusedError, UnreadableError, UsageError
-from onebaton.model import UNKNOWN_SCHEMA, Image, Node
+from onebaton.model.image import UNKNOWN_SCHEMA, Image
+from onebaton.model.node import Node
 from onebaton.ports import Store
 from onebaton.state.store import Note
 

@@ -23,7 +23,7 @@ from onebaton.config.distributions import Distribution, baseline
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ImageConfig
 from onebaton.errors import ConfigError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.parallel import within
 from onebaton.templates import part, render_template
 

@@ -4,7 +4,7 @@ import os
 from functools import partial
 
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import in_background
 from onebaton.process import Pipe

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from onebaton import shell
 from onebaton.config.inventory import InventoryConfig
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.ssh import Ssh
 

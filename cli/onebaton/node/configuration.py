@@ -18,7 +18,7 @@ from functools import partial
 from typing import Self
 
 from onebaton.errors import OnebatonError
-from onebaton.model import ConfigChange
+from onebaton.model.facts import ConfigChange
 from onebaton.node import oned_conf
 from onebaton.node.web_views import place_in
 

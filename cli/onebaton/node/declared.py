@@ -6,7 +6,7 @@ from functools import partial
 from onebaton import shell
 from onebaton.config.inventory import DeclaredConfig
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 
 TIMEOUT_S = 60.0

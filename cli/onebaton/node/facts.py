@@ -12,19 +12,19 @@ from typing import TypeVar
 from onebaton import shell
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.model import (
+from onebaton.model.facts import (
     Examination,
     FrontEndFacts,
     PremigratedCopy,
     PremigrationStage,
     RaftHook,
-    Schema,
-    Secret,
-    SshTarget,
     Unknown,
     WaitingState,
-    read_references,
 )
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.references import read_references
+from onebaton.model.secret import Secret
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import SLOWEST_BYTES_S, WHOLE_S, sql, standby_names
 from onebaton.node.object_xml import UNREACHABLE_ENDPOINTS

@@ -6,20 +6,14 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model import (
-    ConfigChange,
-    FrontEndFacts,
-    LogPosition,
-    Secret,
-    Server,
-    SshTarget,
-    Unknown,
-    Zone,
-)
+from onebaton.model.facts import FrontEndFacts, LogPosition, Unknown
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server, Zone
 from onebaton.node import carried, object_xml, raft_log, row_sync
 from onebaton.node.declared import apply_declared
 from onebaton.node.facts import facts_script, parse_facts, parse_or_raise, query_each
-from onebaton.node.inherit import ConfigurationCopier
+from onebaton.node.inherit import NodeChanges
 from onebaton.node.reachability import find_reachable
 from onebaton.node.secrets import NodeSecrets, write_auth
 from onebaton.node.seed import Seeding
@@ -54,7 +48,7 @@ class FrontEndFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class SshFrontEnds(NodeSetup, NodeSecrets, FrontEnds):
+class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
     seeding: Seeding
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
@@ -88,7 +82,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, FrontEnds):
     def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:
         """Read what a backup needs besides the database; carried files of ``others`` come first."""
         carried_files = carried.read_carried(self.ssh, [*others, host], self.config.fates)
-        return FrontEndFiles(self.read_secrets(host), self._copier.read(host), carried_files)
+        return FrontEndFiles(self.read_secrets(host), self.read_changes(host), carried_files)
 
     def write_files(
         self, files: FrontEndFiles, target: SshTarget, *, accepted: Collection[str]
@@ -96,24 +90,10 @@ class SshFrontEnds(NodeSetup, NodeSecrets, FrontEnds):
         """Install files read on another node; otherwise like :meth:`inherit_configuration`."""
         self.write_secrets(files.secrets, target)
         self._apply_inventory(files.carried, target)
-        self._copier.write(files.configuration, [target], accepted)
+        self.write_changes(files.configuration, [target], accepted)
 
     def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
         write_auth(self.ssh, host, user, password)
-
-    # What an operator changed
-
-    @property
-    def _copier(self) -> ConfigurationCopier:
-        return ConfigurationCopier(self.ssh, self.config, self.reporter)
-
-    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
-        return self._copier.compare(host, image)
-
-    def inherit_configuration(
-        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
-    ) -> None:
-        self._copier.copy(source, targets, accepted)
 
     def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         archive = carried.read_carried(self.ssh, sources, self.config.fates)

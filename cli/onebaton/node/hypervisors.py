@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.model import Hypervisor, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Hypervisor
 from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Hypervisors

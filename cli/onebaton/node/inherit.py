@@ -1,49 +1,42 @@
 """Carries an operator's configuration changes over from an old node to new ones."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from onebaton import shell
 from onebaton.config.inventory import is_accepted
-from onebaton.config.schema import ClusterConfig
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import ConfigChange, SshTarget
+from onebaton.model.facts import ConfigChange
+from onebaton.model.node import SshTarget
 from onebaton.node import configuration, onecfg
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.declared import mount
 from onebaton.node.facts import parse_or_raise
-from onebaton.node.ssh import Ssh
-from onebaton.ports import Reporter
+from onebaton.node.service import OnedService
 
 ONECFG_TIMEOUT_S = 300.0
 
 
-@dataclass(frozen=True, slots=True)
-class ConfigurationCopier:
-    ssh: Ssh
-    config: ClusterConfig
-    reporter: Reporter
-
-    def read(self, host: SshTarget) -> bytes:
-        vips = " ".join(vip.address for vip in self.config.zone.vips)
-        script = shell.script("node/changed_configuration.sh", vips=vips)
+class NodeChanges(OnedService):
+    def read_changes(self, host: SshTarget) -> bytes:
+        script = self._script("node/changed_configuration.sh")
         return read_archive(
             self.ssh, host, script, f"reading the configuration files of {host.name}"
         )
 
-    def compare(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
-        edited = self._parse(host.name, self.read(host))
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
+        edited = self._parse(host.name, self.read_changes(host))
         fresh = parse_or_raise(host.name, lambda: read_files(image))
         migrated = onecfg.list_migrated(edited, fresh)
         changes = configuration.inherit(edited, fresh).changes
         return tuple(onecfg.preview(change, migrated) for change in changes)
 
-    def copy(
-        self, source: SshTarget, targets: Sequence[SshTarget], accepted: Collection[str]
+    def inherit_configuration(
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
     ) -> None:
         try:
-            archive = self.read(source)
+            archive = self.read_changes(source)
         except StepFailedError as error:
             if configuration.unread(error).blocks(accepted):
                 raise
@@ -52,16 +45,16 @@ class ConfigurationCopier:
                 f"{error.message}"
             )
             return
-        self.write(archive, targets, accepted, source)
+        self.write_changes(archive, targets, accepted, source)
 
-    def write(
+    def write_changes(
         self,
         archive: bytes,
         targets: Sequence[SshTarget],
         accepted: Collection[str],
         source: SshTarget | None = None,
     ) -> None:
-        """Apply an archive of :meth:`read` to the targets; ``source`` is ``None`` for a backup."""
+        """Apply an archive of changes to the targets; ``source`` is ``None`` for a backup."""
         origin = source.name if source is not None else "the backup"
         edited = self._parse(origin, archive)
         self._mount(edited.mounts, targets, accepted)

@@ -17,7 +17,8 @@ from typing import NoReturn, Protocol
 
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import CORRUPTION_REMEDY, SshTarget
+from onebaton.model.facts import CORRUPTION_REMEDY
+from onebaton.model.node import SshTarget
 from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.ssh import REMOTE_GRACE_S, SHORT_TIMEOUT_S, Ssh
 from onebaton.process import Completed, Pipe, ProgramError

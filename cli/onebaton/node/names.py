@@ -12,7 +12,7 @@ from pathlib import Path
 from onebaton import shell
 from onebaton.config.schema import SshConfig
 from onebaton.errors import OnebatonError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import within
 from onebaton.ports import Store

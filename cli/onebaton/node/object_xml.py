@@ -11,7 +11,7 @@ from functools import lru_cache
 from xml.parsers import expat
 
 from onebaton.errors import StepFailedError
-from onebaton.model import Server, Zone
+from onebaton.model.zone import Server, Zone
 from onebaton.node.mariadb import Database, literal
 
 #: One or two slashes, then a name or a star for any name; repeated.

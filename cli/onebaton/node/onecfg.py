@@ -13,7 +13,8 @@ from fnmatch import fnmatchcase
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
-from onebaton.model import ConfigChange, version_key
+from onebaton.model.facts import ConfigChange
+from onebaton.model.zone import version_key
 from onebaton.node import oned_conf
 from onebaton.node.configuration import FOR_MIGRATORS, Edited, File, Files
 from onebaton.node.web_views import place_in

@@ -12,7 +12,8 @@ from ipaddress import IPv4Address
 from onebaton.config.aws import AwsConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import StepFailedError
-from onebaton.model import VENDOR_HOOK, RaftHook, Secret
+from onebaton.model.facts import VENDOR_HOOK, RaftHook
+from onebaton.model.secret import Secret
 from onebaton.templates import render_template
 
 _BLANK = r"(?:[ \t\r\n]+|#[^\n]*(?:\n|$))*"

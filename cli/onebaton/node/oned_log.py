@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 
 #: Lines read from each machine if no time is given.

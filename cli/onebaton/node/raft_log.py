@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import EMPTY_LOG_INDEX, LogPosition
+from onebaton.model.facts import LogPosition
+from onebaton.model.zone import EMPTY_LOG_INDEX
 from onebaton.node.mariadb import (
     Client,
     Database,

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from onebaton import shell
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.ssh import Ssh
 
 

@@ -4,7 +4,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from onebaton import shell
-from onebaton.model import Reference, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
 from onebaton.node.configuration import MOVED_SETTINGS
 from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh

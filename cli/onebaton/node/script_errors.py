@@ -4,7 +4,8 @@ import re
 from typing import NamedTuple
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model import CORRUPTION_REMEDY, SshTarget
+from onebaton.model.facts import CORRUPTION_REMEDY
+from onebaton.model.node import SshTarget
 from onebaton.process import Completed, ProgramError
 
 _LINE = re.compile(r"^onebaton-error\t(.*\t.*\t.*\t.*)", re.MULTILINE)

@@ -5,7 +5,8 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import Secret, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.archives import read_archive
 from onebaton.node.service import OnedService
 from onebaton.node.ssh import Ssh

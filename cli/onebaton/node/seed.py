@@ -12,7 +12,7 @@ from typing import Literal, Protocol
 
 from onebaton import shell
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.mariadb import redact
 from onebaton.node.raft_log import POSITION_SQL
 from onebaton.node.script_errors import read_error

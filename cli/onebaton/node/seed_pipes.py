@@ -13,7 +13,7 @@ from typing import Protocol
 
 from onebaton import process
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.seed import (
     PROGRESS_S,
     SeedFacts,

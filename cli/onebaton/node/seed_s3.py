@@ -18,7 +18,8 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Literal
 
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.model import Secret, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import map_limited
 from onebaton.ports import Reporter

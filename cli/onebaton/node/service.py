@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from onebaton import shell
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import GRPC_PORT, Server, SshTarget, WaitingState
+from onebaton.model.facts import WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import GRPC_PORT, Server
 from onebaton.node import object_xml, raft_log
 from onebaton.node.mariadb import NodeDatabase, sql
 from onebaton.node.oned_log import hide_secrets

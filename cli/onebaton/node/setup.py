@@ -9,7 +9,10 @@ from secrets import token_hex
 
 from onebaton import shell
 from onebaton.errors import RefusedError
-from onebaton.model import HOOKS, Secret, Server, SshTarget
+from onebaton.model.facts import HOOKS
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 from onebaton.node import oned_conf
 from onebaton.node.mariadb import NodeDatabase, literal
 from onebaton.node.service import OnedService

@@ -27,7 +27,7 @@ from typing import Self
 from onebaton import process, shell
 from onebaton.config.schema import SshConfig
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, UnavailableError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.script_errors import explain_failure
 from onebaton.process import Completed, Pipe
 

@@ -1,7 +1,7 @@
 """Explains from its logs why ``oned`` did not start."""
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.oned_log import hide_secrets
 
 #: ``oned`` logs this if a driver needs more than 10 s (docs/opennebula.md, "Starting a server").

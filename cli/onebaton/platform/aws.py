@@ -24,7 +24,8 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import Image, Node, NodeSpec, NodeState, SshTarget
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
 from onebaton.platform.aws_address import ZoneAddress
 from onebaton.platform.aws_changes import NO_GROUP, NO_IMAGE, PROPAGATION_S, Ec2Changes
 from onebaton.platform.aws_images import (

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, StepFailedError
 from onebaton.image.recipe import Recipe
-from onebaton.model import UNKNOWN_SCHEMA, Image
+from onebaton.model.image import UNKNOWN_SCHEMA, Image
 from onebaton.platform.aws_changes import NO_GROUP, NO_IMAGE, NO_INSTANCE, Ec2Changes
 from onebaton.platform.aws_routes import needs_public_address
 from onebaton.ports import Clock, Reporter

@@ -17,9 +17,9 @@ from onebaton import process
 from onebaton.config import schema
 from onebaton.config.kvm import KvmConfig, KvmShare, host_name
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, UnavailableError
-from onebaton.model import Node, NodeSpec, NodeState
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
+from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.parallel import call_each
 from onebaton.platform import seed_disk
 from onebaton.platform.libvirt import LABELS, HostFacts, Libvirt

@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 from onebaton import process
 from onebaton.config.kvm import KvmConfig, host_name
 from onebaton.errors import UnavailableError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 from onebaton.platform.module import Seen
 
 #: Short, because a host that is down is queried again at every step.

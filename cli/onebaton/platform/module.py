@@ -25,7 +25,8 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import Image, Node, NodeSpec, NodeState, RecordedChange, Schema, SshTarget
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import Node, NodeSpec, NodeState, RecordedChange, SshTarget
 from onebaton.parallel import on_all
 from onebaton.platform import disks
 from onebaton.platform.disk_trial import Qemu, boot_disk

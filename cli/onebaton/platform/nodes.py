@@ -21,17 +21,9 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import (
-    Image,
-    Node,
-    NodeSpec,
-    NodeState,
-    Preview,
-    RecordedChange,
-    StateIdentity,
-    short_name,
-)
 from onebaton.model.hosts import Placement
+from onebaton.model.image import Image, short_name
+from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChange, StateIdentity
 from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
 from onebaton.ports import Clock, Reporter, TrialNode
 from onebaton.templates import part

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from onebaton.config.kvm import IMAGES, KvmConfig, KvmInterface, host_name
-from onebaton.model import NodeSpec
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
+from onebaton.model.node import NodeSpec
 from onebaton.platform.libvirt import HostFacts, Pool
 from onebaton.plural import plural
 

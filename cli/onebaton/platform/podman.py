@@ -11,7 +11,8 @@ from pathlib import Path
 
 from onebaton.config import schema
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import Image, Node, NodeSpec, NodeState
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.platform.nodes import (
     Difference,
     Inventory,

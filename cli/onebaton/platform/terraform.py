@@ -24,7 +24,7 @@ from onebaton import process
 from onebaton.config.schema import S3Config
 from onebaton.config.types import bucket_and_prefix
 from onebaton.errors import LockedError, StepFailedError, UnavailableError
-from onebaton.model import RecordedChange, StateIdentity
+from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.ports import Reporter
 
 #: ``terraform_data`` came with 1.4, ``import`` blocks with 1.5 (its upgrade guides).

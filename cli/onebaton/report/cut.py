@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.plural import plural
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, StepBegun, Warned

@@ -8,16 +8,12 @@ from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
-from onebaton.model import (
-    ClonePhase,
-    CutoverPhase,
-    Member,
-    Node,
-    PremigrationStage,
-    Vip,
-    World,
-    short_name,
-)
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.facts import PremigrationStage
+from onebaton.model.image import short_name
+from onebaton.model.node import ClonePhase, Node
+from onebaton.model.world import Member, World
+from onebaton.model.zone import Vip
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept, kept_generation
 from onebaton.rollout.stage_progress import Waiting

@@ -20,8 +20,10 @@ from onebaton.health.drift import DriftView
 from onebaton.health.evidence import amount
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
-from onebaton.model import ClonePhase, Health, Image, short_name
 from onebaton.model.finding import Verdict
+from onebaton.model.image import Image, short_name
+from onebaton.model.node import ClonePhase
+from onebaton.model.world import Health
 from onebaton.planner import PlanRow, PlanView
 from onebaton.plural import plural
 from onebaton.report.kept import KeptRow, headline

@@ -12,8 +12,8 @@ from typing import Literal, TypeVar
 from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
-from onebaton.model import RecordedChange, StateIdentity
 from onebaton.model.finding import Verdict
+from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.options import HostRequest
 from onebaton.planner import PlanRow
 from onebaton.rollout.situation import CutWay

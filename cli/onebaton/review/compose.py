@@ -5,8 +5,11 @@ from dataclasses import asdict, replace
 
 from onebaton.cutover.step import CutOver
 from onebaton.health.check import Diagnosis
-from onebaton.model import NodeSpec, Preview, Quorum, Schema, StateIdentity, World
 from onebaton.model.finding import Verdict
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeSpec, Preview, StateIdentity
+from onebaton.model.world import World
+from onebaton.model.zone import Quorum
 from onebaton.planner import cut_method, describe_roll
 from onebaton.review.artefact import (
     Artefact,

@@ -12,7 +12,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from onebaton.hypervisors.step import hosts_in, is_wave
-from onebaton.model import StateIdentity, World, short_name
+from onebaton.model.image import short_name
+from onebaton.model.node import StateIdentity
+from onebaton.model.world import World
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.use import Deviation, SingleUse, changed_setup

@@ -24,7 +24,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from onebaton.errors import ConfigError, RefusedError, UnreadableError, writing
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.review.artefact import (
     AnyArtefact,
     Artefact,

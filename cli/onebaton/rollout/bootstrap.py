@@ -9,8 +9,11 @@ afford that.
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from onebaton.model import SOLO_ID, NodeState, OnedSettings, Server, SshTarget, World, short_name
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.image import short_name
+from onebaton.model.node import NodeState, SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import SOLO_ID, OnedSettings, Server
 from onebaton.rollout.gates import (
     enabled,
     enough_addresses,

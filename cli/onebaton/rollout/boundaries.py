@@ -19,7 +19,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import Health, World
+from onebaton.model.world import Health, World
 from onebaton.plural import plural
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.events import EventStream, Paused

@@ -8,7 +8,8 @@ from collections.abc import Mapping
 
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
-from onebaton.model import Hypervisor, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Hypervisor
 from onebaton.plural import plural
 from onebaton.ports import Hypervisors
 from onebaton.rollout.recorder import RunRecorder

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.ports import Reporter
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.step import Applying, Step, Timed

@@ -10,18 +10,12 @@ that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that
 import re
 from collections.abc import Callable, Collection, Iterator
 
-from onebaton.model import (
-    CORRUPTION_REMEDY,
-    UNKNOWN_SCHEMA,
-    Health,
-    Member,
-    Node,
-    NodeState,
-    describe_bound,
-    machine_of,
-    version_key,
-)
+from onebaton.model.facts import CORRUPTION_REMEDY, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.image import UNKNOWN_SCHEMA
+from onebaton.model.node import Node, NodeState, machine_of
+from onebaton.model.world import Health, Member
+from onebaton.model.zone import version_key
 from onebaton.plural import plural
 from onebaton.rollout.situation import (
     Situation,

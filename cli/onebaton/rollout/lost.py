@@ -8,8 +8,9 @@ stays listed. Only a machine that the platform shows as stopped or gone counts a
 from collections.abc import Iterator
 from dataclasses import replace
 
-from onebaton.model import Member, NodeState, World
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.node import NodeState
+from onebaton.model.world import Member, World
 from onebaton.rollout.gates import enabled, one_leader, quorum_holds
 from onebaton.rollout.plan import Choice, Plan, plan_steps
 from onebaton.rollout.progress import RolloutRecord, half_done

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Self
 
 from onebaton.config.schema import Event
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.parallel import within
 from onebaton.ports import Reporter
 

@@ -48,7 +48,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
-from onebaton.model import Member, Node, NodeSpec, Quorum
+from onebaton.model.node import Node, NodeSpec
+from onebaton.model.world import Member
+from onebaton.model.zone import Quorum
 from onebaton.rollout.situation import Situation, is_machine_gone, is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from onebaton.model import Health, World
+from onebaton.model.world import Health, World
 from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap

@@ -8,17 +8,11 @@ another one. It has to be finished or aborted before another image is rolled out
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    Node,
-    NodeState,
-    World,
-    machine_of,
-    node_at,
-    short_name,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.finding import Finding
+from onebaton.model.image import short_name
+from onebaton.model.node import Node, NodeState, machine_of, node_at
+from onebaton.model.world import World
 from onebaton.rollout.situation import DesiredState, Replacement, Strategy, served_cutover
 
 

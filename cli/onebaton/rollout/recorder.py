@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from onebaton.errors import InterruptedRunError, OnebatonError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, Paused, StepEnded
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow

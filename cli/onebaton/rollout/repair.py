@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import Member, NodeState, World
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.node import NodeState
+from onebaton.model.world import Member, World
 from onebaton.rollout.gates import (
     enabled,
     large_enough,

@@ -21,7 +21,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, StepBegun, StepEnded
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers

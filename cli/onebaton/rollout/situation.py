@@ -15,27 +15,12 @@ from typing import Literal
 
 from onebaton.config.schema import Gates, OnedConfig
 from onebaton.errors import RefusedError
-from onebaton.model import (
-    UNKNOWN_SCHEMA,
-    CutoverPhase,
-    CutoverRecord,
-    FrontEndFacts,
-    Health,
-    Image,
-    LogPosition,
-    Member,
-    Node,
-    NodeSpec,
-    NodeState,
-    PremigrationStage,
-    Quorum,
-    RaftState,
-    Schema,
-    Server,
-    World,
-    node_at,
-    xmlrpc_endpoint,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import FrontEndFacts, LogPosition, PremigrationStage
+from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model.node import Node, NodeSpec, NodeState, node_at
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import Quorum, RaftState, Server, xmlrpc_endpoint
 from onebaton.views import RehearsalView
 
 Strategy = Literal["surge", "one-by-one", "swap"]

@@ -21,7 +21,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.config.schema import Stage
-from onebaton.model import CutoverPhase, Health, Member, World
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.world import Health, Member, World
 from onebaton.plural import plural
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import is_stopped_and_masked

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from onebaton.errors import RefusedError
-from onebaton.model import Member, World
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.world import Member, World
 from onebaton.rollout import gates
 from onebaton.rollout.gates import require_gates
 from onebaton.rollout.plan import (

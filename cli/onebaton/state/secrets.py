@@ -18,7 +18,7 @@ from onebaton import process
 from onebaton.config.schema import SecretsConfig
 from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError, DeadlineError, UnavailableError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.ports import Reporter
 
 HIDDEN = "***"

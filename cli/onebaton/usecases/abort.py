@@ -7,7 +7,7 @@ from onebaton.context import Context
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
 from onebaton.rollout.plan import Plan

@@ -7,7 +7,7 @@ from onebaton.config.starter import write_new
 from onebaton.context import Context
 from onebaton.image.bake import PackerBuilder, bake_image
 from onebaton.image.catalogue import PackageRow, changed_packages, list_packages
-from onebaton.model import Image
+from onebaton.model.image import Image
 from onebaton.platform.factory import make_build
 from onebaton.usecases.change import require_no_clone
 from onebaton.usecases.target import Target

@@ -14,7 +14,7 @@ from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
 from onebaton.rollout.drivers import report_outdated, update_drivers

@@ -16,7 +16,7 @@ from onebaton.clone.clone import (
 )
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import ClonePhase, Node
+from onebaton.model.node import ClonePhase, Node
 from onebaton.report.status import ClonesView, CloneView, clone_row
 from onebaton.usecases import cloning
 from onebaton.usecases.cloning import CloneRequest

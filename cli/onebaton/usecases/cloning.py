@@ -17,7 +17,8 @@ from onebaton.config.types import Name, duration_s, find_problem
 from onebaton.config.yaml_file import written
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
-from onebaton.model import ClonePhase, SshTarget, World
+from onebaton.model.node import ClonePhase, SshTarget
+from onebaton.model.world import World
 from onebaton.node.seed_pipes import Dump, DumpFile
 from onebaton.report.status import CloneView, clone_row
 from onebaton.rollout.situation import choose_source

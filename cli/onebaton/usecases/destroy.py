@@ -3,7 +3,7 @@
 from onebaton.backup.backup import latest
 from onebaton.backup.restore import restore_note
 from onebaton.context import Context
-from onebaton.model import CutoverPhase
+from onebaton.model.cutover import CutoverPhase
 from onebaton.usecases.change import begin_change
 
 

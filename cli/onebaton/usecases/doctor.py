@@ -10,7 +10,9 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
 from onebaton.hypervisors.upgrade import can_reach_hosts
-from onebaton.model import ConfigChange, Reference, Undecided, Unknown, World
+from onebaton.model.facts import ConfigChange, Undecided, Unknown
+from onebaton.model.references import Reference
+from onebaton.model.world import World
 from onebaton.node.configuration import unread
 from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.situation import DesiredState, Situation

@@ -7,7 +7,7 @@ from onebaton.clone.clone import CloneBuilder, noted
 from onebaton.context import Context
 from onebaton.cutover.rehearse import unanswered
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.node import raft_log
 from onebaton.node.mariadb import NodeDatabase
 from onebaton.rollout.situation import choose_source

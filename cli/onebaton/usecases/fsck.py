@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.repair import by_subject, subject_of
 from onebaton.plural import plural
 from onebaton.usecases.observation import observe

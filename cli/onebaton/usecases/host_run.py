@@ -10,7 +10,8 @@ from onebaton.hypervisors.record import Records
 from onebaton.hypervisors.step import WavePlan, as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade
 from onebaton.hypervisors.waves import Goal, Wave, Work
-from onebaton.model import World, node_at
+from onebaton.model.node import node_at
+from onebaton.model.world import World
 from onebaton.options import HostRequest
 from onebaton.plural import plural
 from onebaton.rollout.boundaries import explain_closed

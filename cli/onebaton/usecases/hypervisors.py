@@ -11,8 +11,8 @@ from onebaton.health.hypervisor_checks import find_removed_drivers
 from onebaton.hypervisors.status import HostsView, describe_hosts
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade
-from onebaton.model import World
 from onebaton.model.finding import Finding
+from onebaton.model.world import World
 from onebaton.options import HostRequest
 from onebaton.planner import PlanView, describe_step
 from onebaton.plural import plural

@@ -7,7 +7,8 @@ from onebaton.config.types import Name, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
-from onebaton.model import CutoverPhase, Image, Schema
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.image import Image, Schema
 from onebaton.platform.module import describe_external_image
 from onebaton.usecases.change import require_no_clone
 from onebaton.usecases.clones import list_nodes_of_clones

@@ -7,8 +7,11 @@ from functools import partial
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.health.hypervisor_checks import describe_incompatible
-from onebaton.model import SOLO_ID, NodeState, Server, SshTarget, Unknown, World, machine_of
+from onebaton.model.facts import Unknown
+from onebaton.model.node import NodeState, SshTarget, machine_of
 from onebaton.model.survey import CloudSurvey, Logins
+from onebaton.model.world import World
+from onebaton.model.zone import SOLO_ID, Server
 from onebaton.rollout.situation import is_stopped_and_masked, parked
 from onebaton.zone.observe import CATCH_UP_S, ROUND_S, Observer, observe_nodes
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from onebaton.context import Context
 from onebaton.errors import UsageError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.rollout.repair import find_member, plan_park, plan_unpark
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.switchover import Switchover

@@ -15,8 +15,10 @@ from onebaton.health.host_checks import list_warnings
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
-from onebaton.model import Preview, Secret, StateIdentity, World
 from onebaton.model.finding import refuse_if_any
+from onebaton.model.node import Preview, StateIdentity
+from onebaton.model.secret import Secret
+from onebaton.model.world import World
 from onebaton.options import Options
 from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll

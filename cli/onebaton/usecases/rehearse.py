@@ -7,8 +7,9 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.machine_checks import find_sqlite_problems
-from onebaton.model import ClonePhase, Examination, SshTarget
+from onebaton.model.facts import Examination
 from onebaton.model.finding import refuse_if_any
+from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest

@@ -6,7 +6,7 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.errors import RefusedError
-from onebaton.model import Health, World
+from onebaton.model.world import Health, World
 from onebaton.rollout.lost import is_left_to_rollout, plan_removal
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import begin_replacement, find_member, plan_replace, size_of

@@ -9,7 +9,10 @@ from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UnavailableError, UsageError
-from onebaton.model import CutoverPhase, Image, NodeState, World
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.image import Image
+from onebaton.model.node import NodeState
+from onebaton.model.world import World
 from onebaton.node.configuration import read_files
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision

@@ -8,7 +8,7 @@ import onebaton
 from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.review import plan_file
 from onebaton.review.artefact import AnyArtefact, Artefact, essence

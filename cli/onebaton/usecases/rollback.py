@@ -11,7 +11,7 @@ from onebaton.cutover.rollback import RollBack, choose_rollback, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import leader_of

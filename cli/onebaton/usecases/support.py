@@ -14,7 +14,7 @@ from onebaton.clone.clone import PASSWORD_FILE
 from onebaton.config.types import secrets_in
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, writing
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.node.oned_log import read_logs
 from onebaton.report import kept
 from onebaton.report.console import error_block, to_json

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from onebaton.context import Context
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import World
+from onebaton.model.world import World
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import find_member
 from onebaton.rollout.situation import DesiredState, is_stopped_and_masked, parked

@@ -10,7 +10,8 @@ from onebaton.config.packages import WEB_PACKAGES
 from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError
-from onebaton.model import UNKNOWN_SCHEMA, CutoverPhase, Image, short_name
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.rollout.situation import CutoverOptions, DesiredState
 
 DAY_S = 86400.0

@@ -20,11 +20,11 @@ from xml.parsers.expat import ExpatError
 from xmlrpc.client import Fault, Marshaller, ResponseError, dumps, loads
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model import (
+from onebaton.model.secret import Secret
+from onebaton.model.zone import (
     OnedSettings,
     RaftState,
     RaftStatus,
-    Secret,
     Server,
     Transient,
     Transients,

@@ -10,26 +10,11 @@ from datetime import UTC, datetime
 from functools import partial
 
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    FrontEndFacts,
-    Health,
-    Member,
-    Node,
-    NodeState,
-    OnedSettings,
-    RaftState,
-    RaftStatus,
-    Server,
-    SshTarget,
-    Unknown,
-    World,
-    Zone,
-    machine_of,
-    majority,
-    node_at,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import FrontEndFacts, Unknown
+from onebaton.model.node import Node, NodeState, SshTarget, machine_of, node_at
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
 from onebaton.parallel import call_each
 from onebaton.ports import Clock, FrontEnds, Platform, ZoneApi
 from onebaton.zone.api import AUTHENTICATION

@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from onebaton.errors import UnavailableError
-from onebaton.model import Health, NodeState, RaftState, World, majority
+from onebaton.model.node import NodeState
+from onebaton.model.world import Health, World
+from onebaton.model.zone import RaftState, majority
 from onebaton.ports import Clock, Reporter
 
 #: How long something that does not answer is asked again, in seconds.

@@ -14,7 +14,9 @@ from tests.fakes.planned.machine import Machine
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.rollback import RollBack
 from onebaton.cutover.step import CutOver
-from onebaton.model import CutoverPhase, CutoverRecord, PremigrationStage, Server, Zone
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import PremigrationStage
+from onebaton.model.zone import Server, Zone
 
 if TYPE_CHECKING:
     from tests.fakes.planned.zone import Lab

@@ -2,15 +2,9 @@
 
 from dataclasses import dataclass
 
-from onebaton.model import (
-    FrontEndFacts,
-    LogPosition,
-    NodeSpec,
-    NodeState,
-    PremigratedCopy,
-    PremigrationStage,
-    Schema,
-)
+from onebaton.model.facts import FrontEndFacts, LogPosition, PremigratedCopy, PremigrationStage
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeSpec, NodeState
 
 
 @dataclass

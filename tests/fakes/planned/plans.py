@@ -9,8 +9,9 @@ from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import Status
 from onebaton.health.check import Diagnosis
-from onebaton.model import Preview, RecordedChange, StateIdentity, World
 from onebaton.model.finding import BlockedError, Finding, Verdict
+from onebaton.model.node import Preview, RecordedChange, StateIdentity
+from onebaton.model.world import World
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose

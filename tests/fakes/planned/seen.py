@@ -6,7 +6,8 @@ from dataclasses import dataclass, field, replace
 from tests.fakes.desired import SCHEMA, desired
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.model import CutoverPhase, CutoverRecord, World
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.world import World
 from onebaton.rollout.steps.step import stopped
 
 

@@ -16,7 +16,7 @@ from tests.fakes.simulated.raft import (
 )
 
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import (
+from onebaton.model.zone import (
     OnedSettings,
     RaftState,
     RaftStatus,

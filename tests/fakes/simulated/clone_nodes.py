@@ -15,7 +15,7 @@ from onebaton.clone.clone import describe_source
 from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.seed_pipes import Dump
 
 KEY = "key"

@@ -42,18 +42,10 @@ from tests.fakes.simulated.standby import FakePriors, FakeStandBy
 from tests.fakes.store import MemoryStore
 
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import (
-    SOLO_ID,
-    CutoverPhase,
-    Image,
-    Node,
-    NodeSpec,
-    RaftState,
-    Server,
-    SshTarget,
-    Transient,
-    majority,
-)
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeSpec, SshTarget
+from onebaton.model.zone import SOLO_ID, RaftState, Server, Transient, majority
 
 USER, PASSWORD = "oneadmin", "opennebula"
 VIP = "10.0.0.100"

@@ -15,7 +15,7 @@ from tests.fakes.store import MemoryStore
 
 from onebaton import main
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import Image
+from onebaton.model.image import Image
 from onebaton.usecases.target import Target
 
 

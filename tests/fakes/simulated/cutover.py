@@ -10,7 +10,8 @@ from tests.fakes.simulated.standby import MARK
 from tests.fakes.simulated.tool import Tool, running_zone
 
 from onebaton.errors import OnebatonError
-from onebaton.model import CutoverPhase, Schema
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.image import Schema
 from onebaton.rollout.situation import CutoverOptions, CutWay, DesiredState
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")

@@ -17,7 +17,9 @@ from tests.fakes.simulated.machines import FakeDatabase, can_win
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Image, Node, NodeSpec, NodeState, Server, SshTarget, majority
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
+from onebaton.model.zone import Server, majority
 
 TOOL = "the tool"
 #: What a call, and a connection over ssh, costs that nobody answers.

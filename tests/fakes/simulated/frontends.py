@@ -8,7 +8,10 @@ from tests.fakes.simulated.machines import Checksums, FakeFrontEnds, raise_freez
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
-from onebaton.model import LogPosition, RaftState, Secret, Server, SshTarget, WaitingState
+from onebaton.model.facts import LogPosition, WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftState, Server
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

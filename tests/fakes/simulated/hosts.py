@@ -12,7 +12,8 @@ from tests.fakes.simulated.cluster import SimulatedCluster
 
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.hypervisors.model import Host, Inspection, Machine, Vm
-from onebaton.model import SshTarget, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
 from onebaton.model.survey import HostSoftware, is_older_series
 
 GIB = 1 << 20

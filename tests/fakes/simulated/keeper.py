@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING
 from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import Oned
 
-from onebaton.model import RaftState, WaitingState
+from onebaton.model.facts import WaitingState
+from onebaton.model.zone import RaftState
 from onebaton.node.service import ADMIT_AFTER_S
 
 if TYPE_CHECKING:

@@ -16,21 +16,19 @@ from enum import Enum, auto
 from functools import lru_cache
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import (
-    EMPTY_LOG_INDEX,
+from onebaton.model.facts import (
     ConfigChange,
     FrontEndFacts,
     LogPosition,
     PremigratedCopy,
     PremigrationStage,
-    Schema,
-    Secret,
-    Server,
-    SshTarget,
     Unknown,
     WaitingState,
-    Zone,
 )
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import EMPTY_LOG_INDEX, Server, Zone
 
 #: The zone's row, with all of its servers.
 ZONE_POOL, ZONE = "zone_pool", "0"

@@ -15,7 +15,7 @@ from typing import NamedTuple, Protocol
 from tests.fakes.simulated.machines import ZONE, ZONE_POOL, Change, FakeDatabase, row_of, servers_in
 
 from onebaton.errors import ZoneRefusal
-from onebaton.model import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
+from onebaton.model.zone import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
 
 TICK_S = 0.1
 WARM_UP_S = 15.0

@@ -9,7 +9,9 @@ from tests.fakes.simulated.machines import SCHEMA, FakeDatabase, FakeMachine, ca
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import NEW, OLD, running_zone
 
-from onebaton.model import SOLO_ID, CutoverPhase, SshTarget
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import SOLO_ID
 from onebaton.rollout.situation import CutoverOptions, CutWay, DesiredState
 
 

@@ -26,19 +26,10 @@ from tests.fakes.simulated.machines import (
 from tests.fakes.simulated.raft import SETTINGS, Oned
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import (
-    Batch,
-    CutoverRecord,
-    LogPosition,
-    OnedbRun,
-    PremigrationStage,
-    RaftStatus,
-    Server,
-    SshTarget,
-    Vip,
-    VirtualMachine,
-    WritesSinceCut,
-)
+from onebaton.model.cutover import Batch, CutoverRecord, OnedbRun, WritesSinceCut
+from onebaton.model.facts import LogPosition, PremigrationStage
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import RaftStatus, Server, Vip, VirtualMachine
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

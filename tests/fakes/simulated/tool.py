@@ -30,7 +30,9 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.errors import OnebatonError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import Image, Secret, World
+from onebaton.model.image import Image
+from onebaton.model.secret import Secret
+from onebaton.model.world import World
 from onebaton.options import HostRequest, Options
 from onebaton.report import kept
 from onebaton.rollout import signals

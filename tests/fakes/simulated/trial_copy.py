@@ -14,7 +14,10 @@ from tests.fakes.simulated.cluster import PASSWORD, USER, SimulatedCluster
 from tests.fakes.simulated.machines import FakeMachine
 
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import OnedbRun, Schema, Secret, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.cutover.trial_copy import PremigrationProof
 from onebaton.node.raft_log import Contents
 from onebaton.views import ObjectRow

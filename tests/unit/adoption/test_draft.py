@@ -18,7 +18,11 @@ from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.starter import render_short
 from onebaton.errors import ConfigError
-from onebaton.model import FrontEndFacts, Reference, Schema, Server, SshTarget, Zone
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.image import Schema
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
+from onebaton.model.zone import Server, Zone
 
 CONF = """\
 DB = [ BACKEND = "mysql", SERVER = "localhost", USER = "one", PASSWD = "", DB_NAME = "cloud" ]

@@ -9,7 +9,7 @@ from tests.unit.adoption.test_draft import printed
 from onebaton.adoption.foreign import parse
 from onebaton.adoption.solo import Solo, choose_addresses
 from onebaton.errors import RefusedError
-from onebaton.model import read_references
+from onebaton.model.references import read_references
 
 OWN, ADDITIONAL = IPv4Interface("10.0.0.11/24"), IPv4Interface("10.0.0.100/24")
 FREE = [IPv4Address("10.0.0.12")]

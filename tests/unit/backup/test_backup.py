@@ -17,7 +17,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.errors import RefusedError
 from onebaton.image.catalogue import PackageRow, changed_packages
-from onebaton.model import Node, NodeSpec, NodeState
+from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.report.status import restorable
 
 FOREIGN = "one3 (10.0.0.3)"

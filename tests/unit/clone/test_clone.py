@@ -25,7 +25,7 @@ from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig, StagesConfig
 from onebaton.config.yaml_file import written
 from onebaton.errors import ConfigError, RefusedError
-from onebaton.model import ClonePhase
+from onebaton.model.node import ClonePhase
 from onebaton.report.status import clone_row, label
 
 CLUSTER = """\

@@ -20,7 +20,8 @@ from onebaton.clone.scrub import (
     stored,
     zone_body,
 )
-from onebaton.model import Secret, Server
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Server
 from onebaton.node.object_xml import edited, elements, selector
 
 RECORDED = Path(__file__).parents[2] / "contract" / "recorded"

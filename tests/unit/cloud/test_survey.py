@@ -15,7 +15,7 @@ from tests.fakes.planned.zone import zone
 from onebaton.cloud import probe
 from onebaton.cloud.survey import survey_cloud
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Unknown
+from onebaton.model.facts import Unknown
 from onebaton.model.survey import CloudSurvey, DriverUser, HostMemory, HostSoftware
 from onebaton.process import Completed
 

@@ -8,7 +8,7 @@ import typer
 
 from onebaton import main
 from onebaton.commands.clones import clone_app
-from onebaton.model import ClonePhase
+from onebaton.model.node import ClonePhase
 from onebaton.report import tables
 from onebaton.report.status import CloneRow, ClonesView, CloneView
 from onebaton.usecases import clones, rehearse

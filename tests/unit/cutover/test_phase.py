@@ -8,7 +8,8 @@ from tests.fakes.planned.seen import PRIOR
 from tests.fakes.planned.zone import zone
 
 from onebaton.cutover.phase import CutFacts, Phase, phase_of
-from onebaton.model import LogPosition, PremigratedCopy, PremigrationStage, Schema
+from onebaton.model.facts import LogPosition, PremigratedCopy, PremigrationStage
+from onebaton.model.image import Schema
 
 HELD, RELEASED = PremigrationStage.HELD, PremigrationStage.RELEASED
 INDEX = 100

@@ -13,7 +13,7 @@ from onebaton.cutover.rehearse import (
     save_rehearsal,
 )
 from onebaton.errors import UnreadableError
-from onebaton.model import Image, Schema
+from onebaton.model.image import Image, Schema
 from onebaton.views import RehearsalView, TableRow
 
 NEXT = image("7.0.2", schema=Schema("7.0.0", "7.0.0"))

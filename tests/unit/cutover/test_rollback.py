@@ -11,7 +11,10 @@ from onebaton.cutover.finalize import describe_foreign_machines
 from onebaton.cutover.losses import NOTHING, changed_machines, lost_writes
 from onebaton.cutover.rollback import choose_rollback
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import CutoverPhase, SshTarget, VirtualMachine, World, WritesSinceCut
+from onebaton.model.cutover import CutoverPhase, WritesSinceCut
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import VirtualMachine
 
 SOME = WritesSinceCut(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
 

@@ -13,7 +13,9 @@ from onebaton.cutover.finalize import plan_finalize
 from onebaton.cutover.rollback import plan_rollback
 from onebaton.cutover.step import CutOver
 from onebaton.errors import RefusedError
-from onebaton.model import CutoverPhase, NodeState, PremigrationStage
+from onebaton.model.cutover import CutoverPhase
+from onebaton.model.facts import PremigrationStage
+from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.hand_over import HandOver

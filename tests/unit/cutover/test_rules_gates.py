@@ -9,7 +9,7 @@ from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.rules import duration
 from onebaton.errors import RefusedError
-from onebaton.model import Schema
+from onebaton.model.image import Schema
 from onebaton.planner import plan_roll
 
 

@@ -10,8 +10,9 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import find_blockers, without_busy_members
-from onebaton.model import Examination, Transients, Unknown
+from onebaton.model.facts import Examination, Unknown
 from onebaton.model.finding import Finding, Verdict
+from onebaton.model.zone import Transients
 from onebaton.planner import plan_roll
 from onebaton.rollout.situation import Situation
 

@@ -15,22 +15,14 @@ from onebaton.health import host_checks
 from onebaton.health.check import Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import CHECKS, diagnose
-from onebaton.model import (
-    ConfigChange,
-    Examination,
-    Health,
-    NodeSpec,
-    RaftHook,
-    RaftState,
-    Reference,
-    Schema,
-    Transient,
-    Transients,
-    Undecided,
-    Unknown,
-)
+from onebaton.model.facts import ConfigChange, Examination, RaftHook, Undecided, Unknown
 from onebaton.model.finding import Finding, Verdict
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeSpec
+from onebaton.model.references import Reference
 from onebaton.model.survey import CloudSurvey, DriverUser
+from onebaton.model.world import Health
+from onebaton.model.zone import RaftState, Transient, Transients
 from onebaton.planner import plan_roll
 from onebaton.rollout.gates import GATES, same_schema
 from onebaton.rollout.progress import AT_REST, PendingChanges

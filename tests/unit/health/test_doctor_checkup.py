@@ -14,7 +14,8 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from onebaton import shell
 from onebaton.errors import StepFailedError
 from onebaton.health.checkup import Reading, collect_checkup
-from onebaton.model import Transient, Unknown
+from onebaton.model.facts import Unknown
+from onebaton.model.zone import Transient
 from onebaton.node import facts
 from onebaton.zone.api import image_state, vm_state
 

@@ -13,15 +13,12 @@ from tests.fakes.simulated.cluster import SimulatedCluster, quiet_zone
 from onebaton.cutover.step import CutOver
 from onebaton.errors import RefusedError
 from onebaton.health.drift import Drift, DriftInputs, collect_drift_inputs, drift_view
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    Health,
-    NodeState,
-    RaftState,
-    Schema,
-    Unknown,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import Unknown
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeState
+from onebaton.model.world import Health
+from onebaton.model.zone import RaftState
 from onebaton.node.facts import NodeConfiguration
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import AT_REST, PendingChanges, goal_of

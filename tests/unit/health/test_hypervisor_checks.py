@@ -14,7 +14,7 @@ from onebaton.health.checkup import Checkup
 from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.health.hypervisor_checks import list_remaining_work
-from onebaton.model import Unknown
+from onebaton.model.facts import Unknown
 from onebaton.model.finding import Verdict
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
 from onebaton.rollout.situation import CutoverOptions, Situation

@@ -18,7 +18,7 @@ from onebaton.image.bake import (
 )
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.recipe import Recipe
-from onebaton.model import Image, Schema
+from onebaton.model.image import Image, Schema
 
 RECIPE = Recipe(
     version="6.10.0",

@@ -8,7 +8,7 @@ from tests.fakes.store import MemoryStore
 
 from onebaton.errors import Status, UnreadableError, UsageError
 from onebaton.image.catalogue import Catalogue
-from onebaton.model import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
 
 IMAGE = Image(
     name="localhost/onebaton/opennebula:6.10.0-20260101000000-abc",

@@ -10,7 +10,7 @@ from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError
 from onebaton.image import recipe
 from onebaton.image.recipe import Recipe
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 
 RECIPE = Recipe(
     version="6.10.0",

@@ -5,7 +5,8 @@ import base64
 import pytest
 
 from onebaton.errors import StepFailedError
-from onebaton.model import LogPosition, PremigratedCopy, PremigrationStage, Schema, WaitingState
+from onebaton.model.facts import LogPosition, PremigratedCopy, PremigrationStage, WaitingState
+from onebaton.model.image import Schema
 from onebaton.node.facts import facts_script, parse_facts, parse_or_raise
 
 CONFIG = """FEDERATION = [

@@ -1,6 +1,6 @@
 """Which hypervisors have other drivers than the leader, and which machines run elsewhere."""
 
-from onebaton.model import Hypervisor
+from onebaton.model.zone import Hypervisor
 from onebaton.node.hypervisors import compare_placements, find_outdated
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.node import oned_conf
 from onebaton.node.oned_conf import AWS_COMMAND, render_managed
 from onebaton.templates import part

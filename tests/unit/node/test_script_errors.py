@@ -5,7 +5,7 @@ from pathlib import Path
 
 from onebaton import process, shell
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.script_errors import explain_failure, read_error
 from onebaton.process import Completed, ProgramError
 

@@ -10,7 +10,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton import process, shell
 from onebaton.config.schema import S3Config
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.node import seed
 from onebaton.node.seed import SeedFacts
 from onebaton.node.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest

@@ -6,7 +6,7 @@ from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import DeadlineError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.service import OnedService
 from onebaton.node.start_failure import DriverTimeoutError, explain_exit
 from onebaton.process import Completed

@@ -10,7 +10,7 @@ import pytest
 from onebaton import shell
 from onebaton.config.schema import SshConfig
 from onebaton.errors import DeadlineError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node import ssh
 from onebaton.process import ProgramError
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from onebaton.errors import RefusedError
-from onebaton.model import NodeSpec, NodeState, RecordedChange
+from onebaton.model.node import NodeSpec, NodeState, RecordedChange
 from onebaton.platform.aws import INTERFACE, MACHINE, take_inventory
 from onebaton.platform.nodes import (
     Inventory,

@@ -7,7 +7,7 @@ import pytest
 
 from onebaton import shell
 from onebaton.config.kvm import KvmConfig
-from onebaton.model import NodeSpec
+from onebaton.model.node import NodeSpec
 from onebaton.platform.libvirt import Bridge, HostFacts, Network, Pool
 from onebaton.platform.placement import Preflight, choose_hosts
 

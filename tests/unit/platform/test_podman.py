@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 import pytest
 
 from onebaton.errors import ConfigError, RefusedError
-from onebaton.model import NodeSpec, NodeState
+from onebaton.model.node import NodeSpec, NodeState
 from onebaton.platform import podman
 from onebaton.platform.nodes import Difference, Inventory, difference
 from onebaton.platform.podman import Container, DesiredNetwork, PodmanNetwork

@@ -11,7 +11,8 @@ from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
 from onebaton.cutover.step import CutOver
-from onebaton.model import CutoverPhase, CutoverRecord, Health, World
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.world import Health, World
 from onebaton.report.cut import CutReport
 from onebaton.rollout.events import EventStream, Observed, StepBegun
 from onebaton.rollout.steps.provision import Seed

@@ -13,8 +13,8 @@ from onebaton.health.check import Diagnosis
 from onebaton.health.doctor import CHECKS, DoctorView
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
-from onebaton.model import Image, Schema
 from onebaton.model.finding import Verdict
+from onebaton.model.image import Image, Schema
 from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
 from onebaton.report import tables
 from onebaton.report.console import to_json

@@ -9,7 +9,7 @@ from tests.fakes.planned.plans import SETTINGS, STATE, planned, planned_cut
 from tests.fakes.store import MemoryStore
 
 from onebaton.errors import RefusedError, UnreadableError
-from onebaton.model import StateIdentity
+from onebaton.model.node import StateIdentity
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of

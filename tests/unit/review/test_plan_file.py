@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 from tests.fakes.planned.plans import planned
 
 from onebaton.errors import ConfigError, RefusedError, UnreadableError, UsageError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, plain
 from onebaton.review.plan_file import sign

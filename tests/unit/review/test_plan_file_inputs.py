@@ -7,7 +7,7 @@ import pytest
 
 from onebaton.config.load import load
 from onebaton.errors import ConfigError
-from onebaton.model import StateIdentity
+from onebaton.model.node import StateIdentity
 from onebaton.platform.terraform import recorded_changes, state_identity
 from onebaton.review.settings import changed_settings, settings_of
 

@@ -8,7 +8,8 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, bare, zone
 
-from onebaton.model import NodeState, World
+from onebaton.model.node import NodeState
+from onebaton.model.world import World
 from onebaton.planner import plan_roll
 from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.rollout.plan import Plan

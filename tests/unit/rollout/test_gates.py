@@ -9,7 +9,9 @@ from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.plans import blockers, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.model import UNKNOWN_SCHEMA, NodeState, Schema, Server, version_key
+from onebaton.model.image import UNKNOWN_SCHEMA, Schema
+from onebaton.model.node import NodeState
+from onebaton.model.zone import Server, version_key
 from onebaton.planner import plan_roll
 
 

@@ -11,7 +11,8 @@ from tests.fakes.planned.plans import blockers, carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import NodeState, Schema
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.hand_over import HandOver

@@ -12,7 +12,9 @@ from tests.fakes.planned.plans import carry_out, ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import NodeState, Schema, Server
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeState
+from onebaton.model.zone import Server
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import SWAP_RUNBOOK, Choice, Plan
 from onebaton.rollout.repair import plan_swap_back

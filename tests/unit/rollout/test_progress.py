@@ -9,7 +9,9 @@ from tests.fakes.planned.zone import Lab, zone
 from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.errors import RefusedError, Status, UnreadableError
-from onebaton.model import NodeState, Vip, World
+from onebaton.model.node import NodeState
+from onebaton.model.world import World
+from onebaton.model.zone import Vip
 from onebaton.planner import plan_roll
 from onebaton.report.status import describe_abort, status_view
 from onebaton.rollout.progress import (

@@ -7,7 +7,9 @@ import pytest
 from tests.fakes.store import MemoryStore, notes_in
 
 from onebaton.errors import Status, UnreadableError
-from onebaton.model import CutoverPhase, CutoverRecord, Schema, Server, Zone
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.image import Schema
+from onebaton.model.zone import Server, Zone
 
 PRIOR = CutoverRecord(
     zone=Zone(

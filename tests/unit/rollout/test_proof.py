@@ -9,7 +9,7 @@ from tests.fakes.simulated.machines import SCHEMA, FakeDatabase, FakeFrontEnds, 
 from tests.fakes.simulated.tool import Tool, running_zone
 
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.rollout.steps.hand_over import prove_nothing_lost
 from onebaton.rollout.steps.proof import MAX_ROUNDS, until_caught_up
 

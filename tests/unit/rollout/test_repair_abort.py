@@ -10,7 +10,7 @@ from tests.fakes.planned.plans import ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import plan_abort

@@ -8,7 +8,7 @@ from tests.fakes.planned.plans import reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, Status, UsageError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.rollout.plan import Plan

@@ -11,7 +11,7 @@ from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.errors import RefusedError, UsageError
-from onebaton.model import NodeState
+from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
 from onebaton.rollout.lost import plan_removal
 from onebaton.rollout.plan import Plan

@@ -10,7 +10,7 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
-from onebaton.model import Quorum
+from onebaton.model.zone import Quorum
 from onebaton.rollout.events import EventStream, Observed, StepEnded
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.runner import Clearance, Runner

@@ -9,20 +9,11 @@ from tests.fakes.planned.zone import zone
 from onebaton.config.schema import Stage
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.step import CutOver
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    Health,
-    Member,
-    NodeSpec,
-    Quorum,
-    RaftState,
-    RaftStatus,
-    Schema,
-    Server,
-    World,
-    Zone,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.image import Schema
+from onebaton.model.node import NodeSpec
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import Quorum, RaftState, RaftStatus, Server, Zone
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.stages import CUT, ROLL, itinerary

@@ -8,7 +8,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError
-from onebaton.model import Secret
+from onebaton.model.secret import Secret
 from onebaton.state.secrets import resolve
 
 KEY = "zone.credentials.password"

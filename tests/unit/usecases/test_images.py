@@ -13,7 +13,8 @@ from onebaton import main
 from onebaton.context import Context
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.image.catalogue import Catalogue, ImageRow, plan_pruning
-from onebaton.model import Image, NodeSpec, Schema
+from onebaton.model.image import Image, Schema
+from onebaton.model.node import NodeSpec
 from onebaton.options import Options
 from onebaton.rollout.progress import RolloutRecord
 from onebaton.rollout.situation import Replacement

@@ -13,22 +13,12 @@ from tests.fakes.simulated.machines import ZONE, ZONE_POOL, list_alone, row_of
 from tests.fakes.simulated.raft import Oned, endpoint
 
 from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model import (
-    CutoverPhase,
-    CutoverRecord,
-    FrontEndFacts,
-    Health,
-    Node,
-    NodeSpec,
-    NodeState,
-    RaftState,
-    Schema,
-    Server,
-    SshTarget,
-    Unknown,
-    World,
-    Zone,
-)
+from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.facts import FrontEndFacts, Unknown
+from onebaton.model.image import Schema
+from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
+from onebaton.model.world import Health, World
+from onebaton.model.zone import RaftState, Server, Zone
 from onebaton.zone.observe import Observer
 
 VIP = endpoint("10.0.0.100")

@@ -14,7 +14,8 @@ from tests.fakes.simulated.raft import endpoint, refusal
 from onebaton.context import SystemClock
 from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
-from onebaton.model import Health, Member, RaftState, Server, World, Zone
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import RaftState, Server, Zone
 from onebaton.rollout.events import Observed, StepBegun
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.steps.join import ResetElectionTimeout

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import NewNodes
 
 #: For an old server's question whether the new one was released.

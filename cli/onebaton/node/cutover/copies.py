@@ -8,7 +8,9 @@ from pathlib import PurePosixPath
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.model import Batch, LogPosition, OnedbRun, PremigrationStage, SshTarget
+from onebaton.model.cutover import Batch, OnedbRun
+from onebaton.model.facts import LogPosition, PremigrationStage
+from onebaton.model.node import SshTarget
 from onebaton.node import raft_log, row_sync
 from onebaton.node.cutover.migrator import Migrator
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes

@@ -5,7 +5,9 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from onebaton.model import OnedbRun, Server, SshTarget, VirtualMachine, WritesSinceCut
+from onebaton.model.cutover import OnedbRun, WritesSinceCut
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Server, VirtualMachine
 from onebaton.node import raft_log, row_sync
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.premigration import count_rows, require_rows_kept

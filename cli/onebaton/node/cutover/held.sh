@@ -11,6 +11,7 @@
 source ../unit.sh
 
 held=/var/lib/onebaton/held
+# shellcheck disable=SC2034 # for pause_election.sh and release.sh
 list_pipe=/run/onebaton-list
 drop_in=/etc/systemd/system/$unit.d/91-onebaton-held.conf
 

@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.model import OnedbRun, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.mariadb import Session
 from onebaton.parallel import Running, has_ended, in_background

@@ -11,7 +11,9 @@ from dataclasses import KW_ONLY, asdict, dataclass, field
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.model import OnedbRun, Server, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import Server
 from onebaton.node import object_xml
 from onebaton.node.mariadb import NodeDatabase, standby_names
 from onebaton.node.script_errors import explain_failure, read_error

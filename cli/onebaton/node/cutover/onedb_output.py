@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from itertools import dropwhile, takewhile
 
-from onebaton.model import OnedbRun
+from onebaton.model.cutover import OnedbRun
 
 _RAN = re.compile(r"> Running migrator \S*/((?:shared|local)/\S+)")
 #: What every upgrade prints.

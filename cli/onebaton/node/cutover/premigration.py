@@ -23,8 +23,8 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from onebaton.errors import StepFailedError
-from onebaton.model import OnedbRun, SshTarget
-from onebaton.model.cutover import SETTINGS
+from onebaton.model.cutover import SETTINGS, OnedbRun
+from onebaton.model.node import SshTarget
 from onebaton.node import object_xml
 from onebaton.node.cutover import labels
 from onebaton.node.cutover.change_log import (

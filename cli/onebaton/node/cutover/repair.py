@@ -16,8 +16,9 @@ from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.lists import grouped
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, SHOWN_LINES, NewNodes
 from onebaton.node.mariadb import derive_name
@@ -57,11 +58,8 @@ def subject_of(finding: str) -> Row | None:
 
 
 def by_subject(findings: Iterable[str]) -> dict[Row, set[str]]:
-    groups: dict[Row, set[str]] = {}
-    for finding in findings:
-        if (row := subject_of(finding)) is not None:
-            groups.setdefault(row, set()).add(finding)
-    return groups
+    groups = grouped((subject_of(finding), finding) for finding in findings)
+    return {row: {*found} for row, found in groups.items() if row is not None}
 
 
 def replace_sql(row: Row, digest: str, body: bytes) -> str:

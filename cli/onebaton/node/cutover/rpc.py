@@ -3,7 +3,8 @@
 import re
 
 from onebaton.errors import DeadlineError
-from onebaton.model import Secret, SshTarget
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.zone.api import FailedCallError, OneZone
 

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from onebaton import shell
-from onebaton.model import Secret, SshTarget, Vip, xmlrpc_endpoint
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import Vip, xmlrpc_endpoint
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import api_on_node
 from onebaton.node.script_errors import explain_failure

@@ -13,7 +13,10 @@ from pathlib import PurePosixPath
 
 from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model import PremigrationStage, RaftStatus, Secret, Server, SshTarget, xmlrpc_endpoint
+from onebaton.model.facts import PremigrationStage
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.model.zone import RaftStatus, Server, xmlrpc_endpoint
 from onebaton.node import object_xml, oned_conf
 from onebaton.node.cutover.auto_restart import DECISION
 from onebaton.node.cutover.copies import SshCopies

@@ -15,7 +15,9 @@ from xml.etree import ElementTree
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.model import OnedbRun, Secret, SshTarget
+from onebaton.model.cutover import OnedbRun
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node import oned_conf
 from onebaton.node.cutover.change_log import delete_sql
 from onebaton.node.cutover.new_nodes import NewNodes, read_onedb

@@ -8,7 +8,10 @@ to a zone that has one already.
 from collections.abc import Sequence
 
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model import Member, RaftState, Server, SshTarget, WaitingState
+from onebaton.model.facts import WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member
+from onebaton.model.zone import RaftState, Server
 from onebaton.rollout.steps.proof import require_reached_now
 from onebaton.rollout.steps.step import StepContext, require_leads
 from onebaton.waiting import Pending

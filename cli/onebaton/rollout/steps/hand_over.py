@@ -4,7 +4,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model import Health, Member, Quorum, RaftState, Server, SshTarget, World
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import Quorum, RaftState, Server
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import (

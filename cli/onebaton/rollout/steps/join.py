@@ -13,18 +13,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model import (
-    FrontEndFacts,
-    Health,
-    Member,
-    NodeSpec,
-    Quorum,
-    Server,
-    SshTarget,
-    WaitingState,
-    World,
-    grpc_endpoint,
-)
+from onebaton.model.facts import FrontEndFacts, WaitingState
+from onebaton.model.node import NodeSpec, SshTarget
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import Quorum, Server, grpc_endpoint
 from onebaton.parallel import on_all, on_each
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.admission import (

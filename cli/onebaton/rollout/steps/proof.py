@@ -14,17 +14,10 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model import (
-    GRPC_PORT,
-    FrontEndFacts,
-    Health,
-    LogPosition,
-    Member,
-    RaftState,
-    Server,
-    SshTarget,
-    World,
-)
+from onebaton.model.facts import FrontEndFacts, LogPosition
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import GRPC_PORT, RaftState, Server
 from onebaton.parallel import on_all
 from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, require_leads

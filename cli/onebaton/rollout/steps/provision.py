@@ -4,7 +4,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton.errors import RefusedError
-from onebaton.model import FrontEndFacts, NodeSpec, NodeState, World, short_name
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.image import short_name
+from onebaton.model.node import NodeSpec, NodeState
+from onebaton.model.world import World
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets

@@ -12,7 +12,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model import Member, RaftState, Server, SshTarget, World
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member, World
+from onebaton.model.zone import RaftState, Server
 from onebaton.rollout.steps.proof import wait_leads_alone, write_once
 from onebaton.rollout.steps.step import AGAIN, Step, StepContext, desired_nodes, host_of
 

@@ -3,15 +3,10 @@
 from dataclasses import dataclass, replace
 
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.model import (
-    Member,
-    NodeSpec,
-    RaftState,
-    Server,
-    World,
-    majority,
-    short_name,
-)
+from onebaton.model.image import short_name
+from onebaton.model.node import NodeSpec
+from onebaton.model.world import Member, World
+from onebaton.model.zone import RaftState, Server, majority
 from onebaton.rollout.situation import Situation, is_stopped_and_masked
 from onebaton.rollout.steps.proof import require_stopped_and_masked, wait_leads
 from onebaton.rollout.steps.step import (

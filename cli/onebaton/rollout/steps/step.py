@@ -14,26 +14,12 @@ from typing import ClassVar, NamedTuple
 
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model import (
-    CutoverRecord,
-    FrontEndFacts,
-    Health,
-    LogPosition,
-    Member,
-    Node,
-    NodeSpec,
-    NodeState,
-    Quorum,
-    RaftState,
-    RaftStatus,
-    Secret,
-    Server,
-    SshTarget,
-    Vip,
-    World,
-    machine_of,
-    xmlrpc_endpoint,
-)
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.facts import FrontEndFacts, LogPosition
+from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget, machine_of
+from onebaton.model.secret import Secret
+from onebaton.model.world import Health, Member, World
+from onebaton.model.zone import Quorum, RaftState, RaftStatus, Server, Vip, xmlrpc_endpoint
 from onebaton.ports import (
     AutoRestart,
     Clock,

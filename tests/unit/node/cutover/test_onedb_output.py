@@ -3,7 +3,7 @@
 import pytest
 from tests.cases import read_case
 
-from onebaton.model import OnedbRun
+from onebaton.model.cutover import OnedbRun
 from onebaton.node.cutover.onedb_output import (
     count_errors,
     list_findings,

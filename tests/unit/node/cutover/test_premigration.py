@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.model import Server
+from onebaton.model.zone import Server
 from onebaton.node import object_xml
 from onebaton.node.cutover import trial_copy
 from onebaton.node.cutover.change_log import digest_sql, exchange_sql, trigger_name

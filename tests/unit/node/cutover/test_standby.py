@@ -4,7 +4,7 @@ import pytest
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.model import SshTarget
+from onebaton.model.node import SshTarget
 from onebaton.node.cutover import standby
 from onebaton.node.cutover.rpc import response_body
 from onebaton.zone.api import FailedCallError
