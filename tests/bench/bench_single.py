@@ -132,14 +132,15 @@ def measure(packages: Packages, machines: int, *, size: int, in_place: bool) -> 
         zone.cloud.deploy_vm()
         administrator = Administrator(estate, packages, logs / "commands.log")
         result = cut_over(zone, administrator, machines)
+        say(result)
         if in_place:
             result = replace(result, in_place_s=upgrade_in_place(zone, administrator))
-    say(result)
+            say(result)
     return result
 
 
 def exceeded_limits(results: list[Result]) -> list[str]:
-    first, *larger = results
+    first, *larger = sorted(results, key=lambda result: result.machines)
     limits = [
         *((f"downtime with {r.machines} VMs", r.downtime_s, MAX_DOWNTIME_S) for r in results),
         ("ratio to the upgrade in place", first.downtime_s / first.in_place_s, MAX_RATIO),
@@ -165,8 +166,8 @@ def main() -> int:
         say(f"skipped: {error}")
         return 0
     results = [
-        measure(packages, machines, size=options.size, in_place=position == 0)
-        for position, machines in enumerate(sorted(options.machines))
+        measure(packages, machines, size=options.size, in_place=machines == min(options.machines))
+        for machines in options.machines
     ]
     exceeded = exceeded_limits(results)
     for line in exceeded:

@@ -8,8 +8,10 @@ export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 units='opennebula opennebula-flow opennebula-gate opennebula-hem'
 
 install_packages() {
+    # shellcheck disable=SC2046 # only some repositories have the migrators as a package
     apt-get install -q -y --no-install-recommends -o Dpkg::Options::=--force-confold "$@" \
-        opennebula opennebula-gate opennebula-flow opennebula-migration
+        opennebula opennebula-gate opennebula-flow opennebula-fireedge \
+        $(apt-cache pkgnames opennebula-migration)
 }
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@"; }
 timed() {
