@@ -154,7 +154,7 @@ def revive(lab: Lab, address: str) -> None:
     lab.sh(address, f"systemctl unmask {UNIT} && systemctl start {UNIT}")
 
 
-def is_stopped_and_masked(lab: Lab, address: str) -> None:
+def stop_and_mask(lab: Lab, address: str) -> None:
     """Stop and mask a server, as the tool's own message says; one that stands for election too.
 
     Such a one does not end on SIGTERM for a long time.

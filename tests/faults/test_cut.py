@@ -28,13 +28,13 @@ from tests.faults.cutting import (
 )
 from tests.faults.diverged import heal_diverged
 from tests.faults.faults import (
-    is_stopped_and_masked,
     kill_server,
     migrator_trap,
     record_of_its_own,
     remove_machine,
     server_does_not_start,
     ssh_black_holed,
+    stop_and_mask,
 )
 from tests.faults.test_killed import kill_at_each_transition, kinds
 from tests.faults.trial import DEADLINE, FAILED, REFUSED, UNAVAILABLE, Trial, told
@@ -196,7 +196,7 @@ def test_killed_in_the_outage_and_run_again_at_once(cut: Trial):
     assert lab.problems(seen.traffic, generation="b", version=NEXT, kept="a") == []
     assert seen.watch.leaders_at_a_time() == []
     for address in lab.addresses("b"):
-        is_stopped_and_masked(lab, address)
+        stop_and_mask(lab, address)
     assert "what was written since the cut is lost" in lab.onebaton(
         "rollback", "--yes", capture=True
     )

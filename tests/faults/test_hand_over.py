@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from tests.faults.faults import drop_database, is_stopped_and_masked, record_of_its_own
+from tests.faults.faults import drop_database, record_of_its_own, stop_and_mask
 from tests.faults.trial import DEADLINE, FAILED, Trial, told
 
 pytestmark = [pytest.mark.faults]
@@ -17,9 +17,7 @@ SETTLE = (
 
 def test_without_a_majority_the_old_leader_is_started_again(zone: Trial):
     with zone.writes() as writes:
-        outcome = zone.rollout_under(
-            "hand-over:", lambda _: is_stopped_and_masked(zone.lab, zone.new(3))
-        )
+        outcome = zone.rollout_under("hand-over:", lambda _: stop_and_mask(zone.lab, zone.new(3)))
         told(outcome, DEADLINE, "to lead")
         assert "is started again" in outcome.err
         zone.served()

@@ -14,12 +14,12 @@ from tests.e2e.test_cutover import unit
 from tests.faults.cutting import BROKEN, FROZEN, NEXT, OLD, fails_after, rehearsed_zone, writes
 from tests.faults.faults import (
     changed,
-    is_stopped_and_masked,
     migrator_trap,
     remove_machine,
     revive,
     server_does_not_start,
     ssh_black_holed,
+    stop_and_mask,
     vip_added,
 )
 from tests.faults.trial import FAILED, OK, REFUSED, Trial, told
@@ -109,7 +109,7 @@ def test_nothing_is_made_final_while_either_generation_has_a_fault(kept: Trial):
         require_refused(kept, "finalize", "is not seen stopped and masked")
     with vip_added(lab, kept.new(2)):
         require_refused(kept, "finalize", "not on the leader's machine alone")
-    is_stopped_and_masked(lab, kept.new(3))
+    stop_and_mask(lab, kept.new(3))
     require_refused(kept, "finalize", f"({kept.node(3)}) is unhealthy")
     revive(lab, kept.new(3))
     wait_whole(lab, "b")

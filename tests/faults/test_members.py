@@ -7,10 +7,10 @@ from tests.e2e.lab import FOLLOWER
 from tests.e2e.running import wait_until
 from tests.faults.faults import (
     change_row,
-    is_stopped_and_masked,
     partition,
     remove_machine,
     revive,
+    stop_and_mask,
     wait_for_term_to_rise,
 )
 from tests.faults.trial import DEADLINE, FAILED, REFUSED, UNAVAILABLE, Command, Trial, told
@@ -70,7 +70,7 @@ def test_a_removed_server_that_is_started_by_hand(zone: Trial):
         outcome = zone.rollout_under("retire:", revived, event="done")
         told(outcome, (REFUSED, UNAVAILABLE, DEADLINE))
         zone.rollout_fails(REFUSED, "oned runs on", "not in the zone", "Stop and mask")
-        is_stopped_and_masked(zone.lab, retired[0])
+        stop_and_mask(zone.lab, retired[0])
         zone.at_rest()
         zone.rollout_ends()
     zone.require_end(writes)

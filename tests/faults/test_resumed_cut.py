@@ -15,9 +15,9 @@ from tests.faults.faults import (
     API_PORT,
     TABLE,
     api_closed,
-    is_stopped_and_masked,
     revive,
     ssh_black_holed,
+    stop_and_mask,
 )
 from tests.faults.test_cut import is_taken_back, kill_in_the_outage, require_nothing_lost
 from tests.faults.trial import FAILED, REFUSED, Trial, told
@@ -100,7 +100,7 @@ def test_a_stalled_run_is_killed_once_the_new_server_leads(cut: Trial):
     revive_old_servers(cut)
     told(run(lab.command("rollout")), REFUSED, "has accepted writes of its own")
     for address in lab.addresses("a"):
-        is_stopped_and_masked(lab, address)
+        stop_and_mask(lab, address)
         lab.sh(address, f"ip address flush to {lab.vips[0]}")
     lab.sh(cut.new(1), f"arping -c 1 -U -I eth0 {lab.vips[0]} || true")
     lab.onebaton("rollout")
@@ -114,7 +114,7 @@ def test_a_new_follower_is_unreachable_in_a_rollback(cut: Trial):
         outcome = run(cut.lab.command("rollback", "--yes"))
     assert outcome.status == 0, outcome.err
     assert f"{cut.node(3)} cannot be reached" in outcome.err
-    is_stopped_and_masked(cut.lab, cut.new(3))
+    stop_and_mask(cut.lab, cut.new(3))
     wait_whole(cut.lab, "a")
 
 

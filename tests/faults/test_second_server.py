@@ -6,13 +6,13 @@ import pytest
 from tests.e2e.conftest import OLD, wait_whole
 from tests.e2e.lab import Lab
 from tests.e2e.running import wait_until
-from tests.faults.faults import is_stopped_and_masked, silence
+from tests.faults.faults import silence, stop_and_mask
 from tests.faults.trial import OK, Trial
 
 pytestmark = [pytest.mark.faults]
 
 
-@pytest.mark.parametrize("fault", [is_stopped_and_masked, silence])
+@pytest.mark.parametrize("fault", [stop_and_mask, silence])
 def test_the_leader_is_restarted_alone(trial: Trial, fault: Callable[[Lab, str], None]):
     lab = trial.lab
     lab.onebaton("destroy", "--yes")

@@ -149,7 +149,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     def freeze(server: Server) -> None:
         if lab.leader == server.id:
             lab.leader = None
-        lab.machines[server.address].is_stopped_and_masked()
+        lab.machines[server.address].stop_and_mask()
 
     def prove() -> None:
         last_cutover = _noted(lab)
@@ -235,7 +235,7 @@ def reinstate(lab: "Lab", action: RollBack) -> Steps:
         machine = lab.named(name)
         if any(s.id == lab.leader and s.name == name for s in lab.servers):
             lab.leader = None
-        machine.is_stopped_and_masked()
+        machine.stop_and_mask()
 
     def start(server: Server) -> None:
         insist(not serving(lab, _noted(lab)), "the old generation starts while the new one runs")

@@ -66,7 +66,7 @@ class Machine:
             has_no_voting_peers=self.waits or self.stage is PremigrationStage.HELD,
         )
 
-    def is_stopped_and_masked(self) -> None:
+    def stop_and_mask(self) -> None:
         """Stop and mask ``oned``, take the virtual IP off."""
         self.oned, self.masked, self.vip, self.waits = False, True, False, False
 

@@ -317,7 +317,7 @@ class Lab:
         def restore(name: str) -> None:
             target = self.named(name)
             if target.stage is not None:
-                target.is_stopped_and_masked()
+                target.stop_and_mask()
                 target.empty()
             insist(not target.oned, f"oned runs on {name}")
             origin = self.named(source)

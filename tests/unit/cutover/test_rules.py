@@ -267,7 +267,7 @@ def test_a_node_that_was_released_once_is_not_held_again():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
     lab.named("z-b1").stage = PremigrationStage.RELEASED
-    lab.named("z-b1").is_stopped_and_masked()
+    lab.named("z-b1").stop_and_mask()
     assert ids(plan_of(lab))[:3] == ["seed:z-b1", "prepare:z-b1", "hold:z-b1"]
 
 

@@ -29,6 +29,10 @@ def lab_of(*losses, way="auto", accepted=frozenset(), max_outage_s=900.0, **rehe
     return zone(replace(goal, cut=replace(goal.cut, accepted=accepted, max_outage_s=max_outage_s)))
 
 
+def ids(lab: Lab) -> list[str]:
+    return [name for name, _ in blockers(lab)]
+
+
 def passes(lab: Lab) -> bool:
     return bool(plan_roll(lab.desired, lab.observe()).steps)
 
@@ -38,15 +42,13 @@ def test_a_rehearsed_change_passes():
 
 
 def test_a_rehearsal_of_another_change():
-    found = only_reason(lab_of(from_schema="6.8.0"))
-    assert found.startswith("another change of the schema was rehearsed")
+    ((name, found),) = blockers(lab_of(from_schema="6.8.0"))
+    assert name == "rehearsal-of-other-schema"
     assert "to be carried out: 6.10.0 → 7.0.0" in found
 
 
 def test_a_rehearsal_that_found_nothing_to_migrate():
-    assert only_reason(lab_of(verdict="roll")).startswith(
-        "the image's own onedb reports nothing to migrate: rehearsals/1.json: roll;"
-    )
+    assert ids(lab_of(verdict="roll")) == ["nothing-to-migrate"]
 
 
 def test_a_rehearsal_that_is_too_old():
@@ -96,11 +98,7 @@ def test_a_database_that_is_newer_than_the_image_of_the_same_version():
     old = Schema("5.0.0", "5.0.0")
     rebuilt = replace(image("6.10.0", schema=old), digest="sha256:rebuilt")
     lab.desired = replace(lab.desired, image=rebuilt)
-    found = reasons(lab)
-    assert found[0].startswith(
-        "the zone's database is newer than the wanted image: its schema is 6.10.0, the image "
-        "requires 5.0.0."
-    )
+    assert blockers(lab)[0] == ("database-newer", "its schema is 6.10.0, the image requires 5.0.0")
 
 
 def test_an_image_that_is_older_than_the_zone_is_named_once():
@@ -132,7 +130,7 @@ def test_the_ordinary_gates_of_health_count():
 
 def test_a_server_masked_by_an_operator_is_not_taken_for_a_step_of_ours():
     lab = zone(next_release(2, "one-by-one"), 3)
-    lab.named("z-a2").is_stopped_and_masked()
+    lab.named("z-a2").stop_and_mask()
     assert "server 1 (z-a2) is unhealthy" in only_reason(lab)
 
 

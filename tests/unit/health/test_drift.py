@@ -109,7 +109,7 @@ def down(p: Place) -> None:
 
 
 def is_parked(p: Place) -> None:
-    p.lab.named("z-a2").is_stopped_and_masked()
+    p.lab.named("z-a2").stop_and_mask()
     p.lab.named("z-a2").parked_at = 1.0
 
 

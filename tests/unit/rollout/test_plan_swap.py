@@ -180,7 +180,7 @@ def test_another_server_that_is_down_or_late_or_parked():
     assert "no-quorum" in reasons(lab)
     lab = of()
     machine = lab.named("z-a2")
-    machine.is_stopped_and_masked()
+    machine.stop_and_mask()
     machine.parked_at = 1.0
     assert "onebaton unpark z-a2" in reasons(lab)["server-parked"]
 
@@ -188,7 +188,7 @@ def test_another_server_that_is_down_or_late_or_parked():
 def test_a_machine_that_is_switched_off_may_come_back():
     lab = of()
     machine = lab.named("z-a2")
-    machine.is_stopped_and_masked()
+    machine.stop_and_mask()
     machine.state = NodeState.STOPPED
     assert "z-a2" in reasons(lab)["server-unhealthy"]
 
