@@ -73,6 +73,7 @@ def measure(name: str, generation: str, *options: str) -> list[str]:
     finally:
         traffic.stop()
     addresses, writes = LAB.addresses(generation), traffic.writes["vip"]
+    wait_whole(LAB, generation)  # on a busy machine, one follower lags
     LAB.require_none_lost(addresses, traffic)
     failed = sum(writes.failures.values()) + sum(traffic.reads["vip"].failures.values())
     starts = ", ".join(f"{start_s(address):.1f}" for address in addresses)
