@@ -50,7 +50,7 @@ def test_one_roll_through_lost_machines_a_lost_connection_and_a_kill(zone: Trial
 def test_the_target_of_a_seed_still_runs_oned(zone: Trial):
     lab, new, containers = zone.lab, zone.new(3), zone.lab.containers()
     with zone.writes() as writes:
-        with zone.rollout_reaching("started", "join:") as command:
+        with zone.rollout_reaching("done", "join:") as command:
             command.signal(signal.SIGKILL)
         lab.sh(new, f"until grep -qsx ready {WAITING}; do sleep 0.1; done")
         change_secret(lab, new)
