@@ -518,7 +518,7 @@ class StandBy(Protocol):
         """For some seconds, make all readers of its server list wait for :meth:`release`."""
 
     def unfence(self, host: SshTarget, *, server: Server) -> None:
-        """Remove the fence, and restore hooks and unit, while the last batch is applied.
+        """Remove the fence, and restore the hooks, while the last batch is applied.
 
         The old servers are stopped by then. With its present server list, this one still cannot
         win an election.
@@ -527,7 +527,7 @@ class StandBy(Protocol):
         """
 
     def release(self, host: SshTarget, *, server: Server) -> None:
-        """Do what :meth:`unfence` does, and give it its real server list: this server alone.
+        """Do what :meth:`unfence` does, enable the unit, and list this server alone.
 
         The server can then win its next election, even if this run dies.
 

@@ -475,13 +475,13 @@ def test_a_server_that_an_operator_restarted_is_not_released(lab, new):
     assert hold(lab)
 
 
-def test_an_unfenced_server_is_enabled_and_still_cannot_lead(lab, port, old, new):
+def test_an_unfenced_server_is_reachable_and_still_cannot_lead(lab, port, old, new):
     for _ in TWICE:
         port.unfence(new, server=lab.server(new))
         facts = lab.frontends.facts(new)
         assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
         assert facts.known_servers == frozenset()
-        assert lab.read_unit(new) == {"active", "enabled"}
+        assert lab.read_unit(new) == {"active"}
     assert lab.frontends.unreached(old, new, [2633]) == ()
 
 

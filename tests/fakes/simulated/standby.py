@@ -257,7 +257,7 @@ class FakeStandBy:
             machine = self._running(host)
             if machine.fenced and self._cluster.raft.oneds[host.name] is not machine.held_oned:
                 raise StepFailedError(f"oned on {host.name} was restarted while it was held")
-            machine.fenced, machine.enabled, machine.masked = False, True, False
+            machine.fenced = machine.masked = False
             machine.known_servers, machine.next_servers = frozenset({server.known_as}), None
 
     def release(self, host: SshTarget, *, server: Server) -> None:
@@ -265,6 +265,7 @@ class FakeStandBy:
             self.unfence(host, server=server)
         with self._cluster.change(f"release {host.name}", before_s=0.1):
             machine = self._running(host)
+            machine.enabled = True
             _release(machine, host)
             machine.stage = PremigrationStage.RELEASED
             _list(self._own(machine, host), server)

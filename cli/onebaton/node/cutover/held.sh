@@ -45,8 +45,8 @@ require_running() {
 }
 
 # unfence SERVER: undo all that holds the running oned, except for its server list and lock file.
-# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. release.sh reloads the
-# units afterwards: that would slow the last batch down.
+# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. release.sh enables and
+# reloads the unit: here that would slow the last batch down.
 unfence() {
   require_running
   # Without the drop-in it was unfenced before, and systemd may have restarted it since.
@@ -59,7 +59,6 @@ unfence() {
   mv -f $known.new $known
   rm -f $known.next
   free_unit
-  systemctl enable --quiet --no-reload "$unit"
   # These services started with oned, and still know the zone's hooks and clusters of that time. The
   # leader's hook starts them again.
   stop_leader_services

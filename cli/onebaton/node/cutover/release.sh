@@ -11,6 +11,7 @@ statement=$(cat)
 [[ "$statement" == "UPDATE zone_pool "*" WHERE oid = "[0-9]* ]] || exit 1
 if [ -e "$drop_in" ] || is_fenced; then unfence "$server"; fi
 require_running
+systemctl enable --quiet --no-reload "$unit"
 decide_released
 if [ -e /var/lock/one/one.onebaton-held ]; then
   mv -f /var/lock/one/one.onebaton-held /var/lock/one/one
