@@ -65,7 +65,7 @@ def test_the_target_of_a_seed_still_runs_oned(zone: Trial):
 
 def test_killed_while_a_member_waits_and_once_it_is_admitted(zone: Trial):
     lab, follower, containers = zone.lab, zone.follower(), zone.lab.containers()
-    name, keeper = lab.name_of(follower), "systemctl kill --kill-who=main onebaton-waiting -s"
+    name, keeper = lab.name_of(follower), "$(cat /run/onebaton-waiting/pid)"
 
     def wait_until_it_is(state: str, then: str = "true") -> None:
         lab.sh(follower, f"until grep -qsx {state} {WAITING}; do sleep 0.01; done; {then}")
@@ -77,13 +77,13 @@ def test_killed_while_a_member_waits_and_once_it_is_admitted(zone: Trial):
         wait_until_it_is("ready")
         with zone.command("unpark", name):
             wait_until_it_is("starting")
-            wait_until_it_is("ready", then=f"sleep 0.05; {keeper} STOP")
+            wait_until_it_is("ready", then=f"sleep 0.05; kill -STOP {keeper}")
             wait_until_it_is("admitted")
         pid = lab.sh(follower, "pgrep -ox oned")
         with zone.command("unpark", name) as command:
             assert command.reached("started", "restart:"), command.finish().err
             time.sleep(2)
-            lab.sh(follower, f"{keeper} CONT")
+            lab.sh(follower, f"kill -CONT {keeper}")
             outcome = command.finish()
         assert (outcome.status, lab.sh(follower, "pgrep -ox oned")) == (0, pid), outcome.err
     zone.require_unchanged(writes, containers)
