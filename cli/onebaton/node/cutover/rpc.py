@@ -13,7 +13,6 @@ ASK_TIMEOUT_S = 5.0
 
 
 def post_on_node(nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float) -> bytes:
-    """Raises FailedCallError if ssh reaches the node, but ``oned`` does not answer."""
     head = (
         f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
@@ -21,16 +20,20 @@ def post_on_node(nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float
     # The request goes through standard input, because it contains a password.
     text = f"exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; cat >&3; cat <&3"
     stdin, what = head.encode() + body, "asking oned"
-    try:
-        done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
-    except DeadlineError as error:
-        raise FailedCallError(error.message) from None
+    done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
     return response_body(done.stdout)
 
 
 def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret) -> OneZone:
     """Its calls take any ``endpoint``, which only appears in messages."""
-    return OneZone(session, post=lambda _, body: post_on_node(nodes, host, body, ASK_TIMEOUT_S))
+
+    def post(_endpoint: str, body: bytes) -> bytes:
+        try:
+            return post_on_node(nodes, host, body, ASK_TIMEOUT_S)
+        except DeadlineError as error:
+            raise FailedCallError(error.message) from None
+
+    return OneZone(session, post=post)
 
 
 def response_body(answer: str) -> bytes:

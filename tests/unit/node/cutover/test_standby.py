@@ -1,13 +1,16 @@
 """What is held on a node, and how it is asked there."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from onebaton import shell
-from onebaton.errors import StepFailedError
+from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.cutover import standby
-from onebaton.node.cutover.rpc import response_body
-from onebaton.zone.api import FailedCallError
+from onebaton.node.cutover.rpc import api_on_node, post_on_node, response_body
+from onebaton.zone.api import FailedCallError, NoAnswerError
 
 NODE = SshTarget("n4", "10.0.0.14")
 CONF = """FEDERATION = [ MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = 4, MASTER_ONED = "" ]
@@ -104,3 +107,11 @@ def test_an_answer_is_taken_only_whole():
     for broken in ("", "nonsense", whole[:-3], whole.replace("200 OK", "500 No")):
         with pytest.raises(FailedCallError):
             response_body(broken)
+
+
+def test_a_timeout_on_the_node_keeps_its_exit_status_unless_the_api_was_asked():
+    nodes, host = Mock(**{"ssh.run.side_effect": DeadlineError("late")}), SshTarget("n", "10.0.0.1")
+    with pytest.raises(DeadlineError):
+        post_on_node(nodes, host, b"", 1.0)
+    with pytest.raises(NoAnswerError):
+        api_on_node(nodes, host, Secret("user:password")).raft_status("http://n:2633/RPC2")
