@@ -16,7 +16,7 @@ from onebaton.model.world import World
 from onebaton.node.configuration import read_files
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import desired_nodes, run_step
+from onebaton.rollout.steps.step import run_step
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, read_backups
 from onebaton.usecases.bootstrap import complete_zone
@@ -146,11 +146,8 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
     step, nowhere = Provision(change.target.desired.specs("a")), World.without_zone()
     nodes = context.platform.nodes()
     if not is_resumed or {node.spec for node in nodes} != set(step.nodes):
-        # The old machines go in two steps. With the last node the platform would also remove what
-        # hypervisors may still use, such as the network or the security group.
-        for last in desired_nodes(nodes)[-1:]:
-            context.platform.apply([last])
-            context.platform.apply([spec for spec in step.nodes if spec.name != last.name])
+        if nodes:  # in one change: with the last node, the hypervisors' network would be removed
+            context.platform.apply(step.nodes, recreate=[node.spec.name for node in nodes])
         # The unfinished changes of the old zone ended with it.
         context.notes.forget_changes()
         latest(context.store).forget()
