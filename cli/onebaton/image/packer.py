@@ -154,10 +154,10 @@ class Template:
         log = BuildLog(reporter)
         try:
             completed = self._run(["build", "-machine-readable"], timeout_s, log.feed)
+            for line in completed.stderr.splitlines():
+                log.feed(line)
         finally:
             (self.directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
-        for line in completed.stderr.splitlines():
-            log.feed(line)
         artifact = None if completed.status else _artifact(manifest)
         if artifact is None:
             raise self._failed(log, completed.status)
