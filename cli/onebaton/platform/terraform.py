@@ -338,7 +338,7 @@ class Terraform:
 
     def _locked(self, text: str) -> LockedError:
         # A local state's lock ends with its process, and never needs removal.
-        return locked(text, None if self.backend is None else self.directory)
+        return locked(text, None if self.backend is None else self.directory, self.program)
 
 
 def _files_below(directory: Path) -> set[Path]:
@@ -502,7 +502,7 @@ def failure(command: str, errors: Sequence[tuple[str, str]]) -> StepFailedError:
     )
 
 
-def locked(text: str, directory: Path | None) -> LockedError:
+def locked(text: str, directory: Path | None, program: str) -> LockedError:
     """The error for a locked state. Pass ``directory`` if the lock can outlive its run."""
     fields = ("ID:", "Operation:", "Who:", "Created:")
     lines = [line.strip(" \t│") for line in text.splitlines()]
@@ -510,7 +510,7 @@ def locked(text: str, directory: Path | None) -> LockedError:
     if directory is not None:
         resolution += (
             " If it has died and no other run works on this cluster, remove its lock with "
-            f"{find_executable()} -chdir={directory} force-unlock and the lock's ID."
+            f"{find_executable(program)} -chdir={directory} force-unlock and the lock's ID."
         )
     return LockedError(
         "Terraform's state is locked by another run",

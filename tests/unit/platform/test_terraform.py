@@ -145,14 +145,15 @@ def test_a_failure_carries_every_line_and_a_remedy():
 
 
 def test_a_lock_says_whose_it_is():
-    error = terraform.locked(LOCK_DETAIL, None)
+    error = terraform.locked(LOCK_DETAIL, None, "terraform")
     assert "Who:       root@lab" in error.details
     assert all("Path" not in line for line in error.details)
     assert "force-unlock" not in (error.resolution or "")
 
 
 def test_a_lock_in_a_store_says_how_it_ends(tmp_path: Path):
-    error = terraform.locked(LOCK_DETAIL, tmp_path)
+    error = terraform.locked(LOCK_DETAIL, tmp_path, "tofu")
+    assert f"tofu -chdir={tmp_path} force-unlock" in error.resolution
     assert f"-chdir={tmp_path} force-unlock" in (error.resolution or "")
 
 
