@@ -126,7 +126,7 @@ def main() -> int:
     options = parser.parse_args()
     machines, source = options.machines, OLD if options.no_roll else NEW
     old, new = "ab" if options.no_roll else "ba"
-    LAB.prepare(version=source)
+    LAB.prepare(version=source, rollout=f"  probe: {{timeout_s: {CLIENT_TIMEOUT_S}}}\n")
     LAB.onebaton("destroy", "--yes")
     for version in dict.fromkeys((OLD, source, LATEST)):
         LAB.onebaton("bake", "--version", version)

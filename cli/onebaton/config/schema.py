@@ -304,7 +304,7 @@ class ProbeConfig(Section):
     member_write_rate_hz: float = Field(default=1.0, gt=0, le=100)
     """Writes per second through each server. Each write is a log record on all servers."""
     timeout_s: Seconds = 2.0
-    """Timeout of one request, in seconds."""
+    """Timeout of one request, in seconds. Set it to that of your clients."""
 
 
 class HypervisorsConfig(Section):
