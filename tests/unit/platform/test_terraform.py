@@ -154,7 +154,6 @@ def test_a_lock_says_whose_it_is():
 def test_a_lock_in_a_store_says_how_it_ends(tmp_path: Path):
     error = terraform.locked(LOCK_DETAIL, tmp_path, "tofu")
     assert f"tofu -chdir={tmp_path} force-unlock" in error.resolution
-    assert f"-chdir={tmp_path} force-unlock" in (error.resolution or "")
 
 
 def test_a_state_in_s3_takes_a_version_that_locks_it():
