@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.image.packer import BuildLog, Packer, text_of
+from onebaton.errors import StepFailedError
+from onebaton.image.packer import LOG, BuildLog, Packer, Template, text_of
 
 FAILED = r"""
 1795358919,,ui,say,==> docker.node: Provisioning with shell script: ./provision/30-node.sh
@@ -91,3 +92,13 @@ def test_versions_compare_as_numbers(
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     packer = Packer({})
     assert (packer.version, packer.has_plugins) == (version, has_plugins)
+
+
+def test_the_log_has_standard_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    program = tmp_path / "packer"
+    program.write_text("#!/bin/sh\necho 'panic: out of memory' >&2\nexit 2\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    with pytest.raises(StepFailedError):
+        Template(Packer({}), tmp_path, {}).build(ListReporter(), timeout_s=60)
+    assert (tmp_path / LOG).read_text() == "panic: out of memory\n"
