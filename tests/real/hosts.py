@@ -55,7 +55,8 @@ class Hosts:
 
     def restart(self, host: int) -> None:
         """oned notices the silence after three minutes, and installs its drivers."""
-        self.sh(host, "pkill -f 'monitord-client[.]rb'; systemd-run --on-active=1 systemctl reboot")
+        later = "systemd-run --on-active=1 --timer-property=AccuracySec=1"
+        self.sh(host, f"pkill -f 'monitord-client[.]rb'; {later} systemctl reboot")
         self._wait_for_report(host, time.time() + 5)
 
     def _wait_for_report(self, host: int, since: float) -> None:

@@ -1,6 +1,7 @@
 """Scripts for other machines: each is sent with exactly the parameters that it names."""
 
 import ast
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 
 from onebaton import shell
 from onebaton.config.schema import DatabaseConfig
+from onebaton.cutover.new_leader import LEAD_S
 from onebaton.node import mariadb
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.service import OnedService
@@ -82,3 +84,16 @@ def test_a_value_arrives_as_it_is():
         check=True,
     )
     assert done.stdout == "a b'; $c"
+
+
+def test_timers_set_their_accuracy():
+    """By default, systemd may run a timer a minute late."""
+    text = "".join((PACKAGE / name).read_text() for name in SCRIPTS).replace("\\\n", "")
+    timers = [line for line in text.splitlines() if "--on-active" in line]
+    assert timers
+    assert [line for line in timers if "AccuracySec=1 " not in line] == []
+
+
+def test_a_released_server_is_not_restarted_while_a_run_waits_for_its_election():
+    script = (PACKAGE / "node/cutover/release.sh").read_text()
+    assert int(re.search(r"--on-active=\D+(\d+)", script)[1]) > LEAD_S

@@ -13,19 +13,18 @@ if [ -e "$drop_in" ] || is_fenced; then unfence "$server"; fi
 require_running
 systemctl enable --quiet --no-reload "$unit"
 decide_released
-if [ -e /var/lock/one/one.onebaton-held ]; then
-  mv -f /var/lock/one/one.onebaton-held /var/lock/one/one
-fi
+[ ! -e /var/lock/one/one.onebaton-held ] || mv -f /var/lock/one/one.onebaton-held /var/lock/one/one
 put /var/lib/onebaton/ahead <<< released
 if [ -p $list_pipe ]; then echo "$statement;" 1<> $list_pipe; fi
 sql "$database" <<< "$statement"
-# oned reads the list when it becomes a candidate. onebaton makes it one again, and it leads within
-# two seconds. If it does not lead after ten, onebaton has died, and oned is restarted.
+# oned reads the list when it becomes a candidate. onebaton makes it one again, and waits for LEAD_S.
+# If it does not lead by the time of this timer, onebaton has died, and oned is restarted.
 lead="[ -n \"\$(ip -o address show to ${vips%% *}/32)\" ] || {
   systemctl kill -s KILL $unit
   systemctl restart $unit
 }"
-systemd-run --quiet --collect --on-active=$((10 * ${DEADLINE_FACTOR:-1})) bash -c "$lead"
+systemd-run --quiet --collect --on-active=$((20 * ${DEADLINE_FACTOR:-1})) \
+  --timer-property=AccuracySec=1 bash -c "$lead"
 systemctl daemon-reload
 # The cut-over does not depend on these.
 start_web_services || true
