@@ -262,6 +262,19 @@ def test_what_shows_only_after_a_boot_is_found_by_the_trial(
     assert bakery.left_of(builder) == set()
 
 
+@pytest.mark.long
+def test_the_trial_repeats_a_failed_start(bakery: Bakery, baked: Image, tmp_path: Path):
+    script = tmp_path / "fails-once.sh"
+    script.write_text(
+        "#!/bin/sh\nset -e\n"
+        "mkdir -p /etc/systemd/system/opennebula.service.d\n"
+        "cat >/etc/systemd/system/opennebula.service.d/fails-once.conf <<END\n"
+        "[Service]\nExecStartPre=+/bin/sh -c '! mkdir /run/failed-once'\nEND\n"
+    )
+    image = bakery.bake(bakery.builder_on(baked, script))
+    assert (image.schema, image.digest == baked.digest) == (baked.schema, False)
+
+
 def test_a_recipe_changes_with_what_goes_in_and_with_nothing_else(
     bakery: Bakery, baked: Image, tmp_path: Path
 ):

@@ -40,8 +40,8 @@ from onebaton.shell import script
 
 BUILD_TIMEOUT_S = 1800.0
 INSPECT_TIMEOUT_S = 60.0
-#: `oned` needs about 5 s to start.
-START_TIMEOUT_S = 180.0
+#: For the three attempts of ``first_start.sh``; `oned` usually needs about 5 s.
+START_TIMEOUT_S = 420.0
 
 #: Prefix of the lines in which ``inspect.sh`` and ``first_start.sh`` report facts.
 _FACT = "onebaton-fact "

@@ -26,10 +26,13 @@ chown oneadmin:oneadmin /var/lib/one/.one/one_auth
 install -d -o oneadmin -g oneadmin -m 0700 /var/lib/one/.ssh
 cd /
 runuser -u oneadmin -- ssh-keygen -q -t ed25519 -N '' -f /var/lib/one/.ssh/id_ed25519
-if ! timeout 120 systemctl start opennebula.service; then
+start() { timeout 120 systemctl start opennebula.service; }
+# On a busy machine, oned aborts its start if a driver loads too slowly.
+if ! { start || start || start; }; then
     echo "opennebula.service does not start:"
     systemctl status --no-pager --lines=5 opennebula.service || true
-    tail -n 10 /var/log/one/oned.log || true
+    tail -n 5 /var/log/one/oned.log || true
+    grep -F '[E]' /var/log/one/oned.log | tail -n 5
     exit 1
 fi
 printf 'onebaton-fact started %s\n' "$(systemctl is-active opennebula.service)"
