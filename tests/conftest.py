@@ -26,7 +26,11 @@ MAX_LINE_LENGTH = 300
 #: Files of ``tests/e2e`` with zones of their own: the longest ones, never both at the same time.
 ZONES_OF_THEIR_OWN = ("test_clone", "test_cutover")
 #: Files of ``tests/faults`` whose tests build on each other, in a zone of their own.
-FAULTS_WITH_OWN_ZONE = ("test_cut", "test_kept_generation", "test_slow_start")
+FAULTS_WITH_OWN_ZONE = {
+    path.stem
+    for path in Path(__file__).parent.glob("faults/test_*.py")
+    if 'scope="module"' in path.read_text()
+}
 
 
 class ZoneScheduling(LoadScopeScheduling):
