@@ -26,7 +26,6 @@ from onebaton.waiting import Pending, wait_for
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
 #: ``3@10.0.0.21``, separated by blanks. The same name with ``.next`` is for the next start.
 KNOWN_SERVERS = "/var/lib/onebaton/known-servers"
-FACTS_TIMEOUT_S = 20.0
 #: For shipping the records that were written since the seed: usually few, after a weekend many.
 SHIP_TIMEOUT_S = 3600.0
 #: Timeout for a connection to another server's machine.
@@ -53,9 +52,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
         script = facts_script(vips=self._vips, database=self.config.database.name)
-        done = self.ssh.run(
-            host, script, timeout_s=FACTS_TIMEOUT_S, what="reading the machine's facts"
-        )
+        done = self.ssh.run(host, script, what="reading the machine's facts")
         return parse_or_raise(host.name, lambda: parse_facts(done.stdout))
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
@@ -69,9 +66,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
 
     def _poll_boot(self, host: SshTarget, script: str) -> Pending | None:
         try:
-            done = self.ssh.run(
-                host, script, timeout_s=FACTS_TIMEOUT_S, what="waiting for the boot", check=False
-            )
+            done = self.ssh.run(host, script, what="waiting for the boot", check=False)
         except (UnavailableError, DeadlineError) as error:
             return Pending("; ".join([error.message, *error.details[-1:]]))
         state = done.stdout.strip()

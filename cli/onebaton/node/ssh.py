@@ -117,6 +117,8 @@ class Ssh:
             done = process.run(argv, stdin=stdin or b"", timeout_s=timeout_s, check=False)
         except DeadlineError as error:
             stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
+            if "read from master failed" in stderr:  # ssh lost the connection, and was reconnecting
+                raise self._unreachable(host, stderr) from None
             raise DeadlineError(
                 f"{what} on {host.name} timed out after {timeout_s:g} s",
                 details=[*stderr.splitlines(), location],

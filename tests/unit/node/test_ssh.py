@@ -9,7 +9,7 @@ import pytest
 
 from onebaton import shell
 from onebaton.config.schema import SshConfig
-from onebaton.errors import DeadlineError
+from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.node import ssh
 from onebaton.process import ProgramError
@@ -154,3 +154,9 @@ def test_a_timeout_during_the_cleanup_shows_the_failing_line(local):
     with pytest.raises(DeadlineError) as caught:
         local.run(HOST, "trap 'sleep 1.5' EXIT\nfalse", timeout_s=1, what="testing")
     assert caught.value.details == ("failing line: false",)
+
+
+def test_a_timeout_while_ssh_reconnects_is_a_lost_connection(local):
+    lost = "mux_client_request_session: read from master failed: Broken pipe"
+    with pytest.raises(UnavailableError, match="does not answer over ssh"):
+        local.run(HOST, f"echo '{lost}' >&2; sleep 1.5", timeout_s=1, what="testing")
