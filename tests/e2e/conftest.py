@@ -41,6 +41,7 @@ def lab_of(
     more_vips: tuple[int, ...] = (),
     keep: int = 1,
     start_delay_s: int = 1,
+    size: int = 3,
 ) -> Iterator[Lab]:
     """A cluster without machines, with its images; nobody else has it, its machines go at the end.
 
@@ -51,7 +52,7 @@ def lab_of(
     :param keep: how many images of each release are left for the next run.
     :param start_delay_s: how long the stand-in's ``oned`` takes to open its API.
     """
-    lab = Lab(ROOT / ".cache" / folder, name, net, more_vips=more_vips)
+    lab = Lab(ROOT / ".cache" / folder, name, net, size, more_vips=more_vips)
     lab.folder.mkdir(parents=True, exist_ok=True)
     script = lab.folder / "shorter.sh"
     script.write_text(SHORTER.format(start_delay_s=start_delay_s))

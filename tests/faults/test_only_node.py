@@ -1,0 +1,35 @@
+"""The only node of a zone is switched off, and the zone is restored in its place."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from tests.e2e.conftest import NEW, lab_of
+from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
+
+pytestmark = [pytest.mark.faults]
+
+
+def podman(*words: str) -> str:
+    return subprocess.check_output(["podman", *words], text=True, timeout=60)
+
+
+def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
+    password = tmp_path / "password"
+    password.touch(0o600)
+    password.write_text("only-for-tests\n")
+    with lab_of("faults-one", "flo", "10.201.19", version=NEW, bakes=(NEW,), size=1) as lab:
+        with (lab.folder / "cluster.yaml").open("a") as file:
+            file.write(f"backup: {{repository: {tmp_path}/store, password: {{file: {password}}}}}")
+        lab.onebaton("bootstrap")
+        number = lab.call(lab.vip, "one.document.allocate", DOCUMENT.format("kept"), SERVICE_TYPE)
+        lab.onebaton("backup")
+        network = podman("network", "inspect", "--format", "{{.Created}}", "onebaton-flo")
+        machine = podman("inspect", "--format", "{{.Id}}", "flo-a1")
+        podman("kill", "flo-a1")
+
+        lab.onebaton("restore", "--yes")
+
+        assert podman("network", "inspect", "--format", "{{.Created}}", "onebaton-flo") == network
+        assert podman("inspect", "--format", "{{.Id}}", "flo-a1") != machine
+        assert lab.documents(lab.vip, SERVICE_TYPE) == {number: "kept"}
