@@ -91,7 +91,7 @@ def test_an_old_member_removed_by_hand(zone: Trial):
     gone = zone.follower()
     with zone.writes() as writes:
         remove_machine(zone.lab, gone)
-        zone.rollout_fails(REFUSED, "`onebaton replace ")
+        zone.rollout_fails(REFUSED, "no longer has its machine: `onebaton replace ")
         number = zone.server_id(gone)
         zone.lab.call(zone.lab.endpoint(zone.leader()), "one.zone.delserver", 0, number)
         zone.at_rest()
