@@ -99,7 +99,7 @@ def api_closed(lab: Lab, address: str, other: str) -> Iterator[None]:
 def ssh_black_holed(lab: Lab, address: str) -> Iterator[None]:
     """A node that nobody can look into or do anything to; its server goes on as before."""
     node = container_at(lab, address)
-    _podman(
+    podman(
         "exec", node, "nft",
         f"add table {TABLE}; "
         f"add chain {TABLE} input {{ type filter hook input priority -200; }}; "
@@ -108,7 +108,7 @@ def ssh_black_holed(lab: Lab, address: str) -> Iterator[None]:
     try:
         yield
     finally:
-        _podman("exec", node, "nft", f"delete table {TABLE}")
+        podman("exec", node, "nft", f"delete table {TABLE}")
 
 
 def silence(lab: Lab, address: str) -> None:
@@ -256,7 +256,7 @@ def drop_database(lab: Lab, address: str) -> None:
 def disk_full(lab: Lab, address: str, *, spare_kib: int = 512) -> Iterator[None]:
     """A node's database lies on a file system with hardly any room."""
     node = container_at(lab, address)
-    pid = _podman("container", "inspect", "--format", "{{.State.Pid}}", node).strip()
+    pid = podman("container", "inspect", "--format", "{{.State.Pid}}", node).strip()
     lab.sh(address, "systemctl stop mariadb && mv /var/lib/mysql /var/lib/mysql.whole")
     used_kib = int(lab.sh(address, "du -sk /var/lib/mysql.whole").split()[0])
     lab.sh(address, "install -d -o mysql -g mysql /var/lib/mysql")
@@ -304,7 +304,7 @@ def read_only(folder: Path) -> Iterator[None]:
 
 def remove_machine(lab: Lab, address: str) -> None:
     """Somebody removes a node's container by hand."""
-    _podman("rm", "--force", "--volumes", "--time", "0", container_at(lab, address))
+    podman("rm", "--force", "--volumes", "--time", "0", container_at(lab, address))
 
 
 def container_at(lab: Lab, address: str) -> str:
@@ -366,7 +366,7 @@ def _podman_before_start(folder: Path, node: str, script: str) -> Path:
     return bin_folder
 
 
-def _podman(*words: str) -> str:
+def podman(*words: str) -> str:
     done = subprocess.run(
         ["podman", *words], check=True, capture_output=True, text=True, timeout=60
     )

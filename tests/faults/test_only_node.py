@@ -1,17 +1,13 @@
 """The only node of a zone is switched off, and the zone is restored in its place."""
 
-import subprocess
 from pathlib import Path
 
 import pytest
 from tests.e2e.conftest import NEW, lab_of
 from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
+from tests.faults.faults import podman
 
 pytestmark = [pytest.mark.faults]
-
-
-def podman(*words: str) -> str:
-    return subprocess.check_output(["podman", *words], text=True, timeout=60)
 
 
 def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
