@@ -12,7 +12,7 @@ import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.node import raft_log
-from onebaton.node.mariadb import SqlError, whole_timeout_s
+from onebaton.node.mariadb import Session, SqlError, whole_timeout_s
 
 pytestmark = [
     pytest.mark.integration,
@@ -95,6 +95,41 @@ def test_one_difference_is_named(pair, statement, table):
     (_, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
     differing = {name for name in ours | theirs if ours.get(name) != theirs.get(name)}
     assert differing == {table or "system_attributes"}
+
+
+def test_sums_belong_to_their_position_whatever_is_written_in_between(pair, monkeypatch):
+    before, ask, indexes = raft_log.read_checksums(pair[0]), Session.rows, count(1)
+
+    def then_write(session, statements, **options):
+        rows, index = ask(session, statements, **options), next(indexes)
+        _do(pair[0], _document(index), _log(pair[0], index, applied=True))
+        return rows
+
+    monkeypatch.setattr(Session, "rows", then_write)
+    assert raft_log.read_checksums(pair[0]) == before
+    assert raft_log.read_checksums(pair[0])[1] != before[1]
+
+
+def test_an_index_is_met_although_it_passes_within_a_round_trip(pair, monkeypatch):
+    source, follower = pair
+    _do(source, _log(source, 1, applied=True))
+    ask, asked = Session.rows, count()
+
+    def over_a_slow_link(session, statements, **options):
+        """The follower applies record 1 during the second request, and 2 before the third."""
+        if session.place != follower.place or next(asked) != 1:
+            return ask(session, statements, **options)
+        first = threading.Timer(0.3, _do, (follower, _log(follower, 1, applied=True)))
+        first.start()
+        rows = ask(session, statements, **options)
+        first.join()
+        _do(follower, _log(follower, 2, applied=True))
+        return rows
+
+    monkeypatch.setattr(Session, "rows", over_a_slow_link)
+    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
+    assert one.last_applied == other.last_applied == 1
+    assert ours == theirs != {}
 
 
 @pytest.mark.parametrize("behind", [0, 10])

@@ -289,8 +289,6 @@ PATIENCE_S = 5.0
 #: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
 #: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
 MAX_MISMATCHES = 24
-#: Seconds between two snapshots.
-PAUSE_S = 0.002
 #: Checksums by table; ``None`` where MariaDB had none.
 Sums = dict[str, int | None]
 
@@ -325,14 +323,12 @@ def contents_of(database: Database) -> Contents:
     timeout_s = whole_timeout_s(database)
     counting = " UNION ALL ".join(f"SELECT '{n}', COUNT(*) FROM `{n}`" for n in names)
     rows = database.rows(counting, what=what, timeout_s=timeout_s)
-    sums = database.rows(_checksum_sql(names), what=what, timeout_s=timeout_s)
+    sums = _read_sums(database, names, timeout_s)
     shapes: dict[str, tuple[str, ...]] = dict.fromkeys(names, ())
     for table, *column in database.rows(_COLUMNS_SQL, what=what):
         if table in shapes:  # and no view
             shapes[table] += (" ".join(column),)
-    return Contents(
-        shapes=shapes, rows={name: int(count) for name, count in rows}, sums=_read_sums(sums)
-    )
+    return Contents(shapes=shapes, rows={name: int(count) for name, count in rows}, sums=sums)
 
 
 def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[LogPosition, Sums]:
@@ -343,7 +339,6 @@ def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[Lo
             position = _snapshot(session)
             if _is_settled(position) or time.monotonic() > deadline:
                 return position, _sums(session)
-            time.sleep(PAUSE_S)
 
 
 def read_checksum_pair(
@@ -370,11 +365,10 @@ def read_checksum_pair(
             if here.last_applied != there.last_applied:
                 if time.monotonic() > deadline:
                     return (here, {}), (there, {})
-                time.sleep(PAUSE_S)
                 if here.last_applied < there.last_applied:
-                    here = _snapshot(ours)
+                    here = _snapshot(ours, there.last_applied, settle_s)
                 else:
-                    there = _snapshot(theirs)
+                    there = _snapshot(theirs, here.last_applied, settle_s)
                 continue
             our_sums |= _sums(ours, but=equal)
             their_sums |= _sums(theirs, but=equal)
@@ -388,12 +382,12 @@ def read_checksum_pair(
                 return results
             # Reading the tables took a while: the next snapshots get the full time again.
             deadline = now + settle_s
-            time.sleep(PAUSE_S)
             here, there = _snapshot(ours), _snapshot(theirs)
 
 
-def _snapshot(session: Session) -> LogPosition:
-    return position_of(session.rows(sql("node/snapshot.sql"), what="reading the log position")[-1])
+def _snapshot(session: Session, index: int = FIRST_INDEX, timeout_s: float = 0) -> LogPosition:
+    statements = sql("node/snapshot.sql", index=index, timeout_ms=round(timeout_s * 1000))
+    return position_of(session.rows(statements, what="reading the log position")[-1])
 
 
 def _is_settled(position: LogPosition) -> bool:
@@ -404,15 +398,13 @@ def _sums(session: Session, *, but: Collection[str] = ()) -> Sums:
     what = "comparing tables"
     names = [name for (name,) in session.rows(_TABLES_SQL, what=what) if name not in but]
     desired = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
-    sums = _read_sums(session.rows(_checksum_sql(desired), what=what)) if desired else {}
+    sums = _read_sums(session, desired) if desired else {}
     if "system_attributes" in names:
         sums["system_attributes"] = int(session.rows(_ATTRIBUTES_SQL, what=what)[0][0])
     return sums
 
 
-def _checksum_sql(names: Sequence[str]) -> str:
-    return f"CHECKSUM TABLE {identifiers(names)}"
-
-
-def _read_sums(rows: Rows) -> Sums:
+def _read_sums(client: Client, tables: Sequence[str], timeout_s: float = 0) -> Sums:
+    statement = f"CHECKSUM TABLE {identifiers(tables)}"
+    rows = client.rows(statement, what="computing checksums", timeout_s=timeout_s)
     return {name.rpartition(".")[2]: None if s == "NULL" else int(s) for name, s in rows}
