@@ -121,6 +121,27 @@ FAILING = """  provisioner "local-exec" {
     interpreter"""
 
 
+SHARED = """resource "terraform_data" "permanent" {}
+
+resource "terraform_data" "upload" {
+  count = length(var.nodes) > 0 ? 1 : 0
+  provisioner "local-exec" { command = "exit 1" }
+}
+
+resource "terraform_data" "file" {
+  depends_on = [terraform_data.upload]
+"""
+
+
+def test_shared_resources_are_removed_although_no_node_was_created(lab: ModuleLab):
+    change(lab, {'resource "terraform_data" "file" {\n': SHARED})
+    with pytest.raises(Exception, match="terraform apply failed"):
+        lab.platform.apply([lab.spec(1)])
+    assert lab.platform.pending([]) == ("remove terraform_data.upload[0]",)
+    lab.platform.apply([])
+    assert lab.platform.pending([]) == ()
+
+
 def test_machines_that_are_not_recorded_are_not_made_a_second_time(lab: ModuleLab):
     spec = lab.spec(1)
     lab.platform.apply([spec])

@@ -100,7 +100,8 @@ def ship(
     :raises RefusedError: if the records in between are gone or belong to another history, or if
         ``oned`` runs on the target.
     """
-    anchor, anchor_term = _anchor(target)
+    rows = target.rows(sql("node/last_applied.sql"), what="reading the log position")
+    anchor, anchor_term = map(int, rows[0])
     shipped = 0
     while True:
         applied, encoding, records = _read(source, anchor, up_to, timeout_s)
@@ -258,12 +259,6 @@ def _statement(record: Record) -> str:
 def _record_at(records: Sequence[Record], line: int | None) -> str:
     place = (line or 0) - _HEAD_LINES - 1
     return str(records[place].index) if 0 <= place < len(records) else "(unknown)"
-
-
-def _anchor(database: Client) -> tuple[int, int]:
-    rows = database.rows(sql("node/last_applied.sql"), what="reading the log position")
-    index, term = rows[0]
-    return int(index), int(term)
 
 
 # Comparing tables. Checksums and the log position are read in one consistent snapshot, so that they

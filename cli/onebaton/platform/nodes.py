@@ -425,6 +425,11 @@ class TerraformPlatform(ABC):
         subnets = self._subnets(desired)
         inventory = self._inventory()
         todo = difference(inventory, desired, subnets, recreate)
+        if not desired and not todo.lines() and self._terraform.resources():
+            # A run may have ended before its first node. Only a plan shows what a module removes.
+            with self._planned(inventory, desired, todo) as plan:
+                unused = (c.address for c in plan.changes if {*c.actions} == {"delete"})
+                todo = Difference(remove=tuple(unused))
         self._require_no_conflicts(inventory, desired, todo)
         new = [spec for spec in desired if spec.name in todo.made]
         for name, digest in sorted({(spec.image, spec.image_digest) for spec in new}):
@@ -432,8 +437,7 @@ class TerraformPlatform(ABC):
         return inventory, todo
 
     def _require_image(self, name: str, digest: str) -> None:
-        problem = self._image_problem(name, digest)
-        if problem is not None:
+        if problem := self._image_problem(name, digest):
             raise RefusedError(
                 f"the image {name} {problem}",
                 details=[f"expected: {digest}"],
@@ -510,9 +514,8 @@ class TerraformPlatform(ABC):
             ]
             return Pending("; ".join(wrong)) if wrong else None
 
-        what = "the platform to show the nodes as planned"
         wait_for(
-            what,
+            "the platform to show the nodes as planned",
             settled,
             self.clock,
             self.reporter,
