@@ -59,9 +59,8 @@ def test_a_long_transfer_shows_how_many_records_are_left(monkeypatch):
         indexes = range(anchor, min(anchor + 2000, 5000) + 1)
         return 5000, "utf8mb4", [_record("", index) for index in indexes]
 
-    monkeypatch.setattr(raft_log, "_anchor", lambda _target: (100, 2))
     monkeypatch.setattr(raft_log, "_read", read)
     monkeypatch.setattr(raft_log, "_replay", lambda *_: [])
-    node, shown = SimpleNamespace(place="node"), []
+    node, shown = SimpleNamespace(place="node", rows=lambda *_, **__: [("100", "2")]), []
     assert raft_log.ship(node, node, warn=pytest.fail, progress=shown.append) == 4900
     assert [int(re.findall(r"\d+", text)[0]) for text in shown] == [4900, 2900, 900]
