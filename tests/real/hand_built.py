@@ -70,7 +70,7 @@ def build_single(estate: Estate, packages: Packages, *options: str) -> None:
     if estate.has_fireedge:
         estate.run_script(address, "age_front_end.sh")
     else:
-        estate.sh(address, "dpkg --purge opennebula-fireedge nodejs")
+        estate.sh(address, "apt-get purge --yes opennebula-fireedge nodejs")
     _start_single(estate)
     estate.sh(address, f"chown oneadmin: {SHARED}")
     estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
