@@ -117,6 +117,7 @@ unit: needs-unit ## Run the unit tests (Python only, no root)
 SEEDS ?= 0:20000
 test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS=first:last)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
+	@$(BIN)/python -m tests.simulation --seeds $(SEEDS) --federated
 
 # Whole zones run two at a time: on two cores a third slows all of them down. The other tests with
 # real tools spend half of their time waiting, so three run at once.

@@ -14,8 +14,15 @@ from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
 from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.federation.api import OneFederation
+from onebaton.federation.master import Master
+from onebaton.federation.nodes import SshFederatedNodes
+from onebaton.federation.ports import FederatedNodes, FederationApi
+from onebaton.federation.role import Role
+from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.federation import Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
@@ -266,6 +273,34 @@ class Context(contextlib.ExitStack):
         at_leader = probe.Probe(self.ssh, config)
         return SshHostMachines(at_leader, self.enter_context(ssh), self.read_secret)
 
+    # The federation
+
+    @cached_property
+    def role(self) -> Role:
+        zone = self.config.zone
+        if zone.federation is None:
+            return Role(self.api)
+        is_master = zone.role == "master"
+        return (Master if is_master else Slave)(
+            self.api,
+            self.federation_api,
+            self.federated_nodes,
+            own=Peer(zone.id, zone.name, self.vip_endpoint),
+            master=self.vip_endpoint if is_master else zone.master_endpoint,
+            accepted=self.options.accepted,
+            clock=self.clock,
+            reporter=self.reporter,
+            timeout_s=self.config.timeouts.election_s,
+        )
+
+    @cached_property
+    def federation_api(self) -> FederationApi:
+        return OneFederation(self.open_api(15.0), self.config.zone.id)
+
+    @cached_property
+    def federated_nodes(self) -> FederatedNodes:
+        return SshFederatedNodes(self._new_nodes, self.session)
+
     # Machines
 
     @cached_property
@@ -329,6 +364,8 @@ class Context(contextlib.ExitStack):
             vips=" ".join(vip.address for vip in self.config.zone.vips),
             port=self.config.zone.port,
             ssh_port=self.config.ssh.port,
+            zone_id=self.config.zone.id,
+            role=self.config.zone.role,
             solo_address=self.config.zone.solo_address,
             monitored_at=self.config.zone.monitored_at,
         )

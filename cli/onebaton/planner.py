@@ -203,6 +203,8 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
     if cut.way == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"
         yield f"offline migration is used, as the rehearsal did not prove the stand-by: {doubts}"
+    if situation.desired.role == "master":
+        yield "the master cannot be rolled back once a slave has a record of its new servers"
     single = situation.single
     if single is not None and single.facts is not None and single.facts.local_datastores:
         place = "shared storage" if situation.desired.size > 1 else "the new node"

@@ -8,12 +8,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.errors import RefusedError, StepFailedError
+from onebaton.federation.nodes import SshFederatedNodes
 from onebaton.model.facts import LogPosition
+from onebaton.model.federation import FederatedRecord
 from onebaton.node import raft_log
 from onebaton.node.mariadb import SqlError
 
@@ -340,3 +343,31 @@ def test_what_the_servers_state_keeps_from_running_is_never_passed_over(pair, st
     # The batch is one transaction: nothing of it stays.
     assert _documents(target) == []
     assert raft_log.position(target).last_applied == 0
+
+
+def test_a_waiting_server_keeps_its_own_list_and_gets_those_of_other_zones(pair):
+    source, target = pair
+    source.rows(
+        "CREATE OR REPLACE TABLE zone_pool (oid INTEGER PRIMARY KEY, body TEXT);"
+        "INSERT INTO zone_pool VALUES (0, 'east'), (100, 'west')",
+        what="listing zones",
+    )
+    _copy(source, target)
+    _put(source, 1, 1, b"UPDATE zone_pool SET body = 'changed'", applied=True, run=True)
+    raft_log.ship(source, target, warn=pytest.fail, kept_zone=100)
+    assert target.rows("SELECT body FROM zone_pool", what="reading") == [("changed",), ("west",)]
+
+
+def test_a_restored_master_takes_the_records_of_a_slave_at_their_indexes(pair):
+    master, _ = pair
+    nodes = SshFederatedNodes(SimpleNamespace(own=lambda _host: master), session=None)
+    _put(master, 1, 2, _document(1), applied=True, run=True, fed_index=1)
+    _put(master, 2, 2, _document(2), applied=False, run=False, fed_index=2)
+    assert (nodes.last_applied(None).index, nodes.has_unapplied(None)) == (1, True)
+    later = [FederatedRecord(index, raft_log.encode(_document(index))) for index in (5, 9)]
+    nodes.replay(None, later)
+    assert (nodes.last_applied(None), nodes.has_unapplied(None)) == (later[-1], False)
+    assert _documents(master) == [1, 5, 9]
+    assert raft_log.position(master) == LogPosition(11, 11, 2)
+    with pytest.raises(RefusedError, match="another record 5"):
+        nodes.replay(None, later)

@@ -13,9 +13,11 @@ import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from functools import partial
 
 from tests.fakes.simulated.tool import AtOnce
 from tests.simulation.playing import Outcome, play
+from tests.simulation.playing_federation import play_federated
 from tests.simulation.playing_hosts import EVERY, play_hosts
 from tests.simulation.schedules import drawn
 
@@ -53,19 +55,21 @@ class Tally:
         self.fallen += other.fallen
 
 
-def play_seed(seed: int, *tell: Callable[[str], None]) -> list[Outcome]:
+def play_seed(seed: int, *tell: Callable[[str], None], federated: bool) -> list[Outcome]:
+    if federated:
+        return [play_federated(seed, *tell)]
     front_ends = play(drawn(seed), *tell)
     return [front_ends] if seed % EVERY else [front_ends, play_hosts(seed, *tell)]
 
 
-def play_seeds(seeds: Iterable[int]) -> Tally:
+def play_seeds(seeds: Iterable[int], *, federated: bool = False) -> Tally:
     """Play some schedules, one after the other."""
     parallel.ThreadPoolExecutor = AtOnce
     tally = Tally()
     for seed in seeds:
         tally.played += 1
         try:
-            outcomes = play_seed(seed)
+            outcomes = play_seed(seed, federated=federated)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told with its seed
             tally.failed.append((seed, f"{type(error).__name__}: {error}"))
         else:
@@ -76,11 +80,11 @@ def play_seeds(seeds: Iterable[int]) -> Tally:
     return tally
 
 
-def one(seed: int) -> int:
+def one(seed: int, *, federated: bool) -> int:
     parallel.ThreadPoolExecutor = AtOnce
     print(drawn(seed))
     try:
-        outcomes = play_seed(seed, print)
+        outcomes = play_seed(seed, print, federated=federated)
     except Exception:  # noqa: BLE001 - told as it is
         traceback.print_exc()
         return 1
@@ -88,7 +92,7 @@ def one(seed: int) -> int:
     return 0
 
 
-def many(seeds: range, jobs: int, *, stop_after: int) -> int:
+def many(seeds: range, jobs: int, *, stop_after: int, federated: bool) -> int:
     """Play them all, in several processes; the exit status.
 
     ^C and SIGTERM end it early, with what was found until then.
@@ -99,7 +103,7 @@ def many(seeds: range, jobs: int, *, stop_after: int) -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with multiprocessing.Pool(jobs, initializer=leave_signals_to_the_parent) as pool:
-            for tally in pool.imap(play_seeds, chunks):
+            for tally in pool.imap(partial(play_seeds, federated=federated), chunks):
                 total.add(tally)
                 for seed, why in tally.failed:
                     print(f"seed {seed}: {why[:300]}", flush=True)
@@ -147,11 +151,14 @@ def main() -> int:
     parser.add_argument("--seeds", default="0:20000", help="first:last+1")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--stop-after", type=int, default=20)
+    parser.add_argument("--federated", action="store_true", help="as a master or a slave")
     given = parser.parse_args()
     if given.seed is not None:
-        return one(given.seed)
+        return one(given.seed, federated=given.federated)
     first, last = map(int, given.seeds.split(":"))
-    return many(range(first, last), given.jobs, stop_after=given.stop_after)
+    return many(
+        range(first, last), given.jobs, stop_after=given.stop_after, federated=given.federated
+    )
 
 
 if __name__ == "__main__":

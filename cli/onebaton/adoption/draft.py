@@ -159,6 +159,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
     settings: dict[str, object] = {"name": name, "size": found.size}
     if found.zone.id:
         settings["id"] = found.zone.id
+    settings |= _federation(draft, machine)
     port = int(machine.settings.get("PORT", "2633"))
     if port != 2633:
         settings["port"] = port
@@ -202,6 +203,18 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
         credentials = {"user": access.user, **credentials}
     settings["credentials"] = credentials
     return settings
+
+
+def _federation(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
+    role = machine.settings.get("FEDERATION/MODE", "").lower()
+    if role not in ("master", "slave"):
+        return {}
+    draft.notes.append(
+        f"its role in a federation is {role}: all slaves are upgraded before the master, each "
+        "with its own cluster.yaml (docs/federation.md)"
+    )
+    master = machine.settings.get("FEDERATION/MASTER_ONED", "")
+    return {"federation": {"role": role, **({"master": master} if master else {})}}
 
 
 def _describe_solo(draft: Draft, solo: Solo) -> None:
@@ -264,8 +277,8 @@ def _losses(found: ForeignZone) -> Iterator[str]:
     """What new nodes would not carry over, and what would block a rollout."""
     settings = found.machine.settings
     mode = settings.get("FEDERATION/MODE", "STANDALONE")
-    if mode.upper() != "STANDALONE":
-        yield f"the federation (MODE {mode}): federated zones are not supported"
+    if mode.upper() not in ("STANDALONE", *(("MASTER", "SLAVE") if found.solo is None else ())):
+        yield f"the federation (MODE {mode}): only a master or a slave with Raft is supported"
     backend = settings.get("DB/BACKEND", "sqlite").lower()
     if backend == "sqlite":
         if found.solo is None:

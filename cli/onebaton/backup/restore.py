@@ -176,6 +176,7 @@ def fill(
     endpoint, version = ctx.endpoint(host.address), source.backup.version
     server = Server(FIRST_ID, spec.name, endpoint, grpc_endpoint(endpoint, version))
     ctx.configure(host, FIRST_ID, (server,))
+    ctx.role.resynchronise(host, server)
     ctx.databases.list_alone(host, server=server)
     ctx.reporter.progress("asking the hypervisors which virtual machines run")
     return find_misplaced_vms(ssh, host, name)

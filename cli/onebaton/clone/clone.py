@@ -126,6 +126,9 @@ def derive_config(
     # A clone would take production's additional addresses, and its hook may act on production.
     for key in ("more_vips", "hook", "monitor_address", "single_server"):
         data["zone"].pop(key, None)
+    if production.zone.federation is not None:
+        # A master without slaves calls no other zone, and keeps the id that ACLs and VDCs name.
+        data["zone"]["federation"] = {"role": "master"}
     data["zone"]["credentials"]["password"] = {"file": str(directory / PASSWORD_FILE)}
     data["image"]["version"] = clone.version
     data["image"]["repository"].pop("login", None)

@@ -166,6 +166,9 @@ class CloudGuard:
         clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
         findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
+        unsynced, in_sync = self.ctx.role.verify()
+        checked = (*findings.checked, *filter(None, [in_sync]))
+        findings = replace(findings, failures=(*findings.failures, *unsynced), checked=checked)
         self._warn(findings.warnings)
         if findings.failures or findings.checked:
             proved = "" if findings.failures else ", ".join(findings.checked)

@@ -13,6 +13,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.config.distributions import named_by_base, system_of_repository
 from onebaton.config.packages import describe_removal, is_removed
 from onebaton.config.schema import ClusterConfig, NetworkConfig, PodmanConfig
+from onebaton.model.federation import MASTER_ID
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
@@ -68,6 +69,15 @@ def _single_server(config: ClusterConfig) -> Iterator[Conflict]:
     for key, address in (*node_addresses(config), *_vips(config)):
         if address == config.zone.single_server:
             yield key, f"{address} is zone.single_server, which keeps it for a rollback"
+
+
+def _federated_id(config: ClusterConfig) -> Iterator[Conflict]:
+    zone = config.zone
+    if zone.role == "slave" and zone.id == MASTER_ID:
+        yield "zone.id", f"{MASTER_ID} is the master's id: set this slave's (`onezone list`)"
+    # The clone of a slave is a master without slaves.
+    elif zone.role == "master" and zone.id != MASTER_ID and config.clone is None:
+        yield "zone.id", f"must be {MASTER_ID} for the master of a federation"
 
 
 def _vips(config: ClusterConfig) -> Iterator[tuple[str, IPv4Address]]:
@@ -256,6 +266,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _duplicate_addresses,
     _duplicate_vips,
     _single_server,
+    _federated_id,
     _addresses_in_subnet,
     _vip_in_subnet,
     _steered_after_broadcasts,

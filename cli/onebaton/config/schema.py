@@ -48,6 +48,7 @@ from onebaton.config.types import (
     UserName,
     Version,
     Volume,
+    XmlRpcUrl,
     ZoneSize,
     absolute,
     files_are_here,
@@ -79,6 +80,21 @@ class Credentials(Section):
     """Source of this user's password."""
 
 
+class FederationConfig(Section):
+    """The zone's place in a federation."""
+
+    role: Literal["master", "slave"]
+    """MODE of oned.conf."""
+    master: XmlRpcUrl | None = None
+    """MASTER_ONED of oned.conf, e.g. http://10.0.0.100:2633/RPC2. A slave needs it."""
+
+    @model_validator(mode="after")
+    def _slave_has_master(self) -> Self:
+        if self.role == "slave" and self.master is None:
+            raise ValueError("a slave needs `master`, the XML-RPC endpoint of the master zone")
+        return self
+
+
 class ZoneConfig(Section):
     """The OpenNebula zone."""
 
@@ -100,6 +116,8 @@ class ZoneConfig(Section):
     single_server: Address | None = None
     """Own address of an adopted single front-end, which runs without Raft and is in no server
     list. Remove it after `onebaton finalize`."""
+    federation: FederationConfig | None = None
+    """Only for a zone of a federation (docs/federation.md)."""
     credentials: Credentials
     port: Port = 2633
     """Port of oned's XML-RPC API."""
@@ -108,6 +126,14 @@ class ZoneConfig(Section):
     def vips(self) -> tuple[Vip, ...]:
         """All virtual IPs; the first is the one that onebaton uses."""
         return tuple(vip.to_model() for vip in (self.vip, *self.more_vips))
+
+    @property
+    def role(self) -> str:
+        return self.federation.role if self.federation is not None else "standalone"
+
+    @property
+    def master_endpoint(self) -> str:
+        return (self.federation.master or "") if self.federation is not None else ""
 
     @property
     def solo_address(self) -> str:

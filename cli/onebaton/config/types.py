@@ -123,6 +123,12 @@ def _service_url(value: str) -> str:
     return value
 
 
+def _xmlrpc_url(value: str) -> str:
+    if not re.fullmatch(r"http://[\w.-]+(:\d{1,5})?(/[\w./-]*)?", value, re.ASCII):
+        raise ValueError("must be an http address, such as http://10.0.0.100:2633/RPC2")
+    return value
+
+
 def bucket_and_prefix(place: str) -> tuple[str, str]:
     """Split ``s3://bucket/prefix/`` and drop the trailing slash; ValueError if invalid."""
     scheme, _, path = place.partition("://")
@@ -189,6 +195,7 @@ ExistingFile = Annotated[Path, BeforeValidator(_existing_file)]
 ExistingFolder = Annotated[Path, BeforeValidator(_existing_directory)]
 #: A URL, or a directory as an absolute path.
 RepositoryUrl = Annotated[Text, AfterValidator(_repository_url)]
+XmlRpcUrl = Annotated[str, AfterValidator(_xmlrpc_url)]
 ServiceUrl = Annotated[str, AfterValidator(_service_url)]
 #: ``s3://bucket/prefix`` without a trailing slash.
 BucketPlace = Annotated[Text, AfterValidator(_bucket_place)]

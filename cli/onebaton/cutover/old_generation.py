@@ -70,6 +70,8 @@ class OldGeneration:
                 details=[f"{name}: index {ours.last_applied} applied, term {ours.term}", *ahead],
                 resolution="Run the same command again to make a new plan.",
             )
+        if ours.last_index > ours.last_applied:
+            self.ctx.role.require_all_applied(self.source)
         return ours.last_applied
 
     def arm_auto_restart(self, new: SshTarget, *, after_s: float) -> None:
@@ -111,6 +113,7 @@ class OldGeneration:
         else:
             # Its machine could not be reached to stop or start it: it has never stopped.
             ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be inspected")
+        ctx.role.announce()
 
 
 def _start(ctx: StepContext, old: OldServers) -> OldServers:

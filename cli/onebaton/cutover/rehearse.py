@@ -29,6 +29,7 @@ from onebaton.node.cutover.premigration import VERSIONS
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.node.raft_log import Contents
 from onebaton.ports import Store
+from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import large_enough, require_gates, same_schema
 from onebaton.rollout.situation import (
     CutoverOptions,
@@ -317,7 +318,8 @@ class Rehearsal:
                 *unanswered(after.rows, pools),
             ),
         )
-        refusals = tuple(str(finding) for finding in refuse_losses(view, accepted))
+        found = (*refuse_losses(view, accepted), *refuse_shared_changes(view, self.desired.role))
+        refusals = tuple(map(str, found))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
         way, why = choose_method(self.desired.cut, view)
         return replace(view, way=way, why_this_way=why)

@@ -190,11 +190,14 @@ class RollBack(Step):
         if record is None:
             return
         running = self._reachable(ctx, world, record)
+        old = OldGeneration.of(ctx, record, world)
+        if not is_rolling_back(record):
+            ctx.role.prepare_rollback(record, old.hosts)
         served_at = record.served_at or ctx.clock.now()
         ctx.cutover_note.save(replace(record, phase=CutoverPhase.CUTTING, served_at=served_at))
         stop_and_mask_all(ctx, running)
         ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
-        OldGeneration.of(ctx, record, world).restore()
+        old.restore()
         # Clients kept writing after the operator saw the list of losses, so it is shown again.
         for line in (*lost_writes(world, ctx.databases), *changed_machines(world, ctx.databases)):
             ctx.reporter.warn(line)

@@ -28,6 +28,7 @@ from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec
 from onebaton.model.zone import OLDEST_RELEASE, version_key
+from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.situation import WAYS, CutWay, Situation, allowed_outage_s, stage_of
@@ -145,6 +146,11 @@ def losses_accepted(situation: Situation) -> Iterator[Finding]:
         yield from refuse_losses(cut.rehearsal, cut.accepted)
 
 
+def shared_tables_kept(situation: Situation) -> Iterator[Finding]:
+    if (rehearsal := situation.desired.cut.rehearsal) is not None:
+        yield from refuse_shared_changes(rehearsal, situation.desired.role)
+
+
 def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[Finding]:
     for table, rows in sorted(found.losses.items()):
         if table not in accepted:
@@ -222,6 +228,7 @@ CUT_GATES: tuple[Gate, ...] = (
     not_too_old,
     rehearsed,
     losses_accepted,
+    shared_tables_kept,
     standby_proven,
     downtime_within_limit,
     log_retention_suffices,

@@ -24,6 +24,7 @@ from onebaton.rollout.steps.step import (
     StepContext,
     booted,
     host_named,
+    leader_of,
     leading_alone,
     predict_server_ids,
     spec_named,
@@ -102,6 +103,10 @@ class CutOver(Step):
             last_cutover=last_cutover,
         )
 
+    def compare(self, ctx: StepContext, world: World) -> None:
+        if not world.cutting:
+            ctx.role.require_in_sync(with_tables=True)
+
     def check(self, ctx: StepContext, world: World) -> bool:
         """An interrupted cut-over is always needed: it is finished or rolled back."""
         record = ctx.cutover_note.load()
@@ -114,6 +119,8 @@ class CutOver(Step):
                 )
             return True
         self._choose_method(ctx, world).require_ready()
+        ctx.role.prepare_list_change(leader_of(world), world.zone)
+        ctx.role.require_in_sync(with_tables=False)
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
@@ -121,6 +128,7 @@ class CutOver(Step):
 
     def verify(self, ctx: StepContext, world: World) -> str:
         wait_one_vip_holder(ctx, host_named(world, self.node))
+        ctx.role.announce()
         return "every record brought over"  # otherwise it would have been rolled back
 
     def _choose_method(self, ctx: StepContext, world: World) -> CutMethod:

@@ -14,6 +14,7 @@ from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
 from onebaton.model.facts import Examination, FrontEndFacts, RaftHook, Unknown
+from onebaton.model.federation import FederatedZone
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement
 from onebaton.model.world import Member
@@ -54,6 +55,7 @@ class DoctorInputs:
     :param dropped: the entries of ``inventory.dropped``.
     :param placement: of the existing and the desired nodes.
     :param host_findings: of the hypervisors' pre-flight; ``None`` if it did not run.
+    :param zones: of the federation, if there is one.
     """
 
     situation: Situation
@@ -65,6 +67,7 @@ class DoctorInputs:
     dropped: tuple[str, ...] = ()
     placement: Placement = field(default_factory=Placement)
     host_findings: tuple[Finding, ...] | None = None
+    zones: tuple[FederatedZone, ...] | Unknown = ()
 
     @property
     def members(self) -> tuple[Member, ...]:

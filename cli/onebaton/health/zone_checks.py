@@ -1,6 +1,7 @@
 """The doctor's checks of the zone, its servers, and the settings that Raft depends on."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from onebaton.cutover.rules import CUT_GATES, rehearsed
 from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
@@ -15,13 +16,14 @@ from onebaton.health.evidence import (
     machines_by_value,
 )
 from onebaton.lists import name_some
-from onebaton.model.facts import is_same_charset
-from onebaton.model.finding import Finding
+from onebaton.model.facts import Unknown, is_same_charset
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import NodeState
 from onebaton.model.world import Health
 from onebaton.model.zone import supports_grpc
 from onebaton.plural import plural
 from onebaton.rollout import gates
+from onebaton.rollout.federation_gates import check_zones
 from onebaton.rollout.situation import Situation
 
 #: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
@@ -361,11 +363,19 @@ def zone_state(case: DoctorInputs) -> Iterator[Finding]:
 
 @check("federation", because="a federated zone has rules of its own")
 def federation(case: DoctorInputs) -> Iterator[Finding]:
-    """The zone is not federated."""
-    yield from from_gate(gates.standalone(case.situation))
+    """The zone is standalone, or its federation is ready."""
+    situation, zones = case.situation, case.zones
+    yield from from_gate(gates.configured_role(situation))
     yield from _settings_unseen(case)
-    if settings := case.situation.world.settings:
-        yield seen(f"FEDERATION/MODE is {settings.federation_mode}")
+    if isinstance(zones, Unknown):
+        yield from unknown([situation.desired.zone], zones.reason)
+        return
+    # Once a new server leads, the zone is completed whatever the others do.
+    is_completing = bool(situation.new) and not situation.old_leads
+    for found in check_zones(situation, zones):
+        yield replace(found, verdict=Verdict.WARNING) if is_completing else found
+    if settings := situation.world.settings:
+        yield seen(", ".join(map(str, zones)) or f"FEDERATION/MODE is {settings.federation_mode}")
 
 
 @check("xmlrpc-timeout", because="with XMLRPC_TIMEOUT_MS 0 one dead server blocks all elections")

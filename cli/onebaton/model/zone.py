@@ -105,6 +105,7 @@ class OnedSettings:
     broadcast_timeout_ms: int
     xmlrpc_timeout_ms: int
     log_retention: int
+    master_oned: str = ""
 
 
 @dataclass(frozen=True, slots=True)

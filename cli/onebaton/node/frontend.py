@@ -133,11 +133,11 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
                 warn=warn,
                 progress=progress,
                 up_to=up_to,
-                keep_list=keep_list,
+                kept_zone=self.config.zone.id if keep_list else None,
             )
 
     def stored_zone(self, host: SshTarget) -> Zone:
-        return object_xml.read_zone(self._db(host))
+        return object_xml.read_zone(self._db(host), self.config.zone.id)
 
     def table_checksums(self, host: SshTarget) -> Checksums:
         self.reporter.progress(f"computing the checksums of the tables on {host.name}")

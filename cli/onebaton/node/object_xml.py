@@ -119,18 +119,18 @@ _STATE, _POOL = "/ZONE/STATE", "/ZONE/SERVER_POOL"
 UNREACHABLE_ENDPOINTS = ("http://127.0.0.1:1/RPC2", "http://127.0.0.1:2/RPC2")
 
 
-def statement(database: Database, servers: Sequence[Server], *, enabled: bool) -> str:
+def statement(database: Database, oid: int, servers: Sequence[Server], *, enabled: bool) -> str:
     """The SQL that writes this server list, and enables the zone if ``enabled``.
 
-    :raises StepFailedError: if the database does not hold exactly one zone.
+    :raises StepFailedError: if the database does not hold the zone ``oid``.
     """
-    oid, body = _read_row(database)
+    body = _read_row(database, oid)
     new = literal(with_servers(body, servers, enabled=enabled))
     return f"UPDATE zone_pool SET body = {new} WHERE oid = {oid}"  # noqa: S608 - a literal and a number
 
 
-def read_zone(database: Database) -> Zone:
-    oid, body = _read_row(database)
+def read_zone(database: Database, oid: int) -> Zone:
+    body = _read_row(database, oid)
     texts: dict[str, str] = {}
     servers = []
     for element in elements(body):
@@ -147,19 +147,20 @@ def read_zone(database: Database) -> Zone:
     )
 
 
-def _read_row(database: Database) -> tuple[int, bytes]:
-    rows = database.rows("SELECT oid, HEX(body) FROM zone_pool", what="reading the zone")
+def _read_row(database: Database, oid: int) -> bytes:
+    select = f"SELECT HEX(body) FROM zone_pool WHERE oid = {oid}"  # noqa: S608 - a number
+    rows = database.rows(select, what="reading the zone")
     try:
-        ((oid, text),) = rows
+        ((text,),) = rows
         body = bytes.fromhex(text)
         _own_parts(body)
     except ValueError as error:
         raise StepFailedError(
             f"the server list on {database.place} cannot be used",
-            details=[f"zone_pool has {len(rows)} rows: {error}"],
-            resolution="A standalone zone has one row there; federations are not supported.",
+            details=[f"zone_pool has {len(rows)} rows with the id {oid}: {error}"],
+            resolution="Set zone.id to the zone's id in OpenNebula.",
         ) from None
-    return int(oid), body
+    return body
 
 
 def with_servers(body: bytes, servers: Sequence[Server], *, enabled: bool) -> bytes:

@@ -377,6 +377,8 @@ def render_managed(
     leader, follower = hook_of(config, "leader"), hook_of(config, "follower")
     variables = {
         "default": DEFAULTS,
+        "mode": quote(zone.role.upper()),
+        "master": quote(zone.master_endpoint),
         "zone_id": zone.id,
         "server_id": server_id,
         "port": zone.port,

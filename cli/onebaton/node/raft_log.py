@@ -83,7 +83,7 @@ def ship(
     warn: Callable[[str], None],
     progress: Callable[[str], None] = lambda _text: None,
     up_to: int | None = None,
-    keep_list: bool = False,
+    kept_zone: int | None = None,
     timeout_s: float = 600.0,
 ) -> int:
     """Replay on the target all records that the source has applied and the target has not.
@@ -94,7 +94,7 @@ def ship(
     :param warn: called for each record that is skipped because its statement is wrong. Only a
         comparison of the tables can show whether the source skipped it too.
     :param up_to: index of the last record to ship; by default all that are applied.
-    :param keep_list: leave the target's own server list as it is.
+    :param kept_zone: id of the zone whose server list stays as the target has it.
     :param timeout_s: for each batch.
     :returns: number of records shipped.
     :raises RefusedError: if the records in between are gone or belong to another history, or if
@@ -113,7 +113,7 @@ def ship(
         behind = plural(applied - anchor, "record")
         progress(f"transferring the log to {target.place}: {behind} behind, {shipped} transferred")
         for index, number in _replay(
-            target, replay_script(records, encoding, keep_list=keep_list), records, timeout_s
+            target, replay_script(records, encoding, kept_zone=kept_zone), records, timeout_s
         ):
             warn(
                 f"the statement of log record {index} fails on {target.place} (MariaDB error "
@@ -207,20 +207,24 @@ def _replay(target: Client, script: str, records: Sequence[Record], timeout_s: f
 #: Lines of a replay script before the first record's; each record takes one line.
 _HEAD_LINES = 4
 #: With a lock, because a waiting server replaces its own list when it is ready.
-_HOLD_LIST = " SELECT body INTO @own FROM zone_pool FOR UPDATE;"
+_HOLD_LIST = " SELECT body INTO @own FROM zone_pool WHERE oid = {} FOR UPDATE;"
+_KEEP_LIST = "UPDATE zone_pool SET body = @own WHERE oid = {}; "
 
 
-def replay_script(records: Sequence[Record], encoding: str, *, keep_list: bool = False) -> str:
+def replay_script(records: Sequence[Record], encoding: str, *, kept_zone: int | None = None) -> str:
     """Statements that run records' SQL and store the records, in one transaction.
 
     MariaDB unpacks the stored SQL itself, so that no byte depends on the client's character set.
 
     :param encoding: the database's default character set, which ``oned`` uses too.
     """
+    hold, keep = (
+        "" if kept_zone is None else s.format(kept_zone) for s in (_HOLD_LIST, _KEEP_LIST)
+    )
     head = [
         f"SET NAMES {encoding};",
         f"SET @sqlcmd = '', @faulty = '{FAULTY_STATEMENT}';",
-        f"START TRANSACTION;{_HOLD_LIST if keep_list else ''}",
+        f"START TRANSACTION;{hold}",
         "DELIMITER $$",
     ]
     lines = [*head, *(_statement(record) for record in records), "DELIMITER ;"]
@@ -229,7 +233,7 @@ def replay_script(records: Sequence[Record], encoding: str, *, keep_list: bool =
     lines += [
         f"DELETE FROM logdb WHERE log_index > {last.index} AND log_index <> {NO_INDEX} "
         f"AND term < {last.term};",
-        f"{'UPDATE zone_pool SET body = @own; ' if keep_list else ''}COMMIT;",
+        f"{keep}COMMIT;",
         "",
     ]
     return "\n".join(lines)

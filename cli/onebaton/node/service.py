@@ -89,7 +89,10 @@ class OnedService:
     ) -> None:
         database = self._db(host)
         lists = (future, object_xml.held(server)) if future else ()
-        statements = [object_xml.statement(database, servers, enabled=False) for servers in lists]
+        statements = [
+            object_xml.statement(database, self.config.zone.id, servers, enabled=False)
+            for servers in lists
+        ]
         keeper = self._script(
             "node/keep_waiting.sh",
             address=host.address,
@@ -147,7 +150,7 @@ class OnedService:
 
     def restart_alone(self, host: SshTarget, server: Server) -> None:
         database = self._db(host)
-        alone = object_xml.statement(database, (server,), enabled=False)
+        alone = object_xml.statement(database, self.config.zone.id, (server,), enabled=False)
         # The row is for the election. The record comes after any that would list others again.
         record = sql(
             "node/append_record.sql",

@@ -10,6 +10,7 @@ from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.facts import PremigrationStage
+from onebaton.model.federation import FederatedZone
 from onebaton.model.image import short_name
 from onebaton.model.node import ClonePhase, Node
 from onebaton.model.world import Member, World
@@ -80,6 +81,7 @@ class StatusView:
     nodes: tuple[NodeRow, ...]
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    federation: tuple[FederatedZone, ...] = ()
     unexamined: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 

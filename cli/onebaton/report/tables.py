@@ -229,6 +229,13 @@ def _status(view: StatusView) -> Parts:
             [(n.name, n.address, n.state, short_name(n.image), n.role, n.generation) for n in idle],
             less=("generation",),
         )
+    if view.federation:
+        yield Columns(
+            ("id", "zone", "role", "version", "lag", "endpoint"),
+            [(z.id, z.name, z.role, z.version, z.lag, z.endpoint) for z in view.federation],
+            right=("id", "lag"),
+            less=("endpoint",),
+        )
     yield from view.notes
 
 

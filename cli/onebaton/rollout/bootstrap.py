@@ -15,13 +15,13 @@ from onebaton.model.node import NodeState, SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID, OnedSettings, Server
 from onebaton.rollout.gates import (
+    configured_role,
     enabled,
     enough_addresses,
     one_leader,
     parked_finding,
     revoked,
     seeds_replaceable,
-    standalone,
     strays,
 )
 from onebaton.rollout.plan import (
@@ -90,7 +90,7 @@ def _gates(situation: Situation) -> Iterator[Finding]:
     if situation.desired.revoked:
         yield revoked(situation)
     yield from enabled(situation)
-    yield from standalone(situation)
+    yield from configured_role(situation)
     yield from no_foreign_servers(situation)
     if len(situation.world.members) > 1:
         yield from one_leader(situation)

@@ -86,14 +86,25 @@ def enabled(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def standalone(situation: Situation) -> Iterator[Finding]:
-    settings = situation.world.settings
-    if settings is not None and settings.federation_mode.upper() != "STANDALONE":
+def configured_role(situation: Situation) -> Iterator[Finding]:
+    settings, role = situation.world.settings, situation.desired.role
+    if settings is None:
+        return
+    zone_id = situation.world.zone.id
+    is_other_zone = role != "standalone" and settings.zone_id != zone_id
+    if settings.federation_mode.lower() != role or is_other_zone:
         yield Finding(
             "federated",
-            "the zone is federated",
-            f"FEDERATION/MODE is {settings.federation_mode}",
-            "Federations are not supported: upgrade the zone by the vendor's procedure.",
+            f"new servers would run as {role} zone {zone_id}",
+            f"FEDERATION/MODE is {settings.federation_mode}, ZONE_ID {settings.zone_id}",
+            "Set zone.federation and zone.id as `onebaton adopt` does for a federated zone.",
+        )
+    elif role != "standalone" and situation.world.solo is not None:
+        yield Finding(
+            "federated-without-raft",
+            "a federated front-end without Raft cannot be replaced",
+            "the other zones would keep calling its own address",
+            "Upgrade this zone in place (docs/federation.md).",
         )
 
 
@@ -688,7 +699,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
 GATES: tuple[Gate, ...] = (
     one_leader,
     enabled,
-    standalone,
+    configured_role,
     settings_known,
     members_healthy,
     no_skipped_records,

@@ -109,6 +109,7 @@ class DesiredState:
     given_up: str = ""
     syncs_hypervisors: bool = False
     has_web_interface: bool = False
+    role: str = "standalone"
 
     def replaces(self, node: Node | None, address: str = "") -> bool:
         """Whether this is the machine to replace; ``address`` decides if the node is gone."""

@@ -17,6 +17,12 @@ def bootstrap(context: Context) -> ReportView:
                 f"these machines are for an unfinished restore of the backup {restore.backup}",
                 resolution="Resume it: onebaton restore; or abort it: onebaton destroy",
             )
+        if restore is None and context.config.zone.federation is not None:
+            raise RefusedError(
+                "a federated zone cannot begin with an empty database",
+                resolution="Add the zone to its federation by the vendor's guide, then adopt it. "
+                "For a lost zone: onebaton restore",
+            )
         complete_zone(change)
         version = change.target.image.version
         return change.report(f"zone {context.config.zone.name} bootstrapped on {version}")

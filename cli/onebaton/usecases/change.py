@@ -175,6 +175,13 @@ class Change:
                 self.cloud.verify(world, self.recorder, strict=strict)
         return tuple(self.cloud.warnings)
 
+    def verify_federation(self, notes: Sequence[str]) -> None:
+        """Raise a CloudError unless the zones are in sync; ``notes`` are for its report."""
+        retry = self.context.options.command_line("verify")
+        with self.reporting_failure(retry, notes):
+            if failures := self.context.role.verify()[0]:
+                raise CloudError(failures, f"Then: {retry}.")
+
     def introduce_nodes(self) -> tuple[str, ...]:
         """After a repair, give new machines' host keys to the hypervisors; returns warnings.
 
@@ -275,6 +282,7 @@ def make_step_context(context: Context) -> StepContext:
         single=context.single,
         auto_restart=context.auto_restart,
         databases=context.databases,
+        role=context.role,
         cutover_note=context.notes.cutover,
         database=config.database.name,
         accepted=frozenset(context.options.accepted),

@@ -106,14 +106,14 @@ def _plan_clone(
     known: Clone | None,
     world: World | None,
 ) -> Clone:
-    """The note of a new clone; RefusedError if its name, the subnets or a federation forbid it."""
+    """The note of a new clone; RefusedError if its name, the subnets or a wrong role forbid it."""
     config, name = context.config, request.name
     leader = _require_answer(world, config.zone.name).leader if request.dump is None else None
     mode = world.settings.federation_mode if world is not None and world.settings else ""
-    if mode.upper() not in ("", "STANDALONE"):
+    if mode.lower() not in ("", config.zone.role):
         raise RefusedError(
-            f"the zone is part of a federation ({mode})",
-            resolution="Such a zone cannot be cloned. Nothing was created.",
+            f"the zone's role in a federation is {mode}, and the configured one {config.zone.role}",
+            resolution="Set zone.federation as `onebaton adopt` does. Nothing was created.",
         )
     taken = {c.subnet: c.name for c in clones.find_clones(context.store) if c.name != name}
     subnet = known.subnet if known else str(clones.free_subnet(settings.subnets, taken))

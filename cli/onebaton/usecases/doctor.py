@@ -18,7 +18,7 @@ from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes
 from onebaton.usecases.host_run import observe_hosts
-from onebaton.usecases.observation import observe, survey_cloud
+from onebaton.usecases.observation import observe, survey_cloud, survey_zones
 from onebaton.usecases.target import Target
 
 
@@ -58,7 +58,14 @@ def collect_inputs(
     monitored_at, dropped = config.zone.monitored_at, config.fates.dropped
     placement = context.platform.place(desired_nodes(world.nodes, made=situation.targets))
     return DoctorInputs(
-        situation, checkup, monitored_at, hook, is_baked, dropped=dropped, placement=placement
+        situation,
+        checkup,
+        monitored_at,
+        hook,
+        is_baked,
+        dropped=dropped,
+        placement=placement,
+        zones=survey_zones(context, world),
     )
 
 

@@ -8,6 +8,7 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.health.hypervisor_checks import describe_incompatible
 from onebaton.model.facts import Unknown
+from onebaton.model.federation import FederatedZone
 from onebaton.model.node import NodeState, SshTarget, machine_of
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import World
@@ -71,6 +72,14 @@ def survey_cloud(context: Context, world: World, *, log_in: Logins) -> CloudSurv
         return CloudSurvey()
     try:
         return context.cloud.survey(world.leader, log_in=log_in)
+    except OnebatonError as error:
+        return Unknown(error.message)
+
+
+def survey_zones(context: Context, world: World) -> tuple[FederatedZone, ...] | Unknown:
+    """The zones of the federation; empty without one, and without a leader."""
+    try:
+        return context.role.survey() if world.leader is not None else ()
     except OnebatonError as error:
         return Unknown(error.message)
 

@@ -6,7 +6,7 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
-from onebaton.cutover.losses import changed_machines, lost_writes
+from onebaton.cutover.losses import changed_machines, is_rolling_back, lost_writes
 from onebaton.cutover.rollback import RollBack, choose_rollback, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
@@ -14,7 +14,7 @@ from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.step import leader_of
+from onebaton.rollout.steps.step import host_of, leader_of
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.host_run import HostRun, observe_hosts, require_window
 from onebaton.usecases.observation import observe
@@ -56,6 +56,7 @@ def roll_back(context: Context) -> ReportView:
             drivers = _restore_drivers(change, lost_in_the_end)
         else:
             _, drivers = change.follow_up_drivers(every=True)
+        change.verify_federation((*lost_in_the_end, *drivers))
         version = (record and record.version) or "its old servers"
         title = f"zone {context.config.zone.name} is back on {version}"
         return change.report(title, notes=(*lost_in_the_end, *drivers))
@@ -73,6 +74,8 @@ def _assess(context: Context) -> tuple[RollBack, tuple[str, ...]]:
     """The step that rolls back, and what would be lost, a sentence each."""
     world = observe(context, for_rollback=True)
     step = choose_rollback(world)
+    if (record := world.last_cutover) is not None and not is_rolling_back(record):
+        context.role.require_reversible(record, [host_of(world, old) for old in step.servers])
     machines = changed_machines(world, context.databases)
     lost = (*lost_writes(world, context.databases), *machines)
     if machines and "vm_pool" not in context.options.accepted:

@@ -6,8 +6,9 @@ from onebaton.backup.backup import latest
 from onebaton.clone.clone import find_clones, noted
 from onebaton.context import Context
 from onebaton.hypervisors.record import Records
+from onebaton.model.facts import Unknown
 from onebaton.report.status import StatusView, status_view
-from onebaton.usecases.observation import observe_once, read_alert
+from onebaton.usecases.observation import observe_once, read_alert, survey_zones
 from onebaton.usecases.target import read_revoked
 
 
@@ -26,4 +27,8 @@ def read_status(context: Context) -> StatusView:
         backup=latest(context.store).load(),
     )
     hosts = filter(None, (read_alert(context, world), *Records(context.store).describe()))
-    return replace(view, problems=(*view.problems, *hosts))
+    view = replace(view, problems=(*view.problems, *hosts))
+    if isinstance(zones := survey_zones(context, world), Unknown):
+        return replace(view, problems=(*view.problems, f"the zones are unknown: {zones.reason}"))
+    problems = (f"zone {zone.name}: {zone.problem}" for zone in zones if zone.problem)
+    return replace(view, problems=(*view.problems, *problems), federation=zones)

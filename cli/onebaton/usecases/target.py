@@ -84,6 +84,7 @@ class Target:
                 accepted=frozenset(context.options.accepted),
             ),
             revoked=self.revoked.get(image.digest, ""),
+            role=config.zone.role,
             syncs_hypervisors=config.syncs_drivers,
             has_web_interface=not WEB_PACKAGES.isdisjoint(config.image.packages),
         )

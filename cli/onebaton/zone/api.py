@@ -39,8 +39,8 @@ AUTHENTICATION, NO_EXISTS = 256, 1024
 
 #: Type of the documents that probes write; 100 and 101 are OneFlow's.
 DOCUMENT_TYPE = 998
-#: Seconds within which a new server appears in the leader's list.
-READ_BACK_S = 2.0
+#: Seconds within which a new server appears in the leader's list; a slave waits for the master.
+READ_BACK_S, SLAVE_READ_BACK_S = 2.0, 20.0
 #: Objects of a pool read by one call.
 PAGE = 500
 #: Maximum length of a server's text in a message.
@@ -260,7 +260,7 @@ class OneZone:
     ) -> None:
         self._session = session
         self._zone_id = zone_id
-        self._read_back_s = READ_BACK_S * deadline_factor
+        self._read_back_s = (SLAVE_READ_BACK_S if zone_id else READ_BACK_S) * deadline_factor
         self._post = post or functools.partial(
             post_once,
             connect_timeout_s=connect_timeout_s * deadline_factor,
@@ -538,6 +538,7 @@ def _settings(config: Any) -> OnedSettings:  # noqa: ANN401 - pyone has no types
         broadcast_timeout_ms=_id(raft.BROADCAST_TIMEOUT_MS),
         xmlrpc_timeout_ms=_id(raft.XMLRPC_TIMEOUT_MS),
         log_retention=_id(raft.LOG_RETENTION),
+        master_oned=_text(federation.MASTER_ONED or ""),
     )
 
 

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from tests.fakes.simulated.federation import OTHER, OtherZone
 from tests.fakes.simulated.machines import Change, servers_in
 from tests.fakes.simulated.raft import (
     AUTHENTICATION,
@@ -43,6 +44,8 @@ def call(method):
         if api.before is not None:
             api.before(method.__name__, endpoint)
         with ONE_AT_A_TIME:
+            if endpoint == OTHER:
+                return api.other_zone.answer(method.__name__)
             return method(api, endpoint, *args, **kwargs)
 
     return answer
@@ -64,9 +67,17 @@ class SimulatedApi:
         self.calls: list[tuple[str, str]] = []
         self._ids = itertools.count()
 
+    @property
+    def other_zone(self) -> OtherZone | None:
+        return self._cluster.other_zone
+
+    @property
+    def _zone_id(self) -> int:
+        return self.other_zone.own_id if self.other_zone else 0
+
     @call
     def version(self, endpoint: str) -> str:
-        return self._leader(endpoint).version
+        return self.leader_at(endpoint).version
 
     @call
     def raft_status(self, endpoint: str) -> RaftStatus:
@@ -76,15 +87,19 @@ class SimulatedApi:
     def zone(self, endpoint: str) -> Zone:
         servers = servers_in(self._asked(endpoint).database)
         return Zone(
-            0, "OpenNebula", self._cluster.enabled, tuple(servers[i] for i in sorted(servers))
+            self._zone_id,
+            "OpenNebula",
+            self._cluster.enabled,
+            tuple(servers[i] for i in sorted(servers)),
         )
 
     @call
     def settings(self, endpoint: str) -> OnedSettings:
-        oned = self._leader(endpoint)
+        oned = self.leader_at(endpoint)
         retention = self._cluster.log_retention
         timeout_ms = round(oned.patience_s * 1000)
-        return OnedSettings("STANDALONE", 0, oned.server_id, timeout_ms, 500, 1000, retention)
+        mode = self.other_zone.own_role.upper() if self.other_zone else "STANDALONE"
+        return OnedSettings(mode, self._zone_id, oned.server_id, timeout_ms, 500, 1000, retention)
 
     @call
     def add_server(self, endpoint: str, name: str, server_endpoint: str) -> int:
@@ -100,27 +115,25 @@ class SimulatedApi:
             if server.name == name or server.endpoint == server_endpoint:
                 raise RefusedError(f"the zone already has a server named {name}")
         with self._cluster.change(f"add_server {name}"):
-            leader = self._leader(endpoint)
+            leader = self.leader_at(endpoint)
             number = self._cluster.next_server_id(leader)
             grpc = grpc_endpoint(server_endpoint, leader.version)
             server = Server(number, name, server_endpoint, grpc)
-            index = self._cluster.raft.change_servers(leader, server, added=True)
-            self._cluster.commit(leader, index)
+            self._cluster.change_servers(leader, server, added=True)
         return number
 
     @call
     def delete_server(self, endpoint: str, server_id: int) -> None:
         with self._cluster.change(f"delete_server {server_id}"):
-            leader = self._leader(endpoint)
+            leader = self.leader_at(endpoint)
             self._cluster.insist_deletable(server_id)
             server = Server(server_id, "", "")
-            index = self._cluster.raft.change_servers(leader, server, added=False)
-            self._cluster.commit(leader, index)
+            self._cluster.change_servers(leader, server, added=False)
 
     @call
     def reset_server(self, endpoint: str, server_id: int) -> None:
         with self._cluster.change(f"reset_server {server_id}"):
-            self._leader(endpoint)
+            self.leader_at(endpoint)
 
     @call
     def heartbeat(self, endpoint: str, term: int) -> None:
@@ -167,7 +180,7 @@ class SimulatedApi:
             raise refusal(AUTHENTICATION, "User couldn't be authenticated, aborting call.")
         return oned
 
-    def _leader(self, endpoint: str) -> Oned:
+    def leader_at(self, endpoint: str) -> Oned:
         leader = self._cluster.raft.leader_for(self._asked(endpoint))
         if leader.term == TERM_OF_OTHER_SECRETS:
             raise UnavailableError(f"{endpoint} did not answer in time")
@@ -175,7 +188,7 @@ class SimulatedApi:
 
     def _write(self, what: str, endpoint: str, change: Change) -> None:
         with self._cluster.change(what):
-            leader = self._leader(endpoint)
+            leader = self.leader_at(endpoint)
             self._cluster.commit(leader, self._cluster.raft.append(leader, change))
 
 

@@ -16,6 +16,7 @@ from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import NORMAL_MS
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.federation import OtherZone
 from tests.fakes.simulated.frontends import TRAFFIC, SimulatedFrontEnds
 from tests.fakes.simulated.keeper import Keeper
 from tests.fakes.simulated.machines import (
@@ -103,6 +104,7 @@ class SimulatedCluster:
         self.raft = Raft(self)
         self.log_retention = log_retention
         self.enabled = True
+        self.other_zone: OtherZone | None = None
         self.guarded = True
         self.swaps = False
         self.late_allowed = 1
@@ -234,6 +236,8 @@ class SimulatedCluster:
         self.standby.tick(now)
         self.raft.tick(now)
         self.keeper.tick(now)
+        if self.other_zone is not None:
+            self.other_zone.tick(now)
         if self._pending is not None:
             self._acknowledge(*self._pending)
         if self.traffic and self._ticks % self.write_every == 0 and self._pending is None:
@@ -283,6 +287,12 @@ class SimulatedCluster:
                 return
             self.clock.sleep(TICK_S)
         raise UnavailableError("no whole answer within 2 s")
+
+    def change_servers(self, leader: Oned, server: Server, *, added: bool) -> None:
+        if self.other_zone is not None:
+            self.other_zone.change_servers(leader, server, added=added)
+        else:
+            self.commit(leader, self.raft.change_servers(leader, server, added=added))
 
     def leads(self, oned: Oned) -> None:
         self.elections.append(oned.machine)

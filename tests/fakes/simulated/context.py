@@ -76,6 +76,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "platform": cluster.platform,
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
         **dict.fromkeys(CUTOVER_PORTS, cluster.standby),
+        **dict.fromkeys(("federation_api", "federated_nodes"), cluster.other_zone),
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "take_inventory": lambda _hosts: Inventory((), {}),

@@ -499,6 +499,8 @@ class StormyCluster(SimulatedCluster):
     def mend(self) -> None:
         """All that can be put right is: the network, power, MariaDB, hooks, units."""
         self.network.mend()
+        if self.other_zone is not None:
+            self.other_zone.cut.clear()
         self.no_hook.clear()
         self.answer_lost = False
         self.faults.never_boots.clear()
@@ -537,5 +539,4 @@ class StormyCluster(SimulatedCluster):
         """An operator takes a server for good out of the zone whose machine does not run it."""
         leader = self.leader
         if leader is not None and self._machine_of(server) not in self.raft.oneds:
-            index = self.raft.change_servers(leader, server, added=False)
-            self.commit(leader, index)
+            self.change_servers(leader, server, added=False)

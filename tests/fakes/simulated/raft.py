@@ -233,7 +233,14 @@ class Raft:
         self.replicate(leader)
         return index
 
-    def change_servers(self, leader: Oned, server: Server, *, added: bool) -> int:
+    def change_servers(
+        self,
+        leader: Oned,
+        server: Server,
+        *,
+        added: bool,
+        mark: Callable[[Oned, Change], Change] = lambda _leader, change: change,
+    ) -> int:
         """``addserver`` logs before the new one counts, ``delserver`` after it counts no more."""
         listed = servers_in(leader.database) | ({server.id: server} if added else {})
         if not added:
@@ -243,7 +250,7 @@ class Raft:
                 raise refusal(ACTION, "SERVER not found in zone")
             if leader.machine not in self.no_database:
                 leader.servers.pop(server.id, None)
-        index = self.append(leader, (ZONE_POOL, ZONE, row_of(listed.values())))
+        index = self.append(leader, mark(leader, (ZONE_POOL, ZONE, row_of(listed.values()))))
         if added:
             leader.adding[index] = server
             self._count_added(leader)

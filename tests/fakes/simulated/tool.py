@@ -107,6 +107,10 @@ class Tool:
     def rollback(self) -> list[str]:
         return self._run(usecases.rollback.roll_back)
 
+    def verify(self) -> None:
+        if (failure := usecases.verify.verify_cloud(self._context())[1]) is not None:
+            raise failure
+
     def finalize(self) -> list[str]:
         return self._run(usecases.rollback.finalize)
 
@@ -181,13 +185,16 @@ class Tool:
             "max_outage_s": desired.cut.max_outage_s,
         }
         solo = IPv4Address(SOLO) if SOLO in self.cluster.machines else None
+        zone = {"size": desired.size, "single_server": solo}
+        if self.cluster.other_zone is not None:
+            zone |= self.cluster.other_zone.settings
         if self.hosts is not None:
             hosts = HostUpgradeConfig(**{"upgrade": True, "timeout_s": 20.0, **self.host_settings})
             verify = VerifyConfig(template="tiny", timeout_s=10.0)
             base = base.model_copy(update={"hypervisors": hosts, "verify": verify})
         return base.model_copy(
             update={
-                "zone": base.zone.model_copy(update={"size": desired.size, "single_server": solo}),
+                "zone": base.zone.model_copy(update=zone),
                 "image": base.image.model_copy(update={"version": desired.image.version}),
                 "rollout": base.rollout.model_copy(update=rollout),
                 "oned": desired.oned,

@@ -193,7 +193,7 @@ def test_a_hook_of_their_own_is_named(tmp_path):
 @pytest.mark.parametrize(
     ("conf", "changes", "loss"),
     [
-        (CONF.replace("STANDALONE", "SLAVE"), {}, "the federation (MODE SLAVE)"),
+        (CONF.replace("STANDALONE", "CACHE"), {}, "the federation (MODE CACHE)"),
         (CONF.replace("mysql", "sqlite"), {}, "the database in SQLite"),
         (CONF.replace("localhost", "10.0.0.5"), {}, "the database on 10.0.0.5"),
         (CONF.partition("RAFT_")[0], {}, "a virtual IP"),
@@ -204,6 +204,15 @@ def test_what_cannot_be_carried_over_is_reported(tmp_path, conf, changes, loss):
     draft = describe(found(tmp_path, printed(conf, **changes)), "podman", tmp_path)
     (reported,) = draft.losses
     assert reported.startswith(loss)
+
+
+def test_a_slave_is_recognised(tmp_path):
+    master = "http://east.example.org:2633/RPC2"
+    conf = CONF.replace('"STANDALONE"', f'"SLAVE", MASTER_ONED = "{master}"')
+    seen = found(tmp_path, printed(conf))
+    draft = describe(replace(seen, zone=replace(seen.zone, id=100)), "podman", tmp_path)
+    zone = written(tmp_path, draft)[1].zone
+    assert (zone.id, zone.role, zone.master_endpoint, draft.losses) == (100, "slave", master, [])
 
 
 def test_a_machine_without_ssh_is_reported(tmp_path):

@@ -113,7 +113,7 @@ def test_an_image_that_is_older_than_the_zone_is_named_once():
 def test_a_federated_zone():
     lab = lab_of()
     lab.settings = replace(lab.settings, federation_mode="MASTER")
-    assert "the zone is federated" in only_reason(lab)
+    assert "FEDERATION/MODE is MASTER" in only_reason(lab)
 
 
 def test_the_ordinary_gates_of_health_count():

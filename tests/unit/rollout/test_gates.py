@@ -75,7 +75,7 @@ def test_a_disabled_zone():
 @pytest.mark.parametrize("mode", ["MASTER", "SLAVE"])
 def test_a_federated_zone(mode):
     lab = settings(zone(desired(3)), federation_mode=mode)
-    assert blockers(lab) == [("federated", f"FEDERATION/MODE is {mode}")]
+    assert blockers(lab) == [("federated", f"FEDERATION/MODE is {mode}, ZONE_ID 0")]
 
 
 def test_a_follower_that_is_down():

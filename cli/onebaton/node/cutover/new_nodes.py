@@ -44,6 +44,8 @@ class NewNodes:
     port: int
     ssh_port: int
     _: KW_ONLY
+    zone_id: int = 0
+    role: str = "standalone"
     solo_address: str = ""
     monitored_at: str = ""
     began_at: float = field(default_factory=time.time)
@@ -82,7 +84,7 @@ class NewNodes:
     def write_list(self, host: SshTarget, servers: Sequence[Server], *, enabled: bool) -> None:
         # This is safe while oned runs: it reads the list only when it stands for election.
         own = self.own(host)
-        statement = object_xml.statement(own, servers, enabled=enabled)
+        statement = object_xml.statement(own, self.zone_id, servers, enabled=enabled)
         own.rows(statement, what="writing the server list")
 
     def copy_database(self, host: SshTarget, original: str, copy: str, *, timeout_s: float) -> None:
@@ -101,6 +103,7 @@ class NewNodes:
             command=command,
             database=database,
             way=way,
+            role=self.role,
             time=int(self.began_at),
             limit_s=math.ceil(timeout_s) + 1,
         )

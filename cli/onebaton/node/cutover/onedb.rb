@@ -97,3 +97,24 @@ if ENV['ONEBATON_WAY'] == 'beside'
     end)
   end
 end
+
+# Each zone has the version of its own release in db_versioning. On a database that is marked as a
+# slave's, onedb would leave that to the master.
+if ENV['ONEBATON_ROLE'] != 'standalone' && ARGV.first == 'upgrade'
+  class OneDBBacKEnd
+    prepend(Module.new do
+      def read_db_version
+        super.merge(is_slave: false)
+      end
+    end)
+  end
+end
+
+# Users and groups are the master's. Its own migration converts their labels for all zones.
+if ENV['ONEBATON_ROLE'] == 'slave'
+  module Migrator
+    prepend(Module.new do
+      def feature_6648; end
+    end)
+  end
+end

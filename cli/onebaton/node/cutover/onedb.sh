@@ -10,6 +10,7 @@
 # so a second run would lose rows. beside: an oned may run on another database. scratch: the same, on a
 # server of the zone, for a copy that is discarded afterwards.
 : "${way:?}"
+: "${role:?}"  # in a federation
 : "${time:?}"  # what migrators take for the current time
 : "${limit_s:?}"  # onedb has its own process group, which the end of this script does not reach
 source ../unit.sh
@@ -52,7 +53,7 @@ set -m
 # $command consists of several words.
 # shellcheck disable=SC2086
 timeout -s KILL "$limit_s" runuser -u oneadmin -- \
-  env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" \
+  env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" "ONEBATON_ROLE=$role" \
   "ONEBATON_WAY=$way" onedb $command -S localhost -u "$user" -d "$database" </dev/null >"$out" 2>&1 &
 job=$!
 set +m

@@ -251,11 +251,12 @@ class Premigration:
         return put
 
     def _keep_own_list(self) -> list[str]:
-        """Statements that put this node's own server list and state back into the zones' rows."""
+        """Statements that put this node's own server list and state back into its zone's row."""
         rows = self.session.rows(
             f"SELECT s.oid, HEX(s.body), HEX(t.body) FROM `{self.names.batch}`.{ZONES} AS s "
-            f"JOIN `{self.names.migrated}`.{ZONES} AS t ON s.oid = t.oid",
-            what="reading the server lists",
+            f"JOIN `{self.names.migrated}`.{ZONES} AS t ON s.oid = t.oid "
+            f"WHERE s.oid = {self.nodes.zone_id}",
+            what="reading the server list",
         )
         statements = []
         for oid, result, own in rows:

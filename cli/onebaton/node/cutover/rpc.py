@@ -12,28 +12,34 @@ from onebaton.zone.api import FailedCallError, OneZone
 ASK_TIMEOUT_S = 5.0
 
 
-def post_on_node(nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float) -> bytes:
+def post_on_node(
+    nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float, before: str = ":"
+) -> bytes:
+    """``before`` is a command that runs once the request can be sent."""
     head = (
         f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
     )
     # The request goes through standard input, because it contains a password.
-    text = f"exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; cat >&3; cat <&3"
-    stdin, what = head.encode() + body, "asking oned"
+    text = (
+        f"IFS= read -r -d '' request; exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; {before}; "
+        'printf %s "$request" >&3; cat <&3'
+    )
+    stdin, what = head.encode() + body + b"\0", "asking oned"
     done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
     return response_body(done.stdout)
 
 
-def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret) -> OneZone:
+def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret, *, before: str = ":") -> OneZone:
     """Its calls take any ``endpoint``, which only appears in messages."""
 
     def post(_endpoint: str, body: bytes) -> bytes:
         try:
-            return post_on_node(nodes, host, body, ASK_TIMEOUT_S)
+            return post_on_node(nodes, host, body, ASK_TIMEOUT_S, before)
         except DeadlineError as error:
             raise FailedCallError(error.message) from None
 
-    return OneZone(session, post=post)
+    return OneZone(session, zone_id=nodes.zone_id, post=post)
 
 
 def response_body(answer: str) -> bytes:

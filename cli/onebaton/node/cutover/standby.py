@@ -93,7 +93,9 @@ class SshStandBy:
 
     def pause_election(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)
-        self._real_lists[host] = object_xml.statement(own, (server,), enabled=True)
+        self._real_lists[host] = object_xml.statement(
+            own, self.nodes.zone_id, (server,), enabled=True
+        )
         text = self.nodes.script("node/cutover/pause_election.sh")
         self.nodes.run(host, text, "locking the server list")
 
@@ -107,7 +109,7 @@ class SshStandBy:
         statement = self._real_lists.pop(host, None)
         last = self.copies.last_batches.get(host)
         if statement is None or (last is not None and ZONES in last.rows):
-            statement = object_xml.statement(own, (server,), enabled=True)
+            statement = object_xml.statement(own, self.nodes.zone_id, (server,), enabled=True)
         text = self.nodes.script("node/cutover/release.sh", server=server.known_as)
         self.nodes.run(host, text, "releasing oned", stdin=statement)
 

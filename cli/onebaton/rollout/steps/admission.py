@@ -53,6 +53,7 @@ def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Serve
 
     :raises StepFailedError: if it is not ready, or gets another id; it is stopped then.
     """
+    ctx.role.prepare_addition(leader)
     term = require_leads(ctx, leader.server).term
     ctx.frontends.admit(host, term=term)
     try:

@@ -89,6 +89,7 @@ class HandOver(Step):
         require_parity(ctx, old_host, new.host)
         others = [m.host for m in world.members if m.host not in (old_host, new.host)]
         on_all(others, partial(require_parity, ctx, new.host))
+        ctx.role.require_in_sync(with_tables=True)
 
     def _is_begun(self, ctx: StepContext, world: World) -> bool:
         """Whether an earlier run has stopped the old leader, so that only the election is left."""
@@ -101,6 +102,7 @@ class HandOver(Step):
         """Refuse unless the old server leads, and all others receive its records."""
         if self._is_begun(ctx, world):
             return False
+        ctx.role.require_in_sync(with_tables=False)
         # A stalled follower looks healthy until something is written.
         write_once(ctx, ctx.vip_endpoint)
         index = require_leads(ctx, self.from_server).log_index
@@ -151,7 +153,9 @@ class HandOver(Step):
             raise
         wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
         wait_one_vip_holder(ctx, new.host)
-        return prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
+        proved = prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
+        ctx.role.announce()
+        return proved
 
     def _start_again(self, ctx: StepContext, world: World) -> None:
         """Start the old leader again if no server leads.

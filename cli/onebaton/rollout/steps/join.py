@@ -119,6 +119,7 @@ class Join(Step):
         if restart is not None:
             return restart.check(ctx, world)
         require_leads(ctx, leader_of(world).server)
+        ctx.role.prepare_list_change(leader_of(world), world.zone)
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
@@ -128,7 +129,7 @@ class Join(Step):
             return
         host, source = host_named(world, self.node), host_named(world, self.source)
         leader = leader_of(world).server
-        listed = _others_listed(ctx, leader, host)
+        listed = _others_listed(ctx, leader_of(world), host)
         coming = self._coming(ctx, leader, host, listed)
         own, servers = coming[0], (*listed, *coming)
         if not is_waiting_as(ctx, host, own, servers, steered=self.steered):
@@ -243,18 +244,18 @@ def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
     return replace(member, facts=replace(member.facts, known_servers=known))
 
 
-def _others_listed(ctx: StepContext, leader: Server, host: SshTarget) -> tuple[Server, ...]:
+def _others_listed(ctx: StepContext, leader: Member, host: SshTarget) -> tuple[Server, ...]:
     """The zone's servers without the one that joins, which is deleted if it is listed.
 
     A leader talks only to servers that it knew as a candidate (docs/opennebula.md, "Known
     servers"). If the leader changed just when this server was listed, the new leader may never talk
     to it. So it has to be deleted, and added again.
     """
-    servers = ctx.api.zone(leader.endpoint).servers
+    servers = ctx.api.zone(leader.server.endpoint).servers
     unheard = [peer for peer in servers if peer.endpoint == ctx.endpoint(host.address)]
     for server in unheard:
         ctx.frontends.cut_off_leader(host, drain_s=0.0)
-        ctx.api.delete_server(leader.endpoint, server.id)
+        ctx.role.delete_server(leader, server.id)
     return tuple(server for server in servers if server not in unheard)
 
 

@@ -95,6 +95,7 @@ class Recover(Step):
         host = host_of(world, self.server)
         ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s)
         wait_leads_alone(ctx, host)
+        ctx.role.announce()
 
 
 def _is_stalled(ctx: StepContext, leader: SshTarget) -> bool:

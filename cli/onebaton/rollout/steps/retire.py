@@ -56,6 +56,7 @@ class Retire(FollowerStep):
         return with_members(replace(world, node_facts=facts), left)
 
     def check(self, ctx: StepContext, world: World) -> bool:
+        ctx.role.prepare_list_change(leader_of(world), world.zone)
         return FollowerStep.check(self, ctx, world) and _is_listed(ctx, world, self.server)
 
     def apply(self, ctx: StepContext, world: World) -> None:
@@ -67,7 +68,7 @@ class Retire(FollowerStep):
             ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         require_stopped_and_masked(host, ctx.frontends.facts(host))
         require_leads(ctx, leader)
-        ctx.api.delete_server(leader.endpoint, self.server.id)
+        ctx.role.delete_server(leader_of(world), self.server.id)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         _wait_unlisted(ctx, world, self.server)
@@ -96,6 +97,7 @@ class Fence(FollowerStep):
         return with_members(world, (m for m in world.members if m.server.id != self.server.id))
 
     def check(self, ctx: StepContext, world: World) -> bool:
+        ctx.role.prepare_list_change(leader_of(world), world.zone)
         is_allowed = FollowerStep.check(self, ctx, world)
         return is_allowed and (_is_listed(ctx, world, self.server) or self._is_there(ctx))
 
@@ -111,7 +113,7 @@ class Fence(FollowerStep):
         leader = leader_of(world).server
         require_leads(ctx, leader)
         if _is_listed(ctx, world, self.server):
-            ctx.api.delete_server(leader.endpoint, self.server.id)
+            ctx.role.delete_server(leader_of(world), self.server.id)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         _wait_unlisted(ctx, world, self.server)

@@ -14,6 +14,7 @@ from typing import ClassVar, NamedTuple
 
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
+from onebaton.federation.role import Role
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.facts import FrontEndFacts, LogPosition
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget, machine_of
@@ -91,6 +92,7 @@ class StepContext:
     single: SingleFrontEnd
     auto_restart: AutoRestart
     databases: Databases
+    role: Role
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
     accepted: frozenset[str] = frozenset()

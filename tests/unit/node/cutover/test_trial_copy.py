@@ -79,6 +79,7 @@ def test_no_script_names_a_password():
         user="u",
         port=2633,
         way="alone",
+        role="standalone",
         time=1,
     )
     assert "export ONE_DB_PASSWORD" in script

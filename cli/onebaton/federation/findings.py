@@ -1,0 +1,45 @@
+"""Why two zones do not replicate, and the remedies."""
+
+from collections.abc import Collection
+
+from onebaton.lists import grouped
+from onebaton.model.federation import Peer, RowKey
+from onebaton.model.finding import Finding
+
+CONNECT = "Check that each zone holds its virtual IP, and is reached from the others and from here."
+REBUILD = "Copy the master's shared tables to the slave (docs/federation.md)."
+#: Ids that a message names, of each table.
+NAMED = 5
+
+
+def lacks(index: int) -> str:
+    return f"the master's log lacks the slave's last record, {index}"
+
+
+def _accept(peer: Peer) -> str:
+    return f"To proceed without this zone: --accept-loss {peer.item}."
+
+
+def unreachable(peer: Peer, evidence: str) -> Finding:
+    what, remedy = f"zone {peer.name} does not answer", f"{CONNECT} {_accept(peer)}"
+    return Finding("zone-unreachable", what, evidence, remedy, subjects=(peer.name,))
+
+
+def out_of_sync(peer: Peer, evidence: str) -> Finding:
+    what = f"replication with zone {peer.name} does not work"
+    remedy = f"See `onebaton status`, and docs/federation.md for the causes. {_accept(peer)}"
+    return Finding("zone-out-of-sync", what, evidence, remedy, subjects=(peer.name,))
+
+
+def tables_differ(peer: Peer, rows: Collection[RowKey]) -> Finding:
+    tables = (
+        f"{table} {', '.join(map(str, ids[:NAMED]))}{' …' * (len(ids) > NAMED)}"
+        for table, ids in grouped(sorted(rows)).items()
+    )
+    return Finding(
+        "shared-tables-differ",
+        f"the shared tables differ from those of zone {peer.name}",
+        "; ".join(tables),
+        f"`onebaton verify` sends users and groups again. If that does not help: {REBUILD}",
+        subjects=(peer.name,),
+    )
