@@ -28,6 +28,8 @@ CHUNK = 5
 #: How often standard error is told how far it is.
 REPORT_EVERY_S = 10.0
 INTERRUPTED = 130
+#: From Python 3.14 on, the default start method cannot find the functions of a ``__main__.py``.
+Pool = multiprocessing.get_context("fork").Pool
 
 
 @dataclass
@@ -102,7 +104,7 @@ def many(seeds: range, jobs: int, *, stop_after: int, federated: bool) -> int:
     total, interrupted = Tally(), False
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        with multiprocessing.Pool(jobs, initializer=leave_signals_to_the_parent) as pool:
+        with Pool(jobs, initializer=leave_signals_to_the_parent) as pool:
             for tally in pool.imap(partial(play_seeds, federated=federated), chunks):
                 total.add(tally)
                 for seed, why in tally.failed:
