@@ -113,6 +113,19 @@ def test_a_marketplace_on_the_front_end_is_found_with_its_address(front_end):
     assert front_end.storage() == ([], [])
 
 
+@pytest.mark.parametrize(("zone_id", "expected"), [(100, ["/var/local/appliances"]), (101, [])])
+def test_only_a_marketplace_of_its_own_zone_is_on_the_front_end(front_end, zone_id, expected):
+    conf = f'DB = [ BACKEND = "sqlite" ]\nFEDERATION = [ MODE = "SLAVE",\n ZONE_ID = {zone_id} ]\n'
+    front_end.write("/etc/one/oned.conf", conf)
+    front_end.execute(read_case("marketplace-on-front-end/input.sql"))
+    front_end.execute(
+        "UPDATE marketplace_pool SET body = REPLACE(body, '</ID>', '</ID><ZONE_ID>100</ZONE_ID>');"
+        "INSERT INTO marketplace_pool SELECT 101, 'second', body FROM marketplace_pool"
+    )
+    front_end.write("/var/local/appliances/3f2a")
+    assert front_end.storage() == (expected, [])
+
+
 @pytest.mark.parametrize(("kind", "is_local"), [("ext4", True), ("nfs4", False)])
 def test_images_behind_a_link_are_local_if_its_target_is(front_end, kind, is_local):
     images = front_end.write("/srv/images/3f2a").parent

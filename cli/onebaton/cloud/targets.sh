@@ -3,8 +3,11 @@
 # Offline hosts (state 8) and hosts without a real machine are omitted.
 : "${database:?}"
 source ../node/sqlite.sh
+source ../node/own_zone.sh
 
-sql "$database" <<'SQL'
+zone=$(federated_zone_id)
+own=${zone:+"WHERE EXTRACTVALUE(body, '/MARKETPLACE/ZONE_ID') = '$zone'"}
+sql "$database" <<SQL
 SELECT 'host', name, cid, state FROM host_pool WHERE state <> 8
   AND EXTRACTVALUE(body, '/HOST/IM_MAD') NOT IN ('dummy', 'vcenter')
   AND EXTRACTVALUE(body, '/HOST/VM_MAD') NOT IN ('dummy', 'vcenter')
@@ -16,7 +19,7 @@ SELECT 'login', EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/RESTIC_SFTP_SERVER'),
   EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/RESTIC_SFTP_USER') FROM datastore_pool;
 SELECT 'login', EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/RSYNC_HOST'),
   EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/RSYNC_USER') FROM datastore_pool;
-SELECT 'login', EXTRACTVALUE(body, '/MARKETPLACE/TEMPLATE/BRIDGE_LIST'), '' FROM marketplace_pool;
+SELECT 'login', EXTRACTVALUE(body, '/MARKETPLACE/TEMPLATE/BRIDGE_LIST'), '' FROM marketplace_pool $own;
 -- Images that are ready, used or disabled.
 SELECT 'image', EXTRACTVALUE(body, '/IMAGE/DATASTORE_ID'), EXTRACTVALUE(body, '/IMAGE/SOURCE')
   FROM image_pool WHERE EXTRACTVALUE(body, '/IMAGE/STATE') IN ('1', '2', '3', '8');

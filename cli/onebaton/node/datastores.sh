@@ -2,6 +2,7 @@
 # Functions for the zone's files on a front-end's own disk: datastores and marketplaces. Source
 # sqlite.sh too, and call read_storage first.
 source own_names.sh
+source own_zone.sh
 
 datastores=/var/lib/one/datastores
 # Directories that the zone's templates place on this machine, besides those in $datastores.
@@ -16,8 +17,8 @@ is_loopback() { [[ $1 == localhost || $1 == localhost.* || $1 == 127.* || $1 == 
 
 # read_storage DATABASE
 read_storage() {
-  local names query rows kind id place detail driver is_hypervisor=no
-  names=$(own_names)
+  local names query rows kind id place detail driver zone is_hypervisor=no
+  names=$(own_names) zone=$(federated_zone_id)
   read -r -d '' query <<'SQL' || true
 source storage.sql
 SQL
@@ -29,12 +30,14 @@ SQL
     if [ "$kind" = host ]; then
       is_hypervisor=yes resident_vms+=" $detail"
       if is_loopback "$place"; then bound+=("host:$id"); fi
+    elif [[ $kind == marketplace && $driver != "${zone:-$driver}" ]]; then
+      continue  # its last column is its zone
     elif [[ $place != /* ]] || ! is_bridged_here "$detail" "$names"; then
       continue
     elif [[ $is_hypervisor == yes && $driver =~ ^(shared|qcow2)$ ]] && is_own_disk "$place"; then
       staying+=${place%/}$'\n'
       if [ -z "$detail" ] || is_loopback "$detail"; then bound+=("datastore:$id"); fi
-    elif [[ $place != "$datastores"/* ]]; then
+    elif [[ $place != "$datastores"/* && " ${placed[*]-} " != *" ${place%/} "* ]]; then
       placed+=("${place%/}")
     fi
   done <<< "${rows//$'\t'/$'\037'}"
