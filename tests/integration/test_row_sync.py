@@ -174,6 +174,21 @@ def test_what_each_server_writes_for_itself_is_left_alone(pair: Pair):
     assert pair.sync() == 0
 
 
+def test_the_log_of_a_federated_zone_is_continued_after_an_interruption(create, monkeypatch):
+    source, copy = create(CONTENT), create(CONTENT)
+    pair = Pair(lambda _: None, lambda: source.session(timeout_s=60), copy)
+    records = (f"({n}, 0, 'x', 1, {n if n % 2 else raft_log.NO_INDEX}, 1)" for n in range(1, 13))
+    source.change(f"INSERT INTO logdb VALUES {', '.join(records)}", what="logging", timeout_s=60)  # noqa: S608 - the test's own
+    monkeypatch.setattr(row_sync, "CHUNK_ROWS", 3)
+    copy.rows("ALTER TABLE logdb ADD CONSTRAINT fails CHECK (log_index <> 8)", what="spoiling")
+    with pytest.raises(SqlError):
+        pair.sync()
+    copy.rows("ALTER TABLE logdb DROP CONSTRAINT fails", what="mending")
+    assert pair.sync() == 6
+    log = "SELECT * FROM logdb ORDER BY log_index"
+    assert pair.rows(log) == source.rows(log, what="reading")
+
+
 def test_a_new_table_is_refused(pair: Pair):
     pair.write("CREATE TABLE later (a INTEGER);")
     with pytest.raises(RefusedError) as refusal:

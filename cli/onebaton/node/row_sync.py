@@ -1,4 +1,4 @@
-"""Keeps a copy of a database current by comparison, if its server writes no log (no Raft).
+"""Keeps a copy of a database current by comparison, if its server runs without Raft.
 
 Each machine computes a digest of every row, and only rows whose digests differ are transferred.
 Each round repairs whatever an earlier one left, and a round after the source has stopped makes the
@@ -8,13 +8,13 @@ first round reads all rows of the tables that it covers.
 # ruff: noqa: S608 - names are the servers' own, of tables and columns; values are numbers or hex
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.node.mariadb import Client, Session, identifiers
-from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.raft_log import LOCAL_TABLES, NO_INDEX, OWN_ATTRIBUTE
 from onebaton.node.tables import Table, read_tables
 from onebaton.parallel import in_background
 
@@ -192,14 +192,28 @@ def sync(
         among = changed.get(table.name)
         transferred[table.name] = _sync_table(original, copy, table, among, is_stopped=is_stopped)
     bookmark.position, bookmark.transferred = position, transferred
-    return sum(map(len, transferred.values()))
+    records = _sync_table(
+        original, copy, tables["logdb"], _list_new_records(original, copy), is_stopped=is_stopped
+    )
+    return sum(map(len, (*transferred.values(), records)))
+
+
+def _list_new_records(original: MariaDbReader, copy: MariaDbReader) -> list[str]:
+    """Keys of the records after the copy's last; only a federated zone logs without Raft.
+
+    They are in order, so that an interrupted transfer leaves no gap.
+    """
+    records = f"FROM logdb WHERE log_index < {NO_INDEX}"
+    ((last,),) = copy.query(f"SELECT COALESCE(MAX(log_index), 0) {records}")
+    rows = original.query(f"SELECT log_index {records} AND log_index > {last} ORDER BY 1")
+    return [index.encode().hex() for (index,) in rows]
 
 
 def _sync_table(
     original: MariaDbReader,
     copy: MariaDbReader,
     table: Table,
-    among: set[str] | None,
+    among: Collection[str] | None,
     *,
     is_stopped: bool,
 ) -> set[str]:
