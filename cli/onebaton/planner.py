@@ -205,6 +205,9 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         yield f"offline migration is used, as the rehearsal did not prove the stand-by: {doubts}"
     if situation.desired.role == "master":
         yield "the master cannot be rolled back once a slave has a record of its new servers"
+    world = situation.world
+    if situation.desired.role != "standalone" and world.solo is not None and not world.vip_holders:
+        yield "the rollout stops after adding the virtual IP: the other zones have to move there"
     single = situation.single
     if single is not None and single.facts is not None and single.facts.local_datastores:
         place = "shared storage" if situation.desired.size > 1 else "the new node"

@@ -9,8 +9,16 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import let_die, let_happen
 from tests.fakes.simulated.commands import commands
-from tests.fakes.simulated.federation import GROUPS, OTHER, OTHER_ZONES, OtherMaster, OtherSlave
+from tests.fakes.simulated.federation import (
+    GROUPS,
+    OTHER,
+    OTHER_ZONES,
+    OWN,
+    OtherMaster,
+    OtherSlave,
+)
 from tests.fakes.simulated.machines import ZONE, ZONE_POOL
+from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.simulation.playing_federation import play_federated
 
@@ -40,7 +48,7 @@ def accepting(goal):
     return replace(goal, cut=replace(goal.cut, accepted=frozenset({"zone:other"})))
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", [*range(30), 1232, 1572])
 def test_schedules(seed):
     assert play_federated(seed).end != "under way"
 
@@ -182,6 +190,46 @@ def test_old_servers_that_replay_the_new_lists_are_found_out(monkeypatch):
     monkeypatch.setattr(OtherMaster, "withdraw_servers", lambda *_, **__: None)
     with pytest.raises(DangerError):
         Tool(cluster, CUT).rollback()
+
+
+def with_new_vip(role: str, single: Single):
+    """A front-end without Raft whose rollout has stopped for the other zone to move."""
+    cluster = single.build()
+    other = OTHER_ZONES[role](cluster, "6.10.0")
+    assert blockers(Tool(cluster, single.goal).roll) == ["calls-own-address"]
+    assert (other.listed, [*cluster.machines]) == (OWN, [single.old])
+    return cluster, other
+
+
+@both_roles
+@pytest.mark.parametrize("single", [Single(), Single(size=1, way="plain")], ids=str)
+def test_a_single_front_end_is_cut_over_once_the_other_zone_calls_its_vip(role, single):
+    cluster, other = with_new_vip(role, single)
+    other.calls, other.version = OWN, "7.4.0"
+    Tool(cluster, single.goal).roll()
+    single.assert_served_by_the_new(cluster)
+    other.assert_in_sync()
+
+
+def test_a_single_master_waits_for_the_slave_to_move_and_for_its_turn():
+    cluster, _ = with_new_vip("master", Single())
+    assert blockers(Tool(cluster, Single().goal).roll) == ["not-its-turn", "endpoint-of-server"]
+
+
+def test_a_single_slave_is_not_cut_over_while_the_master_calls_its_own_address():
+    cluster, _ = with_new_vip("slave", Single())
+    assert blockers(Tool(cluster, Single().goal).roll) == ["calls-own-address"]
+    Single().assert_served_by_the_old(cluster)
+
+
+def test_a_slave_is_rolled_back_to_its_single_front_end():
+    cluster, other = with_new_vip("slave", Single())
+    other.calls = OWN
+    Tool(cluster, Single().goal).roll()
+    cutover.accept_loss(cluster, Single().old)
+    Tool(cluster, Single().goal).rollback()
+    Single().assert_served_by_the_old(cluster)
+    other.assert_in_sync()
 
 
 def test_a_zone_whose_role_is_not_configured_is_refused(tmp_path, monkeypatch, capsys):

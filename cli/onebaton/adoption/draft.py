@@ -277,12 +277,13 @@ def _losses(found: ForeignZone) -> Iterator[str]:
     """What new nodes would not carry over, and what would block a rollout."""
     settings = found.machine.settings
     mode = settings.get("FEDERATION/MODE", "STANDALONE")
-    if mode.upper() not in ("STANDALONE", *(("MASTER", "SLAVE") if found.solo is None else ())):
-        yield f"the federation (MODE {mode}): only a master or a slave with Raft is supported"
+    if mode.upper() not in ("STANDALONE", "MASTER", "SLAVE"):
+        yield f"the federation (MODE {mode}): only a master or a slave is supported"
     backend = settings.get("DB/BACKEND", "sqlite").lower()
     if backend == "sqlite":
-        if found.solo is None:
-            yield "the database in SQLite: move it to MariaDB first (`onedb sqlite2mysql`)"
+        if found.solo is None or mode.upper() != "STANDALONE":
+            moved = "it" if mode.upper() == "STANDALONE" else "all zones"
+            yield f"the database in SQLite: move {moved} to MariaDB first (`onedb sqlite2mysql`)"
     elif backend != "mysql":
         yield f"the database in {backend}: only SQLite and MariaDB are supported"
     elif (server := settings.get("DB/SERVER", "localhost")) not in ("localhost", "127.0.0.1"):

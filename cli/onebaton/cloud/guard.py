@@ -166,7 +166,7 @@ class CloudGuard:
         clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
         findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
-        unsynced, in_sync = self.ctx.role.verify()
+        unsynced, in_sync = self.ctx.role.reached_in(world).verify()
         checked = (*findings.checked, *filter(None, [in_sync]))
         findings = replace(findings, failures=(*findings.failures, *unsynced), checked=checked)
         self._warn(findings.warnings)

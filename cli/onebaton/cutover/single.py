@@ -48,8 +48,10 @@ class AssignVip(Step):
         _assign_vips(ctx, host_named(world, self.machine))
 
     def verify(self, ctx: StepContext, world: World) -> None:
+        host = host_named(world, self.machine)
         wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
-        wait_one_vip_holder(ctx, host_named(world, self.machine))
+        wait_one_vip_holder(ctx, host)
+        ctx.role.publish_vip(host)
 
 
 @dataclass(frozen=True, slots=True)

@@ -106,6 +106,8 @@ class CutOver(Step):
     def compare(self, ctx: StepContext, world: World) -> None:
         if not world.cutting:
             ctx.role.require_in_sync(with_tables=True)
+            if world.solo is not None:
+                ctx.role.require_called_at_vip(world.solo.host)
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """An interrupted cut-over is always needed: it is finished or rolled back."""

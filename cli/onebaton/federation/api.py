@@ -1,6 +1,6 @@
 """Reads and changes the federated log and the shared tables of any zone, over XML-RPC.
 
-The statements also run on SQLite. None selects NULL, which ends ``oned``'s answer in the middle.
+No statement selects NULL, which ends ``oned``'s answer in the middle.
 """
 # ruff: noqa: S608 - statements are put together from numbers and constants alone
 
@@ -36,7 +36,7 @@ class OneFederation:
     zone_id: int
 
     def list_zones(self, endpoint: str) -> Sequence[Peer]:
-        return [*map(read_peer, self._read(endpoint, "zonepool.info"))]
+        return sorted(map(read_peer, self._read(endpoint, "zonepool.info")), key=lambda z: z.id)
 
     def last_record(self, endpoint: str) -> int:
         rows = self._query(
@@ -72,6 +72,9 @@ class OneFederation:
     def rewrite(self, endpoint: str, row: RowKey) -> None:
         table, oid = row
         self.api.request(endpoint, f"{table.removesuffix('_pool')}.update", oid, "", MERGE)
+
+    def publish_endpoint(self, master: str, endpoint: str) -> None:
+        self.api.request(master, "zone.update", self.zone_id, f'ENDPOINT = "{endpoint}"', MERGE)
 
     def publish_servers(self, master: str, servers: Sequence[Server]) -> None:
         body = str(self.api.request(master, "zone.info", self.zone_id, False)).encode()

@@ -9,6 +9,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Self
+from urllib.parse import urlsplit
 
 from onebaton.errors import DeadlineError, RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation import findings
@@ -16,6 +18,8 @@ from onebaton.federation.ports import FederatedNodes, FederationApi
 from onebaton.federation.role import Role
 from onebaton.model.federation import MASTER_ID, MIGRATED_ON_MASTER, FederatedZone, Peer, RowKey
 from onebaton.model.finding import BlockedError, Finding
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
 from onebaton.parallel import call_each
 from onebaton.ports import Clock, Reporter
 from onebaton.waiting import Pending, wait_for
@@ -26,6 +30,8 @@ FAILURES = (UnavailableError, RefusedError, DeadlineError)
 POLL_S = 0.2
 #: A slave that has not moved for so long gets another write: the master may have had an election.
 RESEND_S = 3.0
+#: For a write to pass between two zones while a front-end's own address is closed.
+CLOSED_S = 5
 
 
 @dataclass(frozen=True)
@@ -54,6 +60,13 @@ class Federated(Role, ABC):
     @abstractmethod
     def _publish(self) -> None:
         """Make the master send this zone's own server list to all zones."""
+
+    def reached_in(self, world: World) -> Self:
+        if world.leader is None or world.vip_holders:
+            return self
+        at = world.leader.server.endpoint
+        master = at if self.master == self.own.endpoint else self.master
+        return replace(self, own=replace(self.own, endpoint=at), master=master)
 
     def survey(self) -> tuple[FederatedZone, ...]:
         peers = self.zones.list_zones(self.own.endpoint)
@@ -85,6 +98,30 @@ class Federated(Role, ABC):
         if peer.id == self.own.id:
             return self.own.endpoint
         return self.master if peer.id == MASTER_ID else peer.endpoint
+
+    def publish_vip(self, old: SshTarget) -> None:
+        vip = self.own.endpoint
+        for peer in self.zones.list_zones(vip):
+            if peer.id == self.own.id and urlsplit(peer.endpoint).hostname == old.address:
+                self.zones.publish_endpoint(self.master, vip)
+        evidence = f"{old.name} has only now got it"
+        self._refuse(findings.calls_own_address(peer, evidence, vip) for peer in self._links())
+
+    def require_called_at_vip(self, old: SshTarget) -> None:
+        """No API shows the endpoint that a master has read, or what a name resolves to."""
+
+        def passes(slave: str) -> bool:
+            begin = self.clock.monotonic()
+            with self.nodes.close_address(old, limit_s=CLOSED_S), suppress(DeadlineError):
+                replace(self, timeout_s=CLOSED_S)._wait_replicated(slave)
+            return self.clock.monotonic() - begin < CLOSED_S
+
+        evidence = f"no write passed in {CLOSED_S} s while {old.address} was closed"
+        self._refuse(
+            findings.calls_own_address(peer, evidence, self.own.endpoint)
+            for peer, slave in self._links().items()
+            if peer.item not in self.accepted and not passes(slave)
+        )
 
     def announce(self) -> None:
         try:

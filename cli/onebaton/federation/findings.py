@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 from onebaton.lists import grouped
-from onebaton.model.federation import Peer, RowKey
+from onebaton.model.federation import MASTER_ID, Peer, RowKey
 from onebaton.model.finding import Finding
 
 CONNECT = "Check that each zone holds its virtual IP, and is reached from the others and from here."
@@ -29,6 +29,18 @@ def out_of_sync(peer: Peer, evidence: str) -> Finding:
     what = f"replication with zone {peer.name} does not work"
     remedy = f"See `onebaton status`, and docs/federation.md for the causes. {_accept(peer)}"
     return Finding("zone-out-of-sync", what, evidence, remedy, subjects=(peer.name,))
+
+
+def calls_own_address(peer: Peer, evidence: str, vip: str) -> Finding:
+    if peer.id == MASTER_ID:
+        remedy = (
+            f"With {vip} as this zone's ENDPOINT, make the master read it: `onebaton switchover` "
+            "there, or a restart of a single front-end."
+        )
+    else:
+        remedy = f"Set its MASTER_ONED to {vip} (docs/federation.md)."
+    what = f"zone {peer.name} does not call this zone's virtual IP"
+    return Finding("calls-own-address", what, evidence, remedy, subjects=(peer.name,))
 
 
 def tables_differ(peer: Peer, rows: Collection[RowKey]) -> Finding:

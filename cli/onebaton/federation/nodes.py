@@ -2,11 +2,12 @@
 # ruff: noqa: S608 - statements are put together from numbers and constants alone
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
-from onebaton.errors import RefusedError, ZoneRefusal
+from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation.api import FEDERATED, NO_CHANGE, read_peer
 from onebaton.model.federation import NO_RECORD, FederatedRecord, Peer
 from onebaton.model.node import SshTarget
@@ -16,6 +17,7 @@ from onebaton.node import raft_log
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import api_on_node
 from onebaton.node.mariadb import sql
+from onebaton.node.ssh import SHORT_TIMEOUT_S
 
 #: On a leader: a directory for each ``delserver`` that it got, named after term and server id.
 DELETIONS = "/run/onebaton-deletions"
@@ -70,6 +72,19 @@ class SshFederatedNodes:
             what="replaying the slave's records",
             timeout_s=LONG_TIMEOUT_S,
         )
+
+    @contextmanager
+    def close_address(self, host: SshTarget, *, limit_s: int) -> Iterator[None]:
+        text = self.nodes.script(
+            "federation/close_address.sh", address=host.address, limit_s=limit_s
+        )
+        with self.nodes.ssh.pipe(host, text, stdin=True, timeout_s=SHORT_TIMEOUT_S) as pipe:
+            try:
+                if not pipe.stdout.readline():
+                    raise UnavailableError(f"{host.name} did not close its own address")
+                yield
+            finally:
+                pipe.finish(timeout_s=SHORT_TIMEOUT_S, what=f"closing the address of {host.name}")
 
     def delete_once(self, leader: SshTarget, server_id: int, *, term: int) -> bool:
         nodes, mark = self.nodes, f"{DELETIONS}/{term}-{server_id}"

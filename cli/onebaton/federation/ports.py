@@ -1,6 +1,7 @@
 """What a federated zone needs of the other zones, and of its own machines."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import Protocol
 
 from onebaton.model.federation import FederatedRecord, Peer, RowKey
@@ -28,6 +29,9 @@ class FederationApi(Protocol):
     def rewrite(self, endpoint: str, row: RowKey) -> None:
         """Make the master write a user, group or zone unchanged, and so send it to all slaves."""
 
+    def publish_endpoint(self, master: str, endpoint: str) -> None:
+        """Set this zone's ``ENDPOINT`` at the master."""
+
     def publish_servers(self, master: str, servers: Sequence[Server]) -> None:
         """Replace this zone's server list at the master."""
 
@@ -48,6 +52,9 @@ class FederatedNodes(Protocol):
 
     def replay(self, host: SshTarget, records: Sequence[FederatedRecord]) -> None:
         """Apply later records to a stopped master's database, and log them at their indexes."""
+
+    def close_address(self, host: SshTarget, *, limit_s: int) -> AbstractContextManager[None]:
+        """Delay all calls to the machine's own address in the block, for at most ``limit_s``."""
 
     def delete_once(self, leader: SshTarget, server_id: int, *, term: int) -> bool:
         """Call ``one.zone.delserver``; ``False`` if this leader has got that call before."""

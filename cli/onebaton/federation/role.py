@@ -2,12 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Self
 
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.federation import FederatedZone
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.model.world import Member
+from onebaton.model.world import Member, World
 from onebaton.model.zone import Server, Zone
 from onebaton.ports import ZoneApi
 
@@ -17,6 +18,10 @@ class Role:
     """The role of a standalone zone, and the interface of the master's and the slave's."""
 
     api: ZoneApi
+
+    def reached_in(self, world: World) -> Self:  # noqa: ARG002
+        """The same role, at the leader's own address as long as no machine has the virtual IP."""
+        return self
 
     def survey(self) -> tuple[FederatedZone, ...]:
         """Observe all zones. Read-only."""
@@ -32,6 +37,14 @@ class Role:
 
     def delete_server(self, leader: Member, server_id: int) -> None:
         self.api.delete_server(leader.server.endpoint, server_id)
+
+    # A front-end without Raft
+
+    def publish_vip(self, old: SshTarget) -> None:
+        """List its new virtual IP as the zone's endpoint, and refuse: other zones have to move."""
+
+    def require_called_at_vip(self, old: SshTarget) -> None:
+        """Refuse if replication depends on its own address, which ends with the cut."""
 
     # A change of the leader
 

@@ -43,7 +43,8 @@ class Slave(Federated):
         return own
 
     def prepare_list_change(self, leader: Member, planned: Zone) -> None:
-        if self._settle(leader.server.endpoint) != planned.servers:
+        settled = self._settle(leader.server.endpoint)
+        if settled != planned.servers and not leader.server.is_solo:
             raise RefusedError(_CHANGED, resolution=_AGAIN)
 
     def prepare_addition(self, leader: Member) -> None:

@@ -225,6 +225,13 @@ def sqlite(case: DoctorInputs) -> Iterator[Finding]:
     """SQLite files are intact, and MariaDB can store all their values."""
     for name, machine in case.machines.items():
         yield from find_sqlite_problems(name, machine)
+        if machine.has_sqlite and case.situation.desired.role != "standalone":
+            yield Finding(
+                "federated-sqlite",
+                f"{name} has SQLite, and its successor would have MariaDB",
+                "the zones run the same SQL, and these databases read a backslash differently",
+                "Move all zones to MariaDB first, at once (`onedb sqlite2mysql`).",
+            )
     yield from case.not_examined()
     yield seen("there is none, or all of its rows were read")
 

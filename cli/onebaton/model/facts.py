@@ -253,6 +253,7 @@ class Examination:
     database_charset: str = ""
     secret_files: Mapping[str, str] = field(default_factory=dict, repr=False)
     references: tuple[Reference, ...] = ()
+    has_sqlite: bool = False
     corruption: str = ""
     unreadable: str = ""
     exported: str = ""

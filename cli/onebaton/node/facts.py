@@ -184,6 +184,7 @@ class Examiner:
         misfits = (row[1:] for row in rows if row[0] == "misfit")
         return replace(
             found,
+            has_sqlite=True,
             corruption="".join(row[1] for row in rows if row[0] == "corrupt"),
             misfits=tuple(
                 f"{table}, {key}, {column}: {why}" for table, key, column, why in misfits

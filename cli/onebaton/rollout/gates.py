@@ -99,13 +99,6 @@ def configured_role(situation: Situation) -> Iterator[Finding]:
             f"FEDERATION/MODE is {settings.federation_mode}, ZONE_ID {settings.zone_id}",
             "Set zone.federation and zone.id as `onebaton adopt` does for a federated zone.",
         )
-    elif role != "standalone" and situation.world.solo is not None:
-        yield Finding(
-            "federated-without-raft",
-            "a federated front-end without Raft cannot be replaced",
-            "the other zones would keep calling its own address",
-            "Upgrade this zone in place (docs/federation.md).",
-        )
 
 
 def settings_known(situation: Situation) -> Iterator[Finding]:

@@ -79,7 +79,7 @@ def survey_cloud(context: Context, world: World, *, log_in: Logins) -> CloudSurv
 def survey_zones(context: Context, world: World) -> tuple[FederatedZone, ...] | Unknown:
     """The zones of the federation; empty without one, and without a leader."""
     try:
-        return context.role.survey() if world.leader is not None else ()
+        return context.role.reached_in(world).survey() if world.leader is not None else ()
     except OnebatonError as error:
         return Unknown(error.message)
 

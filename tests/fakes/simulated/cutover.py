@@ -155,11 +155,11 @@ def through(cluster: SimulatedCluster, goal: DesiredState) -> None:
     assert_served_by_the_new(cluster, goal)
 
 
-def accept_loss(cluster: SimulatedCluster) -> int:
+def accept_loss(cluster: SimulatedCluster, old_leader: str = "z-a2") -> int:
     """Clients stop; what the old generation has not counts no more. How many writes that is."""
     cluster.traffic = False
     cluster.clock.sleep(1.0)
-    old = cluster.machines["z-a2"].database
+    old = cluster.machines[old_leader].database
     assert old is not None
     kept = [key for key in cluster.acknowledged if key in old.tables[TRAFFIC]]
     lost = len(cluster.acknowledged) - len(kept)

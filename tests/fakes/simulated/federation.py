@@ -6,7 +6,7 @@ and ``FederatedNodes``. A master sends committed records only, unlike the real o
 
 import itertools
 import math
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from tests.fakes.danger import insist
@@ -16,6 +16,7 @@ from tests.fakes.simulated.machines import (
     ZONE_POOL,
     Change,
     FakeDatabase,
+    Shared,
     find_machine,
     row_of,
     servers_in,
@@ -36,18 +37,7 @@ GROUPS = "group_pool"
 NO_CHANGE = ("other_zone", "", "")
 #: Ticks from one group that clients create to the next.
 WRITE_EVERY = 30
-
-
-class Shared(tuple):
-    """A change in a federated record."""
-
-    number: int
-
-    @classmethod
-    def of(cls, change: Change, number: int) -> "Shared":
-        shared = cls(change)
-        shared.number = number
-        return shared
+LEADING = (RaftState.LEADER, RaftState.SOLO)
 
 
 def last_shared(database: FakeDatabase, up_to: int) -> int:
@@ -63,6 +53,8 @@ class OtherZone:
     """What both roles have in common.
 
     :ivar cut: the directions that do not work: ``to master``, ``to slave``, ``from tool``.
+    :ivar listed: the simulated cluster's ``ENDPOINT``.
+    :ivar calls: where this zone calls the simulated cluster.
     :ivar groups: those whose creation was acknowledged.
     """
 
@@ -80,7 +72,8 @@ class OtherZone:
         self.groups: set[str] = set()
         self._ticks = itertools.count(1)
         leader = cluster.leader
-        row = (ZONE_POOL, ZONE, row_of(cluster.servers.values()))
+        self.listed = self.calls = endpoint(leader.machine) if leader.database.is_logless else OWN
+        row = (ZONE_POOL, ZONE, row_of(s for s in cluster.servers.values() if not s.is_solo))
         first = Shared.of(row, leader.database.last_index + 1)
         cluster.raft.append(leader, first)
         self.database.append(0, first)
@@ -118,6 +111,10 @@ class OtherZone:
             raise UnavailableError(f"{at} did not answer: no connection")
         return self.database
 
+    def _called_leader(self) -> Oned | None:
+        oned = self.cluster.oned_at(self.calls)
+        return oned if oned is not None and oned.state in LEADING else None
+
     def _require_master_reached(self) -> None:
         if "to master" in self.cut:
             raise refusal(ACTION, "Could not connect to the federation master oned")
@@ -127,10 +124,11 @@ class OtherZone:
     def answer(self, method: str) -> object:
         servers = tuple(sorted(servers_in(self._database_at(OTHER)).values()))
         number, mode = SLAVE_ID - self.own_id, self.role.upper()
+        master = self.calls if self.role == "slave" else ""
         return {
             "version": self.version,
             "zone": Zone(self.own_id, "z", enabled=True, servers=servers),
-            "settings": OnedSettings(mode, number, -1, 5000, 500, 1000, 250_000, self.master),
+            "settings": OnedSettings(mode, number, -1, 5000, 500, 1000, 250_000, master),
         }[method]
 
     # FederationApi
@@ -154,15 +152,27 @@ class OtherZone:
     def rewrite(self, at, row):
         with self.cluster.change(f"rewrite {row[0]}"):
             self._database_at(at)
-            if at != self.master:
+            if (at == OTHER) == (self.role == "slave"):
                 self._require_master_reached()
             self._rewrite(row[0], str(row[1]))
+
+    def publish_endpoint(self, _master, at):
+        with self.cluster.change("publish endpoint"):
+            self.listed = at
 
     # FederatedNodes
 
     def stored_zones(self, _host):
-        zones = Peer(self.own_id, "z", OWN), Peer(SLAVE_ID - self.own_id, "other", OTHER)
+        zones = Peer(self.own_id, "z", self.listed), Peer(SLAVE_ID - self.own_id, "other", OTHER)
         return sorted(zones, key=lambda zone: zone.id)
+
+    @contextmanager
+    def close_address(self, host, *, limit_s):
+        self.cluster.frontends.facts(host)
+        if self.calls == endpoint(host.address):
+            self.cut = {"to master" if self.role == "slave" else "to slave"}
+            self.mended_at = self.cluster.clock.now() + limit_s
+        yield
 
     def last_applied(self, host):
         database = find_machine(self.cluster.machines, host).database
@@ -189,13 +199,13 @@ class OtherSlave(OtherZone):
         self.cluster.commit(leader, index)
 
     def _create_group(self, key: str) -> None:
-        if (oned := self.cluster.oned_at(OWN)) is not None and oned.state is RaftState.LEADER:
+        if (oned := self._called_leader()) is not None:
             index = self.cluster.raft.append(oned, self.mark(oned, (GROUPS, key, "group")))
-            if oned.state is RaftState.LEADER and oned.commit >= index:
+            if oned.state in LEADING and oned.commit >= index:
                 self.groups.add(key)
 
     def _rewrite(self, table: str, key: str) -> None:
-        leader = self.cluster.api.leader_at(OWN)
+        leader = self.cluster.api.leader_at(self.calls)
         # oned locks an object until its earlier change is applied.
         self.cluster.commit(leader, leader.database.last_index)
         if (value := leader.database.tables[table].get(key)) is None:
@@ -239,14 +249,15 @@ class OtherMaster(OtherZone):
         self._write(NO_CHANGE if is_zone else (table, key, self.database.tables[table][key]))
 
     def _replicate(self) -> None:
-        raft, oned = self.cluster.raft, self.cluster.oned_at(OWN)
-        if oned is None or not raft.is_open(oned) or oned.state is not RaftState.LEADER:
+        raft, oned = self.cluster.raft, self._called_leader()
+        if oned is None or not raft.is_open(oned):
             return
         theirs = oned.database
         last = last_shared(theirs, theirs.last_index)
         if last < self.last and last == last_shared(theirs, theirs.applied):
             raft.append(oned, self.database.log[last + 1 - self._first][1])
-        insist(oned.server_id in servers_in(theirs), "the leader's list is of other servers")
+        is_listed = theirs.is_logless or oned.server_id in servers_in(theirs)
+        insist(is_listed, "the leader's list is of other servers")
         if self._adding is not None:
             leader, server = self._adding
             if server.id in servers_in(leader.database):

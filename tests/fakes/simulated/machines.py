@@ -40,13 +40,25 @@ Checksums = dict[str, int | None]
 SCHEMA = Schema("6.10.0", "6.10.0")
 
 
+class Shared(tuple):
+    """A change in a federated record."""
+
+    number: int
+
+    @classmethod
+    def of(cls, change: Change, number: int) -> "Shared":
+        shared = cls(change)
+        shared.number = number
+        return shared
+
+
 @dataclass
 class FakeDatabase:
     """A log and what its applied records made.
 
     :param log: term and change by index, in order.
     :param applied: index up to which all records are applied.
-    :param is_logless: its server runs without Raft, and changes rows without a record.
+    :param is_logless: its server runs without Raft, and logs only federated records.
     """
 
     schema: Schema
@@ -186,7 +198,11 @@ def ship(ours: FakeDatabase, theirs: FakeDatabase, name: str, *, up_to: int | No
     if ours.is_logless:
         rows = ((table, *row) for table in ours.tables for row in ours.tables[table].items())
         differing = [(t, k, v) for t, k, v in rows if theirs.tables.get(t, {}).get(k) != v]
-        theirs.tables = deepcopy(ours).tables
+        theirs.tables, theirs.log, theirs.applied = (
+            deepcopy(ours).tables,
+            {**ours.log},
+            ours.applied,
+        )
         return len(differing)
     indexes = to_ship(ours, theirs, name, up_to=up_to)
     for index in indexes:

@@ -12,7 +12,15 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from tests.fakes.simulated.machines import ZONE, ZONE_POOL, Change, FakeDatabase, row_of, servers_in
+from tests.fakes.simulated.machines import (
+    ZONE,
+    ZONE_POOL,
+    Change,
+    FakeDatabase,
+    Shared,
+    row_of,
+    servers_in,
+)
 
 from onebaton.errors import ZoneRefusal
 from onebaton.model.zone import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
@@ -223,7 +231,7 @@ class Raft:
         """
         if leader.machine in self.no_database:
             raise refusal(INTERNAL, "Cannot write to the database")
-        if leader.database.is_logless:
+        if leader.database.is_logless and not isinstance(change, Shared):
             leader.database.tables.setdefault(change[0], {})[change[1]] = change[2]
             return leader.commit
         if leader.state is RaftState.SOLO:

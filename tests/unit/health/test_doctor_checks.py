@@ -242,6 +242,11 @@ def single_with(**changes: object):
     return break_it
 
 
+def federated_sqlite(p: Patient) -> None:
+    p.lab = zone(replace(p.lab.desired, size=1, role="slave"))
+    p.machine("z-a1", has_sqlite=True)
+
+
 def too_few_servers(p: Patient) -> None:
     p.lab.desired = replace(p.lab.desired, size=5)
 
@@ -381,6 +386,7 @@ CASES = [
      "datastores/1/a", "datastore-unreadable"),
     ("datastores", single_with(exported="/var/lib/one"), B, "/var/lib/one", "datastore-exported"),
     ("sqlite", single_with(corruption="the image is malformed"), B, "malformed"),
+    ("sqlite", federated_sqlite, B, "backslash", "federated-sqlite"),
     ("old-address", single_with(references=(Reference("clients", "Move them."),)), W, "clients"),
     ("size", too_few_servers, W, "the zone has 3 of 5 servers"),
     ("under-way", a_run, B, "`onebaton bake` since noon"),
