@@ -10,6 +10,7 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 from onebaton.clone import isolation, scrub
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
 
@@ -321,6 +322,16 @@ def test_what_was_put_back_is_found(copied, statement, problem):
     production = changed(copied)
     copied.change(statement, what="tampering", timeout_s=10)
     assert problems(copied, production) == [problem]
+
+
+def test_the_copy_of_a_slave_gets_counters_for_the_shared_pools(copied):
+    missing = (f"CREATE TABLE IF NOT EXISTS {table} ({POOL});" for table in SHARED_TABLES)
+    counters = "REPLACE INTO pool_control VALUES ('user_pool', 1), ('group_pool', 120)"
+    copied.rows(f"{''.join(missing)} {counters}", what="making it a slave's")
+    scrub.change(copied, replace(IDENTITY, zone_id=104), (), service="s")
+    found = dict(copied.rows("SELECT * FROM pool_control", what="reading"))
+    assert found.keys() >= {*SHARED_TABLES}
+    assert (found["user_pool"], found["group_pool"], found["zone_pool"]) == ("7", "120", "104")
 
 
 def test_an_address_is_not_found_in_a_longer_one(copied):

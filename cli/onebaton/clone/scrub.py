@@ -27,10 +27,11 @@ from pydantic import ConfigDict, Field, model_validator
 from onebaton.config.load import load_section
 from onebaton.config.types import Many, Section
 from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model.federation import MASTER_ID, SHARED_TABLES
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
 from onebaton.node import object_xml
-from onebaton.node.mariadb import Database, Session, identifiers, literal
+from onebaton.node.mariadb import Database, Session, identifiers, literal, sql
 from onebaton.node.object_xml import Element, New, edited, elements, selector
 
 #: Computes a new body from an object's id and its body.
@@ -499,6 +500,8 @@ def change(
             if table in copy.columns:
                 counts[table] += copy.count_changed(f"DELETE FROM {table}")  # noqa: S608 - a constant
         copy.change(f"UPDATE system_attributes SET body = '{RAFT_STATE}' WHERE name = 'RAFT_STATE'")  # noqa: S608 - a constant
+        if identity.zone_id != MASTER_ID:
+            _raise_shared_counters(copy)
         counts["zone_pool"] += _change_zone(copy, identity)
         for table_change in changes(identity, service, rules):
             if table_change.table in copy.columns:
@@ -527,6 +530,12 @@ def first_user(database: Database) -> str:
             resolution="Copy the running zone, or a complete dump of one (--from).",
         )
     return rows[0][0]
+
+
+def _raise_shared_counters(copy: Copy) -> None:
+    """A slave may lack these. As a master it would exit at its start, or give out ids again."""
+    for table in SHARED_TABLES:
+        copy.change(sql("clone/raise_counter.sql", table=table, name=table))
 
 
 def _change_zone(copy: Copy, identity: Identity) -> int:
