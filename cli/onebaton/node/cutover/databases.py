@@ -49,10 +49,12 @@ class SshDatabases:
         with self.nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
             while rows := _records_after(session, index):
                 purged = purged or int(rows[0][0]) > index + 1
-                records += len(rows)
                 index = int(rows[-1][0])
-                times += [float(timestamp) for _, timestamp, _ in rows if int(timestamp) > 0]
-                objects.update(_table_of(sqlcmd) for _, _, sqlcmd in rows)
+                # A slave gets the federated records from its master again.
+                own = [row for row in rows if not (self.nodes.role == "slave" and row[3] == "1")]
+                records += len(own)
+                times += [float(timestamp) for _, timestamp, _, _ in own if int(timestamp) > 0]
+                objects.update(_table_of(sqlcmd) for _, _, sqlcmd, _ in own)
         del objects[_COUNTERS]
         return WritesSinceCut(
             records,
