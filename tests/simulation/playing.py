@@ -107,7 +107,8 @@ class Play:
                 break
             if self._without_majority():
                 # A fault took it for good: there is no more than to say so.
-                said = ("no leader", "unreachable")
+                # A slave's leader whose deletion missed the master still leads.
+                said = ("no leader", "unreachable", "no quorum")
                 insist(any(words in self._last_words for words in said), self._last_words)
                 self.outcome.end = "stopped: the majority is gone"
                 return self.outcome

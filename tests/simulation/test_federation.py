@@ -48,7 +48,7 @@ def accepting(goal):
     return replace(goal, cut=replace(goal.cut, accepted=frozenset({"zone:other"})))
 
 
-@pytest.mark.parametrize("seed", [*range(30), 1232, 1572])
+@pytest.mark.parametrize("seed", [*range(30), 1232, 1572, 4813, 6596])
 def test_schedules(seed):
     assert play_federated(seed).end != "under way"
 
@@ -183,6 +183,15 @@ def test_a_slave_is_rolled_back_and_keeps_all_shared_writes():
     cutover.assert_served_by_the_old(cluster)
     other.assert_in_sync()
     assert "z-a1" in other.database.tables[ZONE_POOL][ZONE]
+
+
+def test_a_slave_that_is_called_by_grpc_is_not_rolled_back_to_a_release_without_it():
+    cluster, other = cut_over("slave")
+    other.grpc, other.version = "10.0.0.100:2634", "7.4.0"
+    assert blockers(Tool(cluster, CUT).rollback) == ["called-by-grpc"]
+    other.version = "6.10.0"
+    Tool(cluster, CUT).rollback()
+    cutover.assert_served_by_the_old(cluster)
 
 
 def test_old_servers_that_replay_the_new_lists_are_found_out(monkeypatch):

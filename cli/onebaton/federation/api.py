@@ -24,8 +24,9 @@ MERGE = 1
 
 
 def read_peer(zone: ElementTree.Element) -> Peer:
-    number, name, at = (zone.findtext(path, "") for path in ("ID", "NAME", "TEMPLATE/ENDPOINT"))
-    return Peer(int(number), name, at)
+    paths = "ID", "NAME", "TEMPLATE/ENDPOINT", "TEMPLATE/ENDPOINT_GRPC"
+    number, name, at, grpc = (zone.findtext(path, "") for path in paths)
+    return Peer(int(number), name, at, grpc)
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,6 +43,15 @@ def calls_own_address(peer: Peer, evidence: str, vip: str) -> Finding:
     return Finding("calls-own-address", what, evidence, remedy, subjects=(peer.name,))
 
 
+def called_by_grpc(own: Peer) -> Finding:
+    return Finding(
+        "called-by-grpc",
+        f"the master calls zone {own.name} by gRPC, which its earlier release lacks",
+        f"its ENDPOINT_GRPC is {own.grpc}",
+        "Remove that with `onezone update`, then run `onebaton switchover` for the master.",
+    )
+
+
 def tables_differ(peer: Peer, rows: Collection[RowKey]) -> Finding:
     tables = (
         f"{table} {', '.join(map(str, ids[:NAMED]))}{' …' * (len(ids) > NAMED)}"

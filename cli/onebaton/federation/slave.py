@@ -12,7 +12,7 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.federation import MASTER_ID, Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
-from onebaton.model.zone import Server, Zone
+from onebaton.model.zone import Server, Zone, supports_grpc
 
 _CHANGED = "the zone's server list was changed through the master meanwhile"
 _AGAIN = "Run the same command again to plan from the current state."
@@ -66,6 +66,8 @@ class Slave(Federated):
     def require_reversible(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:
         if cutover.phase is CutoverPhase.SERVED:
             self._require_resumable(old)
+            if not supports_grpc(cutover.version or cutover.schema.local):
+                self._require_called_by_xmlrpc()
 
     def prepare_rollback(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:
         """The old servers must not replay the new lists: with one entry, each would win alone."""
@@ -73,8 +75,18 @@ class Slave(Federated):
             self.zones.withdraw_servers(self.master, after=self._require_resumable(old))
 
     def resynchronise(self, host: SshTarget, server: Server) -> None:
+        if not server.grpc:
+            self._require_called_by_xmlrpc()
         self.zones.withdraw_servers(self.master, after=self._require_resumable([host]))
         self.zones.publish_servers(self.master, (server,))
+
+    def _require_called_by_xmlrpc(self) -> None:
+        """A master does not fall back to it."""
+        if supports_grpc(self.api.version(self.master)):
+            listed = self.zones.list_zones(self.master)
+            self._refuse(
+                findings.called_by_grpc(z) for z in listed if z.id == self.own.id and z.grpc
+            )
 
     def _require_resumable(self, hosts: Sequence[SshTarget]) -> int:
         """The last record that all these databases have, if the master can resume after it."""

@@ -20,11 +20,12 @@ RowKey = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A zone as the federation lists it. The master sends its records to ``endpoint``."""
+    """A zone as the federation lists it. The master calls ``grpc`` if it can, else ``endpoint``."""
 
     id: int
     name: str
     endpoint: str
+    grpc: str = ""
 
     @property
     def item(self) -> str:

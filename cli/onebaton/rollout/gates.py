@@ -257,16 +257,14 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
             "systemctl start opennebula`."
         )
     node, command = member.node, f"`onebaton replace {member.host.name}`"
+    remove = "remove the server from the zone (`onezone server-del`)."
+    if situation.desired.role == "slave":
+        remove += " If that was tried before, restart the leader first: each try lowers its quorum."
     if node is None and situation.desired.names(member.server) and is_machine_gone(member):
-        return (
-            f"The platform has no machine for it. In an unfinished rollout: {command}; otherwise "
-            "remove the server from the zone (`onezone server-del`)."
-        )
+        gone = "The platform has no machine for it."
+        return f"{gone} In an unfinished rollout: {command}; otherwise {remove}"
     if node is None:
-        return (
-            "Start opennebula.service there; or stop and mask it, then remove the server from the "
-            "zone (`onezone server-del`)."
-        )
+        return f"Start opennebula.service there; or stop and mask it, then {remove}"
     if node.state is NodeState.VANISHED:
         return f"The platform no longer has its machine: {command}."
     if node.state is NodeState.STOPPED:

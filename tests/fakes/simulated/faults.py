@@ -538,5 +538,10 @@ class StormyCluster(SimulatedCluster):
     def forget(self, server: Server) -> None:
         """An operator takes a server for good out of the zone whose machine does not run it."""
         leader = self.leader
-        if leader is not None and self._machine_of(server) not in self.raft.oneds:
+        if leader is None or self._machine_of(server) in self.raft.oneds:
+            return
+        if self.other_zone is not None and (leader.term, server.id) in self.other_zone.deleted:
+            self.kill(leader.machine)  # a restart, as the remedy for a slave says
+            self.bring_back(leader.machine)
+        else:
             self.change_servers(leader, server, added=False)

@@ -55,6 +55,7 @@ class OtherZone:
     :ivar cut: the directions that do not work: ``to master``, ``to slave``, ``from tool``.
     :ivar listed: the simulated cluster's ``ENDPOINT``.
     :ivar calls: where this zone calls the simulated cluster.
+    :ivar deleted: term and server id of each ``delserver`` on a slave's leader.
     :ivar groups: those whose creation was acknowledged.
     """
 
@@ -63,6 +64,8 @@ class OtherZone:
     own_id: int
     role: str
     master: str
+    #: The simulated cluster's ``ENDPOINT_GRPC``.
+    grpc = ""
 
     def __init__(self, cluster: "SimulatedCluster", version: str = "7.4.0") -> None:
         self.cluster, self.version, cluster.other_zone = cluster, version, self
@@ -70,6 +73,7 @@ class OtherZone:
         self.cut: set[str] = set()
         self.mended_at = math.inf
         self.groups: set[str] = set()
+        self.deleted: set[tuple[int, int]] = set()
         self._ticks = itertools.count(1)
         leader = cluster.leader
         self.listed = self.calls = endpoint(leader.machine) if leader.database.is_logless else OWN
@@ -163,7 +167,10 @@ class OtherZone:
     # FederatedNodes
 
     def stored_zones(self, _host):
-        zones = Peer(self.own_id, "z", self.listed), Peer(SLAVE_ID - self.own_id, "other", OTHER)
+        zones = (
+            Peer(self.own_id, "z", self.listed, self.grpc),
+            Peer(SLAVE_ID - self.own_id, "other", OTHER),
+        )
         return sorted(zones, key=lambda zone: zone.id)
 
     @contextmanager
@@ -235,7 +242,6 @@ class OtherMaster(OtherZone):
         #: An ``addserver`` of a second server waits until its record has come back.
         self._adding: tuple[Oned, Server] | None = None
         self._marks: set[tuple[str, int, int]] = set()
-        self._deleted: set[tuple[int, int]] = set()
 
     def _write(self, change: Change) -> None:
         self.database.append(0, Shared.of(change, self.last + 1))
@@ -267,7 +273,7 @@ class OtherMaster(OtherZone):
         listed = servers_in(leader.database)
         if added:
             self._require_master_reached()
-            self._deleted.discard((leader.term, server.id))
+            self.deleted.discard((leader.term, server.id))
             self._write((ZONE_POOL, ZONE, row_of([*listed.values(), server])))
             if len(listed) == 1:
                 self._adding = leader, server
@@ -277,8 +283,8 @@ class OtherMaster(OtherZone):
             return
         if listed.pop(server.id, None) is None:
             raise refusal(ACTION, "SERVER not found in zone")
-        insist((leader.term, server.id) not in self._deleted, "the quorum is lowered twice")
-        self._deleted.add((leader.term, server.id))
+        insist((leader.term, server.id) not in self.deleted, "the quorum is lowered twice")
+        self.deleted.add((leader.term, server.id))
         leader.servers.pop(server.id, None)
         self._require_master_reached()
         self._write((ZONE_POOL, ZONE, row_of(listed.values())))
