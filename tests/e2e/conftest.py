@@ -209,10 +209,13 @@ def wait_whole(lab: Lab, generation: str = "", *, timeout_s: float = PATIENCE_S)
             return False
         if len({one["LOG_INDEX"] for one in said}) != 1:
             # A new leader sends what a follower missed with its next write, and not before.
-            lab.call(lab.vip, "one.zone.enable", 0, True)
+            lab.call(lab.vip, "one.zone.enable", lab.zone_id, True)
             return False
         # What is logged is applied a heartbeat later: the zone must look the same everywhere.
-        shown = {lab.call(lab.endpoint(address), "one.zone.info", 0, False) for address in servers}
+        shown = {
+            lab.call(lab.endpoint(address), "one.zone.info", lab.zone_id, False)
+            for address in servers
+        }
         return len(shown) == 1 and not any(lab.unapplied(address) for address in servers)
 
     wait_until("a zone that is whole and at rest", whole, timeout_s=timeout_s, interval_s=0.3)

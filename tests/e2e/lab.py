@@ -105,6 +105,7 @@ class Lab:
     size: int = 3
     strategy: str = "surge"
     more_vips: tuple[int, ...] = ()
+    zone_id = 0
 
     def prepare(self, *, version: str, scripts: tuple[Path, ...] = (), rollout: str = "") -> None:
         """Write configuration, key and password, unless they are there.
@@ -244,7 +245,7 @@ class Lab:
 
     def servers(self, endpoint: str | None = None) -> dict[str, str]:
         """Endpoints of the zone's servers by name."""
-        zone = ET.fromstring(self.call(endpoint or self.vip, "one.zone.info", 0, False))
+        zone = ET.fromstring(self.call(endpoint or self.vip, "one.zone.info", self.zone_id, False))
         return {s.findtext("NAME"): s.findtext("ENDPOINT") for s in zone.iter("SERVER")}
 
     def name_of(self, address: str | None) -> str:

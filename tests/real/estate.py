@@ -83,11 +83,16 @@ class Estate(Lab):
         container = self._container(address)
         return run_script(container, SCRIPTS / name, timeout_s=timeout_s, **variables)
 
-    def copy(self, source: str, target: str, *paths: str) -> None:
-        """Copy files between machines, with their owners and permissions."""
+    def copy(self, source: str, target: str, *paths: str, into: "Estate | None" = None) -> None:
+        """Copy files with their owners and permissions; ``into`` is the target's other estate."""
         members = shlex.join(path.removeprefix("/") for path in paths)
         archive = self.sh(source, f"set -o pipefail; tar -C / -cf - {members} | base64")
-        run_in(self._container(target), "base64 -d | tar -C / -xpf -", stdin=archive, timeout_s=60)
+        run_in(
+            (into or self)._container(target),
+            "base64 -d | tar -C / -xpf -",
+            stdin=archive,
+            timeout_s=60,
+        )
 
     def start_times(self, since: float) -> list[float]:
         """Seconds from ``systemctl start`` to the open API, of each server's latest start.

@@ -27,7 +27,7 @@ START_FIREEDGE = "systemctl enable --now --quiet opennebula-fireedge"
 
 def build_zone(estate: Estate, packages: Packages) -> None:
     """Start the machines, and wait until the three servers have a leader."""
-    _start_machines(estate, packages, (*FRONT_ENDS, *estate.hypervisor_names))
+    start_machines(estate, packages, (*FRONT_ENDS, *estate.hypervisor_names))
     first, *others = servers = estate.addresses(HAND_BUILT)
     estate.run_script(first, "make_certificate.sh")
     for address in others:
@@ -43,6 +43,12 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     )
     for address in estate.hypervisors:
         estate.copy(first, address, "/var/lib/one/.ssh")
+    start_servers(estate)
+
+
+def start_servers(estate: Estate) -> None:
+    """Give the first server's DUMP to the others, start all, and wait for a leader."""
+    first, *others = servers = estate.addresses(HAND_BUILT)
     for address in others:
         estate.copy(first, address, "/var/lib/one/.ssh", "/var/lib/one/.one", DUMP)
         estate.run_script(address, "load_database.sh", DUMP=DUMP)
@@ -50,7 +56,8 @@ def build_zone(estate: Estate, packages: Packages) -> None:
         estate.run_script(address, "start_server.sh", SERVER_ID=server_id)
     for address in servers:
         estate.run_script(address, "unfence.sh")
-        estate.sh(address, START_FIREEDGE)
+        if estate.has_fireedge:
+            estate.sh(address, START_FIREEDGE)
     wait_whole(estate, HAND_BUILT, timeout_s=300)
     # A server that led for a moment keeps the address until its hook has announced it for 10 s.
     wait_until(
@@ -63,22 +70,26 @@ def build_zone(estate: Estate, packages: Packages) -> None:
 
 def build_single(estate: Estate, packages: Packages, *options: str) -> None:
     """Start one front-end as the packages set it up: SQLite, local images, no Raft, no VIP."""
-    _start_machines(estate, packages, ("fe1", "kvm1"), *options)
+    start_machines(estate, packages, ("fe1", "kvm1"), *options)
     estate.own_address = address = estate.addresses(HAND_BUILT)[0]
     estate.run_script(address, "make_certificate.sh")
     estate.run_script(address, "customise_front_end.sh", VIP=address, SHARED="")
     if estate.has_fireedge:
         estate.run_script(address, "age_front_end.sh")
     else:
-        estate.sh(address, "apt-get purge --yes opennebula-fireedge nodejs")
+        remove_fireedge(estate, address)
     _start_single(estate)
     estate.sh(address, f"chown oneadmin: {SHARED}")
     estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
 
 
+def remove_fireedge(estate: Estate, address: str) -> None:
+    estate.sh(address, "apt-get purge --yes opennebula-fireedge nodejs")
+
+
 def build_like_minione(estate: Estate, packages: Packages) -> None:
     """Start one machine that is both front-end and hypervisor."""
-    _start_machines(estate, packages, ("fe1",))
+    start_machines(estate, packages, ("fe1",))
     estate.own_address = estate.hypervisor
     estate.run_script(estate.hypervisor, "configure_like_minione.sh")
     _start_single(estate)
@@ -111,7 +122,7 @@ def remove_hand_built(name: str) -> None:
         PODMAN.remove(f"{name}-{machine}")
 
 
-def _start_machines(
+def start_machines(
     estate: Estate, packages: Packages, machines: Iterable[str], *options: str
 ) -> None:
     """``options`` are further arguments of ``podman run``."""
@@ -135,7 +146,7 @@ def _start_machines(
             # A reboot ends a container, and its next start writes /etc/hosts again.
             known = (f"--add-host={name}:{place}" for name, place in addresses.items())
             role, own = HYPERVISOR, ["--restart=always", *known]
-        elif address == estate.hypervisor:
+        elif address in estate.hypervisors:
             role, own = ONE_MACHINE, []
         PODMAN.run(
             [

@@ -4,6 +4,7 @@ import contextlib
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.e2e.conftest import alone, lab_of
 from tests.e2e.lab import ROOT
@@ -20,15 +21,27 @@ CATALOGUE = ("images", "configurations", "packages", "disks")
 Build = Callable[[Estate, Packages], None]
 
 
+class Place(NamedTuple):
+    """A lab's directory below ``.cache``, its zone's name, and the start of its subnet."""
+
+    directory: str
+    name: str
+    net: str
+
+
+USUAL = Place(DIRECTORY.name, NAME, NET)
+
+
 @contextlib.contextmanager
 def built_estate(
-    build: Build, packages: Packages, logs: Path, kind: type[Estate] = Estate
+    build: Build, packages: Packages, logs: Path, kind: type[Estate] = Estate, place: Place = USUAL
 ) -> Iterator[Estate]:
     """The running hand-built machines. At the end, their logs are saved and all are removed."""
-    DIRECTORY.mkdir(parents=True, exist_ok=True)
-    with alone(DIRECTORY / "suite-in-use"):
-        remove_hand_built(NAME)
-        with lab_of(DIRECTORY.name, NAME, NET, version=FIRST, bakes=()) as lab:
+    directory = DIRECTORY.with_name(place.directory)
+    directory.mkdir(parents=True, exist_ok=True)
+    with alone(directory / "suite-in-use"):
+        remove_hand_built(place.name)
+        with lab_of(*place, version=FIRST, bakes=()) as lab:
             _clear_previous_run(lab.folder, logs)
             made = kind(lab.folder, lab.name, lab.net)
             try:
@@ -38,7 +51,7 @@ def built_estate(
                 try:
                     made.save_logs(logs)
                 finally:
-                    remove_hand_built(NAME)
+                    remove_hand_built(place.name)
                     # Virtual machines have gone with their hypervisor.
                     shutil.rmtree(lab.folder / "state/terraform/kvm", ignore_errors=True)
 

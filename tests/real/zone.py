@@ -29,7 +29,7 @@ class Zone:
     """
 
     estate: Estate
-    cloud: Cloud
+    cloud: Cloud | None
     figures: list[Figures]
     writes: list[Write] = field(default_factory=list)
     leaderships: list[Leadership] = field(default_factory=list)
@@ -65,7 +65,8 @@ class Zone:
         self._require_servers(servers, version)
         self._require_elections(led_by)
         self.require_writes(servers)
-        self.cloud.require_working()
+        if self.cloud is not None:
+            self.cloud.require_working()
         self._require_same_leader()
 
     def verify_single(self, *, led_by: list[str]) -> None:

@@ -1,8 +1,8 @@
 #!/bin/sh
 # The settings of a highly available front-end: MariaDB, the virtual IP (VIP) and the services
-# that follow the leader.
+# that follow the leader. Without VIP, a single front-end with MariaDB.
 set -eu
-: "${VIP:?}"
+: "${VIP?}"
 
 mariadb <<'SQL'
 CREATE DATABASE opennebula;
@@ -13,6 +13,9 @@ SQL
 cd /etc/one
 perl -0pi -e 's/^DB = \[.*?\]/DB = [ BACKEND = "mysql", SERVER = "localhost", PORT = 0,
        USER = "oneadmin", PASSWD = "only-for-tests", DB_NAME = "opennebula" ]/ms' oned.conf
+systemctl enable --quiet opennebula-flow.service opennebula-gate.service
+[ -n "$VIP" ] || exit 0
+
 cat >>oned.conf <<CONF
 
 RAFT_LEADER_HOOK = [
@@ -25,5 +28,3 @@ RAFT_FOLLOWER_HOOK = [
 ]
 CONF
 sed -i -E "s/^( *MONITOR_ADDRESS *= *)\"auto\"/\1\"$VIP\"/" monitord.conf
-
-systemctl enable --quiet opennebula-flow.service opennebula-gate.service
