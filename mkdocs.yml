@@ -41,6 +41,7 @@ nav:
       - Rolling upgrades: roll.md
       - Schema upgrades and rollback: cut-over.md
       - From a single front-end: single.md
+      - Federations: federation.md
       - Hypervisors: hypervisors.md
       - Stages: stages.md
       - Cloud checks: verify.md
