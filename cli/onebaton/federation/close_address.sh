@@ -3,7 +3,8 @@
 # up. Its clients are delayed and not refused, and the virtual IP is not affected.
 : "${address:?}" "${port:?}" "${limit_s:?}"
 
-rule=(from "$address" ipproto tcp sport "$port" blackhole)
+# TCP by number: a minimal system has no /etc/protocols.
+rule=(from "$address" ipproto 6 sport "$port" blackhole)
 reopen() { while ip rule del "${rule[@]}" 2>/dev/null; do :; done; }
 trap reopen EXIT
 ip rule add "${rule[@]}"
