@@ -48,9 +48,11 @@ def build_slave(master: Estate, estate: Estate, packages: Packages) -> None:
 def build_single_master(estate: Estate, packages: Packages) -> None:
     (address,) = _install(estate, packages, ["fe1"])
     estate.run_script(address, "set_password.sh", SESSION=estate.session)
-    estate.run_script(address, "set_role.sh", MODE="MASTER", ZONE_ID=0, MASTER=estate.vip)
     _start_without_raft(estate, address)
     estate.call(estate.vip, "one.zone.rename", 0, estate.name)
+    estate.call(estate.vip, "one.zone.update", 0, f'ENDPOINT = "{estate.vip}"', 1)
+    estate.run_script(address, "set_role.sh", MODE="MASTER", ZONE_ID=0, MASTER=estate.vip)
+    estate.sh(address, "systemctl restart opennebula")
 
 
 def build_single_slave(master: Estate, estate: Estate, packages: Packages) -> None:

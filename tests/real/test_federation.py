@@ -19,6 +19,8 @@ from tests.real.lab import LOGS, Place
 from tests.real.packages import FIRST, LATEST, Packages
 
 OWN_LOGS = LOGS / "test_federation"
+#: About as many as the federation has when its master is cut over. The migrator reads them all.
+USERS_AT_THE_CUT = 600
 APART, CLONES = Place("real-apart", "apart", "10.201.70"), "10.201.71.0/28"
 
 
@@ -56,13 +58,18 @@ def link_cut(federation: Federation) -> Iterator[None]:
             estate.sh(address, f"ip route del unreachable {slave}")
 
 
-def test_adopt(federation: Federation, packages: Packages):
+def add_labels(federation: Federation) -> None:
+    """The zones have different objects with a user's label, so their migrators would disagree."""
     early = federation.create_user(federation.master, EARLY_USER)
     federation.master.call("user.update", early, "LABELS = web", 1)
+    for number, site in enumerate((federation.master, federation.slave, federation.slave)):
+        site.call("template.allocate", f"NAME = labelled-{number}\nLABELS = web")
+
+
+def test_adopt(federation: Federation, packages: Packages):
+    add_labels(federation)
     federation.write_every_kind()
-    for count, site in enumerate((federation.master, federation.slave), start=1):
-        for number in range(count):
-            site.call("template.allocate", f"NAME = labelled-{number}\nLABELS = web")
+    for site in (federation.master, federation.slave):
         site.adopt()
         site.administrator.choose_release(packages.roll_target)
         assert zones_of(site) == [("east", "master", FIRST), ("west", "slave", FIRST)]
@@ -205,7 +212,8 @@ def test_an_unfederated_zone_for_comparison(federation: Federation, packages: Pa
         packages, OWN_LOGS, beside.figures, build=build, kind=MasterEstate, place=APART
     ) as site:
         alike = Federation(site, site)
-        for _ in federation.users:
+        add_labels(alike)
+        for _ in range(USERS_AT_THE_CUT):
             alike.create_user(site)
         site.adopt()
         for version, old, new in ((packages.roll_target, HAND_BUILT, "a"), (LATEST, "a", "b")):
