@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from tests.standin.harness import HarnessError, MariaDB, Server, Zone, mariadb, zone
+from tests.standin.harness import HarnessError, MariaDB, Server, Zone, mariadb, wait_for, zone
 
 pytestmark = pytest.mark.integration
 
@@ -51,6 +51,8 @@ def database() -> Iterator[MariaDB]:
 @pytest.fixture(scope="module", params=["6.10.0", "7.0.2"])
 def two(database: MariaDB, request: pytest.FixtureRequest) -> Iterator[Zone]:
     with zone(database, size=2, release=request.param) as started:
+        follower = started.servers[1]
+        wait_for(lambda: follower.call("one.system.version")[0], "the follower to know its leader")
         yield started
 
 
