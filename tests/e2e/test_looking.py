@@ -116,7 +116,7 @@ def test_a_bug_report_has_the_zone_and_not_its_password(zone: Lab, tmp_path: Pat
     outcome.show("support")
     assert outcome.status == 0
     with tarfile.open(archive) as files:
-        files.extractall(tmp_path, filter="data")
+        files.extractall(tmp_path)  # noqa: S202 - our own; Debian 12's Python has no filter
     held = {path.name: path.read_text() for path in (tmp_path / "report").iterdir()}
     assert not [name for name in held if name.endswith(".error.txt")]
     assert not [name for name, text in held.items() if zone.session.partition(":")[2] in text]
