@@ -291,6 +291,7 @@ class Context(contextlib.ExitStack):
             clock=self.clock,
             reporter=self.reporter,
             timeout_s=self.config.timeouts.election_s,
+            deadline_factor=self.config.deadline_factor,
         )
 
     @cached_property

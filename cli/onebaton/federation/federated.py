@@ -4,6 +4,7 @@ A master sends records only when a shared table is written, also after an electi
 begins with a write that changes nothing (docs/opennebula.md, "Federation").
 """
 
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
@@ -52,6 +53,7 @@ class Federated(Role, ABC):
     clock: Clock
     reporter: Reporter
     timeout_s: float
+    deadline_factor: float
 
     @abstractmethod
     def _links(self) -> dict[Peer, str]:
@@ -109,14 +111,15 @@ class Federated(Role, ABC):
 
     def require_called_at_vip(self, old: SshTarget) -> None:
         """No API shows the endpoint that a master has read, or what a name resolves to."""
+        limit_s = math.ceil(CLOSED_S * self.deadline_factor)
 
         def passes(slave: str) -> bool:
             begin = self.clock.monotonic()
-            with self.nodes.close_address(old, limit_s=CLOSED_S), suppress(DeadlineError):
-                replace(self, timeout_s=CLOSED_S)._wait_replicated(slave)
-            return self.clock.monotonic() - begin < CLOSED_S
+            with self.nodes.close_address(old, limit_s=limit_s), suppress(DeadlineError):
+                replace(self, timeout_s=limit_s)._wait_replicated(slave)
+            return self.clock.monotonic() - begin < limit_s
 
-        evidence = f"no write passed in {CLOSED_S} s while {old.address} was closed"
+        evidence = f"no write passed in {limit_s} s while {old.address} was closed"
         self._refuse(
             findings.calls_own_address(peer, evidence, self.own.endpoint)
             for peer, slave in self._links().items()

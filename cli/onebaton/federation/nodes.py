@@ -78,7 +78,9 @@ class SshFederatedNodes:
         text = self.nodes.script(
             "federation/close_address.sh", address=host.address, limit_s=limit_s
         )
-        with self.nodes.ssh.pipe(host, text, stdin=True, timeout_s=SHORT_TIMEOUT_S) as pipe:
+        with self.nodes.ssh.pipe(
+            host, text, stdin=True, timeout_s=limit_s + SHORT_TIMEOUT_S
+        ) as pipe:
             try:
                 if not pipe.stdout.readline():
                     raise UnavailableError(f"{host.name} did not close its own address")
