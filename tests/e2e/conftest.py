@@ -17,6 +17,8 @@ from tests.e2e.lab import FOLLOWER, LEADER, ROOT, Lab, one_at_a_time
 from tests.e2e.running import PATIENCE_S, run, wait_until
 
 OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
+#: Where a lab lists its images.
+CATALOGUES = ("state/images", "withdrawn")
 #: Run at the end of a bake: shortens what the stand-in does slowly because the real one does.
 #: Only the stand-in reads this file. Raft's own times stay as they are.
 #: It also spares sshd its costliest key exchange at each login.
@@ -95,7 +97,7 @@ def bake(lab: Lab, release: str) -> None:
         lab.onebaton("bake", "--version", release)
         newest = of_release(own / "images", release)[-1]
         for entry in of_release(shared / "images", release):
-            entry.unlink()
+            forget_image(entry)
         copy_entry(newest, shared)
 
 
@@ -170,14 +172,21 @@ def forget_older_images(lab: Lab, *, keep: int = 1) -> None:
     images = lab.folder / "state" / "images"
     for release in {json.loads(entry.read_text())["version"] for entry in images.glob("*.json")}:
         for older in of_release(images, release)[:-keep]:
-            run(["podman", "image", "rm", json.loads(older.read_text())["name"]])
-            older.unlink()
+            forget_image(older)
+
+
+def forget_image(entry: Path, cache: Path = ROOT / ".cache") -> None:
+    """Take an image off one catalogue. Labs share images, so only the last one removes it."""
+    name = json.loads(entry.read_text())["name"]
+    entry.unlink()
+    places = ("baked/images", *(f"*/{place}" for place in CATALOGUES))
+    if not any((folder / entry.name).exists() for place in places for folder in cache.glob(place)):
+        run(["podman", "image", "rm", name])
 
 
 def forget_gone_images(lab: Lab) -> None:
     """Take those off the catalogue that another lab, or `make clean`, has removed since."""
-    places = ("state/images/*.json", "withdrawn/*.json")
-    for entry in [entry for place in places for entry in lab.folder.glob(place)]:
+    for entry in [entry for place in CATALOGUES for entry in lab.folder.glob(f"{place}/*.json")]:
         name = json.loads(entry.read_text())["name"]
         if run(["podman", "image", "exists", name]).status != 0:
             entry.unlink()
