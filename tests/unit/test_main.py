@@ -31,7 +31,7 @@ from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import error_block
 from onebaton.report.status import StatusView
-from onebaton.usecases import plan, rollout
+from onebaton.usecases import logs, plan, rollout
 from onebaton.views import ReportView
 
 
@@ -93,6 +93,18 @@ def test_an_interrupt_is_130(command, capsys):
     command(body)
     assert main.main(["try"]) == 130
     assert "interrupted" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("options", "status"), [([], 130), (["--follow"], 0)])
+def test_an_interrupt_while_a_log_line_is_printed_ends_only_follow_well(
+    monkeypatch, options, status
+):
+    def interrupt(_line):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(logs, "stream_logs", lambda *_, **__: iter(["a line"]))
+    monkeypatch.setattr(framework.console, "show_line", interrupt)
+    assert main.main(["logs", *options]) == status
 
 
 def test_a_bug_is_one_line_and_a_file_and_shows_no_value(command, capsys, monkeypatch, tmp_path):

@@ -119,11 +119,13 @@ class Answer:
         refreshed until ^C.
     :param ends: the exit status, or an error that is shown after the result.
     :param empty: shown in place of an empty table.
+    :param is_endless: ^C is the way to end it, and no failure.
     """
 
     shown: "Shown | str | bytes | Iterator[str] | Callable[[], Shown] | None"
     ends: Status | OnebatonError | None = None
     empty: str = ""
+    is_endless: bool = False
 
 
 def _shared_command() -> TyperCommand:
@@ -168,7 +170,8 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> No
             with console.open_reporter(plain=given.plain, verbose=given.verbose) as reporter:
                 call.obj = closing.enter_context(Context(given.options, reporter, confirm))
                 answer = invoke(call)
-            _show(answer, given)
+            with contextlib.suppress(*[KeyboardInterrupt] * answer.is_endless):
+                _show(answer, given)
         except OnebatonError as error:
             if given.options.selection and error.resolution and error.status in _ABOUT_ZONE:
                 error.resolution += f"\nCommands for this zone need: {given.options.selection}"

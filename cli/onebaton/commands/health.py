@@ -132,7 +132,8 @@ def logs(
 
     They are read over ssh, so this also works when no server answers. Passwords are left out.
     """
-    return Answer(usecases.logs.stream_logs(call.obj, node, since, errors=errors, follow=follow))
+    lines = usecases.logs.stream_logs(call.obj, node, since, errors=errors, follow=follow)
+    return Answer(lines, is_endless=follow)
 
 
 @command(app, "support")

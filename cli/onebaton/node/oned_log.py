@@ -59,11 +59,11 @@ def read_logs(
         pattern=ERROR if errors else "",
         follow="yes" if follow else "no",
     )
-    #: ``None`` marks the end of one machine's log.
-    entries: queue.SimpleQueue[LogLine | None] = queue.SimpleQueue()
+    #: A text ends one machine's log. The reader warns of it, so that nothing is shown after ^C.
+    entries: queue.SimpleQueue[LogLine | str] = queue.SimpleQueue()
 
     def listen(host: SshTarget) -> None:
-        timeout_s = FOLLOW_S if follow else READ_S
+        timeout_s, problem = FOLLOW_S if follow else READ_S, ""
         try:
             with ssh.pipe(host, script, stdin=False, timeout_s=timeout_s) as pipe:
                 texts = (line.decode("utf-8", "replace").rstrip("\r\n") for line in pipe.stdout)
@@ -72,9 +72,9 @@ def read_logs(
                         entries.put(entry)
                 pipe.finish(timeout_s=READ_S, what="reading its log")
         except OnebatonError as error:
-            warn(f"no log of {host.name}: {error.message}")
+            problem = f"no log of {host.name}: {error.message}"
         finally:
-            entries.put(None)
+            entries.put(problem)
 
     for host in machines:
         # A daemon: ^C does not wait for a machine that does not answer.
@@ -88,10 +88,12 @@ def read_logs(
                 entry = entries.get(timeout=SORT_WINDOW_S if follow else None)
             except queue.Empty:
                 break
-            if entry is None:
-                left -= 1
-            else:
+            if isinstance(entry, LogLine):
                 batch.append(entry)
+                continue
+            left -= 1
+            if entry:
+                warn(entry)
         yield from sorted(batch, key=lambda entry: entry.at)
 
 

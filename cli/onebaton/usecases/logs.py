@@ -1,6 +1,5 @@
 """``logs``: ``oned``'s logs of all servers, merged by time."""
 
-import contextlib
 import time
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -19,17 +18,15 @@ def stream_logs(
         begin = time.time() - duration_s(since) if since is not None else None
     except ValueError as error:
         raise UsageError(f"--since: {error}", resolution="Give another time.") from None
-    # ^C is the way to end --follow, and no failure then.
-    with contextlib.suppress(*([KeyboardInterrupt] if follow else [])):
-        machines, warn = find_machines(context), context.reporter.warn
-        chosen = [machine for machine in machines if node in (None, machine.name)]
-        if not chosen:
-            raise UsageError(
-                f"there is no node {node!r}",
-                resolution=f"There are {', '.join(machine.name for machine in machines)}.",
-            )
-        lines = read_logs(context.ssh, chosen, since=begin, errors=errors, follow=follow, warn=warn)
-        yield from format_lines(lines, chosen)
+    machines, warn = find_machines(context), context.reporter.warn
+    chosen = [machine for machine in machines if node in (None, machine.name)]
+    if not chosen:
+        raise UsageError(
+            f"there is no node {node!r}",
+            resolution=f"There are {', '.join(machine.name for machine in machines)}.",
+        )
+    lines = read_logs(context.ssh, chosen, since=begin, errors=errors, follow=follow, warn=warn)
+    yield from format_lines(lines, chosen)
 
 
 def format_lines(lines: Iterable[LogLine], machines: Sequence[SshTarget]) -> Iterator[str]:
