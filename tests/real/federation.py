@@ -136,6 +136,13 @@ class Federation:
         self.users.add(name)
         return number
 
+    def add_labels(self) -> None:
+        """The zones get different objects with a user's label: their migrators would disagree."""
+        early = self.create_user(self.master, EARLY_USER)
+        self.master.call("user.update", early, "LABELS = web", 1)
+        for number, site in enumerate((self.master, self.slave, self.slave)):
+            site.call("template.allocate", f"NAME = labelled-{number}\nLABELS = web")
+
     def write_every_kind(self) -> None:
         """Create an object of each shared table through each zone."""
         for site in (self.master, self.slave):

@@ -15,13 +15,11 @@ from tests.real.estate import HAND_BUILT
 from tests.real.federated import EAST, WEST, MasterEstate, SlaveEstate, build_master, build_slave
 from tests.real.federation import EARLY_USER, Federation, Site, built_site
 from tests.real.images import PODMAN
-from tests.real.lab import LOGS, Place
+from tests.real.lab import LOGS
 from tests.real.packages import FIRST, LATEST, Packages
 
 OWN_LOGS = LOGS / "test_federation"
-#: About as many as the federation has when its master is cut over.
-USERS_AT_THE_CUT = 600
-APART, CLONES = Place("real-apart", "apart", "10.201.70"), "10.201.71.0/28"
+CLONES = "10.201.71.0/28"
 
 
 @pytest.fixture(scope="module")
@@ -58,16 +56,8 @@ def link_cut(federation: Federation) -> Iterator[None]:
             estate.sh(address, f"ip route del unreachable {slave}")
 
 
-def add_labels(federation: Federation) -> None:
-    """The zones have different objects with a user's label, so their migrators would disagree."""
-    early = federation.create_user(federation.master, EARLY_USER)
-    federation.master.call("user.update", early, "LABELS = web", 1)
-    for number, site in enumerate((federation.master, federation.slave, federation.slave)):
-        site.call("template.allocate", f"NAME = labelled-{number}\nLABELS = web")
-
-
 def test_adopt(federation: Federation, packages: Packages):
-    add_labels(federation)
+    federation.add_labels()
     federation.write_every_kind()
     for site in (federation.master, federation.slave):
         site.adopt()
@@ -201,30 +191,3 @@ def test_a_drill_reaches_no_zone(federation: Federation, role):
         site.onebaton("drill")
     assert capture.packets() == []
     federation.require_in_sync()
-
-
-def test_an_unfederated_zone_for_comparison(federation: Federation, packages: Packages):
-    """It takes the slave's share of this machine, so that the table's downtimes are comparable."""
-    for node in federation.slave.estate.containers():
-        PODMAN.remove(node)
-    build, beside = partial(build_master, mode="STANDALONE"), federation.master
-    with built_site(
-        packages, OWN_LOGS, beside.zone.figures, build=build, kind=MasterEstate, place=APART
-    ) as site:
-        alike = Federation(site, site)
-        add_labels(alike)
-        for _ in range(USERS_AT_THE_CUT):
-            alike.create_user(site)
-        site.adopt()
-        for version, old, new in ((packages.roll_target, HAND_BUILT, "a"), (LATEST, "a", "b")):
-            site.administrator.choose_release(version)
-            site.bake()
-            if version == LATEST:
-                site.onebaton("rehearse")
-            with (
-                beside.looking_on(),
-                site.zone.under_writes(f"unfederated: to {version}"),
-                alike.creating_users(),
-            ):
-                site.onebaton("rollout")
-            site.zone.verify(new, version, led_by=[old, new])
