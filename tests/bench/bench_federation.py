@@ -11,7 +11,6 @@ Fails if a write is lost, a call in the other zone fails, or a ratio of medians 
 import argparse
 import statistics
 import sys
-from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -23,6 +22,8 @@ from tests.real.federated import EAST, WEST, MasterEstate, SlaveEstate, build_ma
 from tests.real.federation import Federation, Site, built_site
 from tests.real.lab import LOGS, Place
 from tests.real.packages import LATEST, MissingPackagesError, Packages, find_packages
+
+from onebaton.lists import grouped
 
 MAX_RATIO = 1.2
 APART = Place("real-apart", "apart", "10.201.70")
@@ -114,9 +115,7 @@ def run_round(packages: Packages, number: int) -> Iterator[Result]:
 
 def compare(results: list[Result]) -> dict[tuple[str, str], tuple[float, float]]:
     """By operation and role: the median downtime, and its ratio to the unfederated zone's."""
-    downtimes = defaultdict(list)
-    for result in results:
-        downtimes[result.operation, result.role].append(result.downtime_s)
+    downtimes = grouped(((one.operation, one.role), one.downtime_s) for one in results)
     medians = {key: statistics.median(values) for key, values in downtimes.items()}
     return {key: (median, median / medians[key[0], UNFEDERATED]) for key, median in medians.items()}
 
