@@ -32,7 +32,7 @@ def status(
 ) -> Answer:
     """Show the zone, its servers and their nodes."""
     read = partial(usecases.status.read_status, call.obj)
-    return Answer(read if watch else read())
+    return Answer(read if watch else read(), is_endless=watch)
 
 
 @command(app, "doctor")

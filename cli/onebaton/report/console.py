@@ -198,7 +198,7 @@ def show_again(read: Callable[[], Shown], *, every_s: float) -> None:
 
     console = Console(markup=False, emoji=False, highlight=False)
     live = Live(console=console, auto_refresh=False)
-    with contextlib.suppress(KeyboardInterrupt), live as display:
+    with live as display:
         while True:
             begin = time.monotonic()
             try:
