@@ -30,16 +30,14 @@ def part(*names: str) -> Path:
 _MARKUP = re.compile(r"[\\`*_{}\[\]<>|#~$&]|^[+-]|^\d+(?=[.)]\s)")
 
 
-def render_template(
-    name: str, variables: Mapping[str, object], *, directory: Path | None = None
-) -> str:
-    """Render a template below ``directory``, by default ``templates/``.
+def render_template(name: str, variables: Mapping[str, object]) -> str:
+    """Render a template below ``templates/``.
 
     :raises ConfigError: if a variable is missing, or the template is missing or broken.
     """
     import jinja2  # most commands render nothing
 
-    directory = directory or part("templates")
+    directory = part("templates")
     # Only HTML and XML are escaped. It would break configuration files and HCL, which have filters.
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader(directory),

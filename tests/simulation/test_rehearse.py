@@ -19,6 +19,7 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeState, SshTarget
 from onebaton.rollout.situation import CutoverOptions, DesiredState
+from onebaton.rollout.steps.step import Stopwatch
 from onebaton.views import ObjectRow, RehearsalView
 
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
@@ -36,7 +37,7 @@ class Stage:
     def rehearse(self, *accepted: str, keep: bool = False) -> RehearsalView:
         ctx = Tool(self.cluster, self.goal).ctx
         again = "onebaton rehearse --version 7.0.2"
-        rehearsal = Rehearsal(ctx, self.migrations, self.goal, again)
+        rehearsal = Rehearsal(ctx, self.migrations, self.goal, again, Stopwatch(ctx))
         return rehearsal.run(accepted=accepted, keep=keep)
 
     def standing(self) -> tuple[object, ...]:

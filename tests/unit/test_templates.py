@@ -17,33 +17,40 @@ from onebaton.image.recipe import (
 from onebaton.templates import hcl, part, render_template
 
 
-def test_a_missing_variable_is_named_with_its_place(tmp_path: Path):
-    (tmp_path / "a.j2").write_text("one\n{{ given }}\n{% if true %}\n{{ absent }}\n{% endif %}\n")
+@pytest.fixture
+def directory(tmp_path, monkeypatch):
+    """An empty directory in place of ``templates/``."""
+    monkeypatch.setattr("onebaton.templates.part", lambda _name: tmp_path)
+    return tmp_path
+
+
+def test_a_missing_variable_is_named_with_its_place(directory: Path):
+    (directory / "a.j2").write_text("one\n{{ given }}\n{% if true %}\n{{ absent }}\n{% endif %}\n")
     with pytest.raises(ConfigError) as raised:
-        render_template("a.j2", {"given": 1}, directory=tmp_path)
-    assert raised.value.message == f"{tmp_path}/a.j2, line 4: 'absent' is undefined"
+        render_template("a.j2", {"given": 1})
+    assert raised.value.message == f"{directory}/a.j2, line 4: 'absent' is undefined"
     assert "given" in raised.value.details[0]
 
 
-def test_a_missing_variable_is_found_in_an_included_template_and_in_a_condition(tmp_path: Path):
-    (tmp_path / "outer.j2").write_text("\n{% include 'inner.j2' %}\n")
-    (tmp_path / "inner.j2").write_text("\n\n{% if absent %}x{% endif %}\n")
+def test_a_missing_variable_is_found_in_an_included_template_and_in_a_condition(directory: Path):
+    (directory / "outer.j2").write_text("\n{% include 'inner.j2' %}\n")
+    (directory / "inner.j2").write_text("\n\n{% if absent %}x{% endif %}\n")
     with pytest.raises(ConfigError, match=r"inner\.j2, line 3: 'absent' is undefined"):
-        render_template("outer.j2", {}, directory=tmp_path)
+        render_template("outer.j2", {})
 
 
-def test_a_missing_attribute_is_named(tmp_path: Path):
-    (tmp_path / "a.j2").write_text("{{ zone.size }}")
+def test_a_missing_attribute_is_named(directory: Path):
+    (directory / "a.j2").write_text("{{ zone.size }}")
     with pytest.raises(ConfigError, match=r"line 1: .*has no attribute 'size'"):
-        render_template("a.j2", {"zone": {}}, directory=tmp_path)
+        render_template("a.j2", {"zone": {}})
 
 
-def test_a_broken_and_a_missing_template_are_reported(tmp_path: Path):
-    (tmp_path / "a.j2").write_text("\n{% if %}")
+def test_a_broken_and_a_missing_template_are_reported(directory: Path):
+    (directory / "a.j2").write_text("\n{% if %}")
     with pytest.raises(ConfigError, match=r"a\.j2, line 2"):
-        render_template("a.j2", {}, directory=tmp_path)
+        render_template("a.j2", {})
     with pytest.raises(ConfigError, match=r"no template .*b\.j2"):
-        render_template("b.j2", {}, directory=tmp_path)
+        render_template("b.j2", {})
 
 
 def test_hcl_interpolates_nothing():

@@ -204,7 +204,8 @@ class Probe:
         name, _ = self._identity(host)
         # A name that all servers share leads to the leader: a follower is tried at its address.
         is_shared = bool(host.identity) and name not in (host.address, host.name)
-        place = host.address if is_shared or self._is_vip(name) else name
+        is_vip = name in {vip.address for vip in self.config.zone.vips}
+        place = host.address if is_shared or is_vip else name
         remote = shell.script(
             "cloud/reverse_login.sh",
             hostname=name,
@@ -227,9 +228,6 @@ class Probe:
         )
         last_line = (done.stdout + done.stderr).strip().rpartition("\n")[2]
         return results | {(f"way-back:{LOCALHOST}", ""): _result(done.status == 0, last_line)}
-
-    def _is_vip(self, name: str) -> bool:
-        return name in {vip.address for vip in self.config.zone.vips}
 
     def _identity(self, host: SshTarget) -> tuple[str, list[str]]:
         """The name that the machine's ``oned`` gives or will give to its drivers, and its keys."""

@@ -63,6 +63,7 @@ def _duplicate_addresses(config: ClusterConfig) -> Iterator[Conflict]:
         for key, address in node_addresses(config):
             if address == vip:
                 yield key, f"{address} is already the zone's virtual IP ({vip_key})"
+    yield from duplicates(_vips(config))
 
 
 def _single_server(config: ClusterConfig) -> Iterator[Conflict]:
@@ -84,10 +85,6 @@ def _vips(config: ClusterConfig) -> Iterator[tuple[str, IPv4Address]]:
     yield "zone.vip.address", config.zone.vip.address.ip
     for key, vip in entries("zone.more_vips", config.zone.more_vips):
         yield f"{key}.address", vip.address.ip
-
-
-def _duplicate_vips(config: ClusterConfig) -> Iterator[Conflict]:
-    yield from duplicates(_vips(config))
 
 
 def _addresses_in_subnet(config: ClusterConfig) -> Iterator[Conflict]:
@@ -264,7 +261,6 @@ def _host_failures(config: ClusterConfig) -> Iterator[Conflict]:
 RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _sizes,
     _duplicate_addresses,
-    _duplicate_vips,
     _single_server,
     _federated_id,
     _addresses_in_subnet,

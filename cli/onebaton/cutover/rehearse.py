@@ -15,7 +15,7 @@ cut-over unless its table was accepted by name (docs/opennebula.md, "Schema", "M
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
@@ -68,10 +68,7 @@ class Rehearsal:
     migrations: Migrations
     desired: DesiredState
     again: str
-    _watch: Stopwatch = field(init=False)
-
-    def __post_init__(self) -> None:
-        self._watch = Stopwatch(self.ctx)
+    watch: Stopwatch
 
     def run(self, *, accepted: Collection[str], keep: bool) -> RehearsalView:
         """Rehearse, then remove the node.
@@ -171,7 +168,7 @@ class Rehearsal:
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, again=self.again)
         run_step(Provision((spec,)), ctx, situation.world, again=self.again)
-        self._watch.since(begin, "one node of the new image")
+        self.watch.since(begin, "one node of the new image")
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.migrations.clear(host)
@@ -181,7 +178,7 @@ class Rehearsal:
         else:
             begin = ctx.clock.monotonic()
             run_step(Seed(source.host.name, (spec.name,)), ctx, there, again=self.again)
-            self._watch.since(begin, f"seed from {source.host.name}, without locks")
+            self.watch.since(begin, f"seed from {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
         return source, host
 
@@ -229,7 +226,7 @@ class Rehearsal:
         """Ship the zone's log until the warm database is in sync; ``what`` is for the report."""
         begin = self.ctx.clock.monotonic()
         records = ship_until_caught_up(self.ctx, source, host)
-        self._watch.since(begin, f"{what} ({records} records)")
+        self.watch.since(begin, f"{what} ({records} records)")
 
     def _check_schema(
         self, situation: Situation, source: Member, host: SshTarget, began_at: float
@@ -263,7 +260,7 @@ class Rehearsal:
             began_at=began_at,
             source=source.host.name,
             node=host.name,
-            parts=tuple(self._watch.parts),
+            parts=tuple(self.watch.parts),
             notes=("the schema is the same: `onebaton rollout` needs no cut-over",)
             if is_roll
             else (),
@@ -273,7 +270,7 @@ class Rehearsal:
         self, source: Member, host: SshTarget, accepted: Collection[str], view: RehearsalView
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
-        ctx, migrations, watch = self.ctx, self.migrations, self._watch
+        ctx, migrations, watch = self.ctx, self.migrations, self.watch
         # Before any migration: the first one creates files that later ones leave alone.
         files = migrations.secret_files(host)
         failed = self._migrate_ahead(host)
@@ -332,7 +329,7 @@ class Rehearsal:
         fsck = self.migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
         if (errors := onedb_output.count_errors(fsck)) is None:
             raise self._onedb_failed("fsck", fsck)
-        self._watch.note("onedb fsck --dry of the copy", fsck.seconds)
+        self.watch.note("onedb fsck --dry of the copy", fsck.seconds)
         view = replace(view, fsck_errors=errors)
         if not errors:
             return view
@@ -362,7 +359,7 @@ class Rehearsal:
         except StepFailedError as error:
             self.ctx.reporter.warn(f"no copy could be migrated ahead: {error.message}")
             return _disproof(error)
-        self._watch.since(begin, f"a copy migrated ahead, {rows} rows held back")
+        self.watch.since(begin, f"a copy migrated ahead, {rows} rows held back")
         return None
 
     def _prove(self, host: SshTarget) -> PremigrationProof:
@@ -374,7 +371,7 @@ class Rehearsal:
             self.ctx.reporter.warn(f"the changes could not be transferred: {error.message}")
             return _disproof(error)
         rows = sum(proof.rows.values())
-        self._watch.since(begin, f"{rows} rows transferred in batches, all tables compared")
+        self.watch.since(begin, f"{rows} rows transferred in batches, all tables compared")
         return proof
 
     def _with_proof(
@@ -417,10 +414,10 @@ class Rehearsal:
         ctx, migrations = self.ctx, self.migrations
         ctx.reporter.progress("starting the next oned on the copy, fenced off")
         start_s = migrations.start_fenced(host, outside=outside, timeout_s=ctx.timeouts.start_s)
-        self._watch.note("start of the next oned, fenced off", start_s)
+        self.watch.note("start of the next oned, fenced off", start_s)
         begin = ctx.clock.monotonic()
         pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
-        self._watch.since(begin, f"{len(pools)} pools read")
+        self.watch.since(begin, f"{len(pools)} pools read")
         ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         return start_s, pools
 

@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from onebaton.lists import name_some
+
 #: How many ids or addresses are named.
 _NAMED = 10
 
@@ -27,12 +29,6 @@ def read_references(values: Mapping[str, str], vip: str) -> Iterator[Reference]:
         )
     if clients := values.get("reference_clients"):
         yield Reference(
-            f"clients on {_name_some(clients)}",
+            f"clients on {name_some(clients.split(), _NAMED)}",
             f"Point them at {vip}. It answers after `onebaton rollout --until provisioned`.",
         )
-
-
-def _name_some(words: str) -> str:
-    names = words.split()
-    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-    return ", ".join(names[:_NAMED]) + more

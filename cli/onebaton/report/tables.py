@@ -20,6 +20,7 @@ from onebaton.health.drift import DriftView
 from onebaton.health.evidence import amount
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
+from onebaton.lists import grouped
 from onebaton.model.finding import Verdict
 from onebaton.model.image import Image, short_name
 from onebaton.model.node import ClonePhase
@@ -374,10 +375,7 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
 
 def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Diagnosis]:
     """Merge the unknown results of the same machines; omit those of machines reported as down."""
-    groups: dict[tuple[str, ...], list[Diagnosis]] = {}
-    for row in unknown:
-        groups.setdefault(row.subjects, []).append(row)
-    for names, rows in groups.items():
+    for names, rows in grouped((row.subjects, row) for row in unknown).items():
         if names and down.issuperset(names):
             continue
         if len(rows) == 1:

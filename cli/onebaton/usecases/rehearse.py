@@ -10,6 +10,7 @@ from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model.facts import Examination
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import ClonePhase, SshTarget
+from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
@@ -44,7 +45,7 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
     with begin_change(context, "rehearse") as change:
         ctx, retry = make_step_context(context), change.resume_command
         _require_storable(context, retry)
-        rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry)
+        rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry, Stopwatch(ctx))
         return _save(context, rehearsal.run(accepted=context.options.accepted, keep=keep))
 
 

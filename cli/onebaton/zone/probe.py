@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from onebaton.errors import OnebatonError, ZoneRefusal
+from onebaton.lists import grouped
 from onebaton.parallel import within
 from onebaton.ports import Clock, ZoneApi
 from onebaton.views import GapRow
@@ -163,13 +164,10 @@ class Probe:
         """The longest gaps, ordered as in ``ProbeResult``; an ongoing gap ends now."""
         now = self.clock.monotonic()
         with self._lock:
-            ledgers: dict[tuple[bool, str, Kind], list[Ledger]] = {}
-            for lane in self._lanes:
-                key = (lane.target != VIP_TARGET, lane.target, lane.kind)
-                ledgers.setdefault(key, []).append(lane.ledger)
+            ledgers = grouped(((lane.target, lane.kind), lane.ledger) for lane in self._lanes)
             return tuple(
-                gap_of(target, kind, ledgers[other, target, kind], now, self._epoch)
-                for other, target, kind in sorted(ledgers)
+                gap_of(target, kind, ledgers[target, kind], now, self._epoch)
+                for target, kind in sorted(ledgers, key=lambda key: (key[0] != VIP_TARGET, key))
             )
 
     def stop(self) -> ProbeResult:

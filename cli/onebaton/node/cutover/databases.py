@@ -37,12 +37,10 @@ class SshDatabases:
     ) -> OnedbRun:
         run = self.nodes.upgrade(host, self.nodes.database.name, way="once", timeout_s=timeout_s)
         if source is not None:
-            before, after = (self._count_rows(node) for node in (source, host))
+            readers = (row_sync.open_reader(self.nodes.own(node)) for node in (source, host))
+            before, after = map(count_rows, readers)
             require_rows_kept(before, after, self.accepted, host)
         return run
-
-    def _count_rows(self, host: SshTarget) -> dict[str, int]:
-        return count_rows(row_sync.open_reader(self.nodes.own(host)))
 
     def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         records, times, objects, purged = 0, [], Counter[str](), False
