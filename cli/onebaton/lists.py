@@ -15,7 +15,7 @@ def grouped(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
     return groups
 
 
-def name_some(values: Sequence[object], limit: int) -> str:
-    """``a, b and 3 more``."""
-    more = f" and {len(values) - limit} more" if len(values) > limit else ""
-    return ", ".join(map(str, values[:limit])) + more
+def name_some(values: Sequence[object], limit: int | None = None, *, total: int = 0) -> str:
+    """``a, b and 3 more``; ``total`` is their number if only the first ones are given."""
+    more = max(total, len(values)) - len(values[:limit])
+    return ", ".join(map(str, values[:limit])) + (f" and {more} more" if more else "")

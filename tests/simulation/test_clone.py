@@ -55,7 +55,6 @@ class Stage:
             front_ends=PRODUCTION,
             ssh_port=22,
             watch=Stopwatch(ctx),
-            began=0.0,
             again="onebaton clone create try",
         )
 

@@ -231,7 +231,6 @@ class CloneBuilder:
     """Creates and verifies a clone.
 
     :param front_ends: addresses of production's servers and machines, and its virtual IP.
-    :param began: on the monotonic clock.
     :param again: the command line to repeat, for messages.
     """
 
@@ -243,7 +242,6 @@ class CloneBuilder:
     front_ends: tuple[str, ...]
     ssh_port: int
     watch: Stopwatch
-    began: float
     again: str
 
     @property

@@ -1,9 +1,10 @@
 """Searches the configuration and all pools for the addresses and names of the old front-ends."""
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from onebaton import shell
+from onebaton.lists import name_some
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.node.configuration import MOVED_SETTINGS
@@ -56,7 +57,7 @@ def parse_references(output: str, vip: str) -> Iterator[Reference]:
             case ["file", place, key, target, *_]:
                 yield from _in_file(place, key, target, vip)
             case ["pool", table, key, target, count, ids]:
-                yield _in_pool(table, key, target, _name_some(ids.split(), int(count)), vip)
+                yield _in_pool(table, key, target, name_some(ids.split(), total=int(count)), vip)
 
 
 def _in_file(place: str, key: str, target: str, vip: str) -> Iterator[Reference]:
@@ -86,7 +87,3 @@ def _in_pool(table: str, key: str, target: str, ids: str, vip: str) -> Reference
             f"{vip} (`onevm updateconf`)."
         )
     return Reference(f"{key} of {kind} {ids}", remedy, target)
-
-
-def _name_some(ids: Collection[str], count: int) -> str:
-    return ", ".join(ids) + (f" and {count - len(ids)} more" if count > len(ids) else "")

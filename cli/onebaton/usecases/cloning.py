@@ -89,13 +89,13 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
         note.save(clone)
     with context.derive(clone=request.name, version=None) as copy:
         with begin_change(copy, command):
-            builder = make_builder(context, copy, world)
+            builder, began = make_builder(context, copy, world), copy.clock.monotonic()
             clone, changed = _fill_and_prove(context, copy, builder, clone, world, request=request)
         with begin_change(copy, command) as change:
             complete_zone(change)
         clone = replace(clone, phase=ClonePhase.READY)
         note.save(clone)
-        builder.watch.since(builder.began, "in total")
+        builder.watch.since(began, "in total")
         return replace(describe(copy, clone, builder), changed=changed)
 
 
@@ -253,7 +253,6 @@ def make_builder(context: Context, copy: Context, world: World | None) -> CloneB
         front_ends=tuple(sorted(addresses)),
         ssh_port=config.ssh.port,
         watch=Stopwatch(ctx),
-        began=copy.clock.monotonic(),
         again=context.options.command_line(f"clone create {copy.options.clone}"),
     )
 
