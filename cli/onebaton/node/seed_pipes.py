@@ -14,20 +14,7 @@ from typing import Protocol
 from onebaton import process
 from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
-from onebaton.node.seed import (
-    PROGRESS_S,
-    SeedFacts,
-    Seeding,
-    dump_script,
-    load_script,
-    mebibytes,
-    read_prerequisites,
-    read_seed_facts,
-    require_all_seeded,
-    timeout_error,
-    wait_for_source,
-    wait_for_target,
-)
+from onebaton.node import seed
 from onebaton.node.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.process import Pipe
@@ -100,7 +87,7 @@ def copy_to_all(
         total += len(chunk)
         for target in targets:
             target.offer(chunk, stall_s)
-        if time.monotonic() - reported_at > PROGRESS_S:
+        if time.monotonic() - reported_at > seed.PROGRESS_S:
             reported_at = time.monotonic()
             progress(total)
     for target in targets:
@@ -114,7 +101,7 @@ def copy_to_all(
 
 
 @dataclass(frozen=True, slots=True)
-class SeedByPipes(Seeding):
+class SeedByPipes(seed.Seeding):
     """Streams the dump over ssh through this machine's memory to all targets.
 
     :param source_ssh: for the source, if it is reached by other settings than the targets.
@@ -132,10 +119,10 @@ class SeedByPipes(Seeding):
         if not targets:
             return
         source_ssh = self.source_ssh or self.ssh
-        facts = read_seed_facts(self.ssh, database, source, targets, source_ssh=source_ssh)
-        script = dump_script(database, facts.packer, pace_mib_s=self.pace_mib_s)
+        facts = seed.read_seed_facts(self.ssh, database, source, targets, source_ssh=source_ssh)
+        script = seed.dump_script(database, facts.packer, pace_mib_s=self.pace_mib_s)
         dump = source_ssh.pipe(source, script, stdin=False, timeout_s=timeout_s)
-        load = load_script(database, facts, source.name, via="pipe")
+        load = seed.load_script(database, facts, source.name, via="pipe")
         self.fill(source.name, dump, targets, load, timeout_s=timeout_s)
 
     def load(
@@ -147,10 +134,10 @@ class SeedByPipes(Seeding):
         *,
         timeout_s: float,
     ) -> None:
-        read_prerequisites(self.ssh, target)
+        seed.read_prerequisites(self.ssh, target)
         # The script corrects the character set once it sees the tables.
-        unknown = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {})
-        load = load_script(database, unknown, name, via="file")
+        unknown = seed.SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {})
+        load = seed.load_script(database, unknown, name, via="file")
         self.fill(name, dumping, [target], load, timeout_s=timeout_s)
 
     def fill(
@@ -167,8 +154,8 @@ class SeedByPipes(Seeding):
 
         def progress(total: int) -> None:
             if time.monotonic() > deadline:
-                raise timeout_error(what, timeout_s, total)
-            self.reporter.progress(f"{what}: {mebibytes(total)} sent")
+                raise seed.timeout_error(what, timeout_s, total)
+            self.reporter.progress(f"{what}: {seed.mebibytes(total)} sent")
 
         with contextlib.ExitStack() as stack:
             receivers = []
@@ -180,12 +167,12 @@ class SeedByPipes(Seeding):
             copy_to_all(dump, receivers, progress=progress, stall_s=STALL_S * factor)
             problems = {}
             for target in receivers:
-                problem = target.problem or wait_for_target(target.name, target.pipe, deadline)
+                problem = target.problem or seed.wait_for_target(target.name, target.pipe, deadline)
                 if problem is not None:
                     problems[target.name] = problem
             # If all targets loaded the dump, only the source's connection still has to close.
-            more = wait_for_source(dump, source, timeout_s=2 if problems else 30 * factor)
-        require_all_seeded(source, targets, problems, more)
+            more = seed.wait_for_source(dump, source, timeout_s=2 if problems else 30 * factor)
+        seed.require_all_seeded(source, targets, problems, more)
 
 
 class Dump(Protocol):

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Literal
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
+from onebaton.node import seed
 from onebaton.node.ssh import Ssh
 from onebaton.parallel import map_limited
 from onebaton.ports import Reporter
@@ -29,19 +30,6 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
     from onebaton.state.aws_session import S3Service
-from onebaton.node.seed import (
-    PROGRESS_S,
-    SeedFacts,
-    Seeding,
-    dump_script,
-    load_script,
-    mebibytes,
-    read_seed_facts,
-    require_all_seeded,
-    timeout_error,
-    wait_for_source,
-    wait_for_target,
-)
 
 PART_BYTES = 64 * 1024 * 1024
 #: Seconds that the source gets to end when no target is left. A part that it is still sending would
@@ -195,7 +183,7 @@ class PartLoader:
 
 
 @dataclass(frozen=True, slots=True)
-class SeedInParts(Seeding):
+class SeedInParts(seed.Seeding):
     """Sends the dump through a bucket.
 
     The source packs and encrypts its dump, cuts it into parts, and uploads each by ``curl`` with a
@@ -221,12 +209,12 @@ class SeedInParts(Seeding):
         if not targets:
             return
         deadline = time.monotonic() + timeout_s
-        facts = read_seed_facts(self.ssh, database, source, targets, source_ssh=self.ssh)
+        facts = seed.read_seed_facts(self.ssh, database, source, targets, source_ssh=self.ssh)
         _require_tools(facts)
         self.passage.clear()
         what = f"seeding {', '.join(host.name for host in targets)} from {source.name}"
-        dump = dump_script(database, facts.packer, part_bytes=self.part_bytes)
-        load = load_script(database, facts, source.name, via="parts")
+        dump = seed.dump_script(database, facts.packer, part_bytes=self.part_bytes)
+        load = seed.load_script(database, facts, source.name, via="parts")
         try:
             with contextlib.ExitStack() as stack:
 
@@ -239,14 +227,14 @@ class SeedInParts(Seeding):
                 total, more = self._transfer(dumper, loaders, source.name, deadline, what)
                 problems = {}
                 for loader in loaders:
-                    ended = wait_for_target(loader.name, loader.pipe, deadline)
+                    ended = seed.wait_for_target(loader.name, loader.pipe, deadline)
                     if problem := loader.problem or ended:
                         problems[loader.name] = problem
         finally:
             self._clear_after()
         if (problems or more) and time.monotonic() > deadline:
-            raise timeout_error(what, timeout_s, total, more)
-        require_all_seeded(source.name, targets, problems, more, resolution=_REMEDY)
+            raise seed.timeout_error(what, timeout_s, total, more)
+        seed.require_all_seeded(source.name, targets, problems, more, resolution=_REMEDY)
 
     def _clear_after(self) -> None:
         try:
@@ -287,19 +275,21 @@ class SeedInParts(Seeding):
             if dumper.stdout.readline() != f"sent {number}\n".encode():
                 break
             total += int(part[3])
-            self.reporter.progress(f"{what}: {mebibytes(total)} sent")
+            self.reporter.progress(f"{what}: {seed.mebibytes(total)} sent")
             for loader in loaders:
                 loader.parts.put(part)
-        more = wait_for_source(dumper, source, timeout_s=LAST_PART_S)
+        more = seed.wait_for_source(dumper, source, timeout_s=LAST_PART_S)
         for loader in loaders:
             loader.parts.put(not more)
         for thread in threads:
             while thread.is_alive() and time.monotonic() < deadline:
-                thread.join(PROGRESS_S)
+                thread.join(seed.PROGRESS_S)
                 loaded = min(
                     (loader.loaded for loader in loaders if not loader.has_ended), default=total
                 )
-                self.reporter.progress(f"{what}: {mebibytes(loaded)} of {mebibytes(total)} loaded")
+                self.reporter.progress(
+                    f"{what}: {seed.mebibytes(loaded)} of {seed.mebibytes(total)} loaded"
+                )
         return total, more
 
 
@@ -310,7 +300,7 @@ def _send(pipe: Pipe, text: bytes) -> None:
         pipe.stdin.flush()
 
 
-def _require_tools(facts: SeedFacts) -> None:
+def _require_tools(facts: seed.SeedFacts) -> None:
     lacking = {
         name: [tool for tool in tools if tool != "zstd"] for name, tools in facts.lacking.items()
     }
