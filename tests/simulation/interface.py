@@ -17,10 +17,13 @@ from onebaton.backup import backup
 from onebaton.backup.restore import RestoreRecord
 from onebaton.clone.clone import Clone
 from onebaton.clone.scrub import _Rules
+from onebaton.cloud.baseline import Baseline
 from onebaton.config.load import schema as settings_schema
 from onebaton.errors import Status
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import AREAS, DriftView
+from onebaton.hypervisors.record import MaintenanceRecord
+from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
 from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
@@ -28,9 +31,9 @@ from onebaton.model.image import Image
 from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView
-from onebaton.review.artefact import Artefact
+from onebaton.review.artefact import Artefact, HostsArtefact
 from onebaton.rollout.notices import Notice
-from onebaton.rollout.progress import RolloutRecord
+from onebaton.rollout.progress import RolloutRecord, SwitchoverRecord
 from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import Entry
@@ -52,6 +55,7 @@ OUTPUTS = {
     "json:report-list": KeptRow,
     "json:backup-list": BackupRow,
     "json:webhook": Notice,
+    "json:hypervisors": HostsView,
 }
 #: What it reads too.
 INPUTS = {
@@ -71,6 +75,10 @@ INPUTS = {
     "file:journal": Entry,
     "file:backup": backup.LatestBackup,
     "file:restore": RestoreRecord,
+    "file:switchover": SwitchoverRecord,
+    "file:cloud": Baseline,
+    "file:hypervisors": MaintenanceRecord,
+    "file:hypervisors-plan": HostsArtefact,
 }
 #: Marks a key or an option that cannot be left out.
 REQUIRED = " required"

@@ -14,6 +14,8 @@ from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT
+from tests.fakes.simulated.federation import OTHER, OTHER_ZONES
+from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool, running_zone
 from tests.fakes.store import notes_in
@@ -98,3 +100,33 @@ def test_single_front_end(release: Path, zone: Commands):
     zone.plan.write_text("")
     notes_in(zone.store).cutover.save(cluster.cutover_note.load())
     keep(zone, release / "single-cut-over-done.json")
+
+
+def add_hypervisors(zone: Commands, monkeypatch) -> SimulatedHosts:
+    hosts = SimulatedHosts(zone.cluster, 3)
+    monkeypatch.undo()
+    simulate(monkeypatch, zone.cluster, {"store": zone.store, **hosts.ports})
+    zone.edit("rollout:", "hypervisors: {upgrade: true}\nrollout:")
+    return hosts
+
+
+def test_hypervisors(release: Path, zone: Commands, monkeypatch):
+    add_hypervisors(zone, monkeypatch)
+    assert zone.run("hypervisors plan", "--out", str(zone.plan)) == 3, zone.err
+    zone.killed("hypervisors upgrade", "--plan", str(zone.plan), at="after install kvm1")
+    keep(zone, release / "hypervisors-interrupted.json")
+
+
+def federate(zone: Commands, monkeypatch) -> None:
+    OTHER_ZONES["slave"](zone.cluster)
+    monkeypatch.undo()
+    simulate(monkeypatch, zone.cluster, {"store": zone.store})
+    zone.cluster.clock.sleep(5.0)
+    zone.edit("  size:", f"  id: 100\n  federation: {{role: slave, master: '{OTHER}'}}\n  size:")
+
+
+def test_federation(release: Path, zone: Commands, monkeypatch):
+    federate(zone, monkeypatch)
+    zone.planned()
+    zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
+    keep(zone, release / "slave-roll-interrupted.json")

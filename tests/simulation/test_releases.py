@@ -13,6 +13,7 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import assert_rolled, running_zone
 from tests.fakes.store import MemoryStore, notes_in
 from tests.simulation.interface import REQUIRED, read_interface
+from tests.simulation.record_release import add_hypervisors, federate
 
 from onebaton import main
 from onebaton.cloud.baseline import baselines
@@ -23,6 +24,7 @@ from onebaton.model.cutover import CutoverPhase
 from onebaton.model.zone import SOLO_ID
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
+from onebaton.review.artefact import HostsArtefact
 from onebaton.state import journal
 
 RELEASES = Path(__file__).parent / "releases"
@@ -147,3 +149,23 @@ def test_its_record_of_a_single_front_end_is_read(release: str, tmp_path: Path):
     put_back(release, "single-cut-over-done.json", store, tmp_path / "plan.json")
     record = notes_in(store).cutover.load()
     assert (record.phase, record.leader_id) == (CutoverPhase.SERVED, SOLO_ID)
+
+
+@each_release_with("hypervisors-interrupted.json")
+def test_its_upgrade_of_hypervisors_is_resumed(release: str, zone: Commands, monkeypatch):
+    hosts = add_hypervisors(zone, monkeypatch)
+    zone.killed("hypervisors upgrade", at="after install kvm1")
+    put_back(release, "hypervisors-interrupted.json", zone.store, zone.plan)
+    assert plan_file.read_as(zone.plan, HostsArtefact).artefact.steps
+    assert zone.run("hypervisors upgrade") == 0, zone.err
+    assert (hosts.of_all("libvirt"), hosts.of_all("state")) == (["6.10.5"] * 3, ["on"] * 3)
+
+
+@each_release_with("slave-roll-interrupted.json")
+def test_its_interrupted_roll_of_a_slave_is_resumed(release: str, zone: Commands, monkeypatch):
+    federate(zone, monkeypatch)
+    zone.killed("rollout", at="after add_server z-b2")
+    put_back(release, "slave-roll-interrupted.json", zone.store, zone.plan)
+    assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
+    assert zone.run("rollout") == 0, zone.err
+    assert_rolled(zone.cluster, desired(3))
