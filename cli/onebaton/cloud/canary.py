@@ -2,7 +2,7 @@
 
 import contextlib
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 from xml.etree import ElementTree
@@ -20,6 +20,8 @@ _LIFE = (("undeploy-hard", UNDEPLOYED), ("resume", RUNNING), ("terminate-hard", 
 _DELETE = 3
 #: Filters of pools: objects of all users, or of the caller; then the whole range of ids.
 _ALL, _OWN = (-2, -1, -1), (-3, -1, -1)
+#: Returns the system datastore for a VM, from all datastores and the host's cluster.
+ChooseDatastore = Callable[[ElementTree.Element, ElementTree.Element, int], int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,13 +107,15 @@ class HostCanary(Canary):
 
     name = "onebaton-host-canary"
 
-    def run_on(self, host: int, cluster: int) -> bool:
+    def run_on(self, host: int, cluster: int, choose: ChooseDatastore) -> bool:
         """Returns ``False`` if the template's images or networks are not in that cluster."""
         with self._create(is_held=True) as vm:
-            needs = self._read("vm.info", vm).findtext("TEMPLATE/AUTOMATIC_REQUIREMENTS", "")
+            info = self._read("vm.info", vm)
+            needs = info.findtext("TEMPLATE/AUTOMATIC_REQUIREMENTS", "")
             clusters = re.findall(r"CLUSTER_ID = (\d+)", needs)
             if fits := not clusters or str(cluster) in clusters:
-                self._call("vm.deploy", vm, host, False, -1, "")
+                datastore = choose(info, self._read("datastorepool.info"), cluster)
+                self._call("vm.deploy", vm, host, False, datastore, "")
                 self._wait(vm, "deploy", RUNNING)
             self._call("vm.action", "terminate-hard", vm)
             self._wait(vm, "terminate-hard", DONE)

@@ -6,7 +6,7 @@ fails a phase leaves the wave, and stays disabled.
 """
 
 import contextlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
@@ -66,7 +66,9 @@ class Maintenance:
     active: dict[int, Work] = field(default_factory=dict)
 
     def run(self) -> None:
+        untouched = {work.host.id for work in self.wave.works} - self.records.hosts.keys()
         self._disable()
+        self._try_canaries(untouched)
         self._wait_for_operations()
         unknown = {vm.id for vm in self.pool.list_vms(self.leader) if vm.state == "UNKNOWN"}
         self._drain()
@@ -254,24 +256,48 @@ class Maintenance:
         self._fail(self._examine(monitored(), judge))
         self._wait("a monitoring report", monitored(), find_silent, timeout_s=self.verify.timeout_s)
 
-    def _run_canaries(self) -> None:
-        def template_of(work: Work) -> str:
-            usual = self.verify.template if work.host.driver != "lxc" else None
-            return self.goal.settings.templates.get(work.host.cluster) or usual or ""
+    def _try_canaries(self, untouched: Collection[int]) -> None:
+        """A canary that fails on an unchanged host says nothing about its upgrade."""
 
         def run(work: Work) -> None:
-            if not self.pool.run_canary(self.ctx, self.leader, work.host, template_of(work)):
+            error = _attempt(self._run_canary, work)
+            self.records.update(work.host.id, canary_before=error)
+
+        works = [work for work in self._list_canary_hosts() if work.host.id in untouched]
+        self._each("trying a canary VM before the upgrade on", works, run, at_once=CALLERS)
+
+    def _run_canaries(self) -> None:
+        def run(work: Work) -> None:
+            error, before = _attempt(self._run_canary, work), self.records.hosts[work.host.id]
+            if error and not before.canary_before:
+                raise StepFailedError(error)
+            if error:
                 self.operator.warn(
-                    f"no canary VM ran in the cluster {work.host.cluster}: the template "
-                    f"{template_of(work)} is for other clusters; see hypervisors.templates"
+                    f"the upgrade of {work.host.name} is untested: the canary VM failed there "
+                    f"before it too ({before.canary_before}). Check the host, and the template "
+                    f"{self._template_of(work)}"
                 )
 
+        self._each("starting a canary VM on", self._list_canary_hosts(), run, at_once=CALLERS)
+
+    def _list_canary_hosts(self) -> list[Work]:
         # After a rollback, VM ids are given out again. A canary could get that of a VM which was
         # created since the cut, and would destroy its disks.
         if self.records.is_rolling_back:
-            return
-        works = self._select(lambda w: self._was_enabled(w) and bool(template_of(w)))
-        self._each("starting a canary VM on", works, run, at_once=CALLERS)
+            return []
+        return self._select(lambda work: self._was_enabled(work) and bool(self._template_of(work)))
+
+    def _template_of(self, work: Work) -> str:
+        usual = self.verify.template if work.host.driver != "lxc" else None
+        return self.goal.settings.templates.get(work.host.cluster) or usual or ""
+
+    def _run_canary(self, work: Work) -> None:
+        template = self._template_of(work)
+        if not self.pool.run_canary(self.ctx, self.leader, work.host, template):
+            self.operator.warn(
+                f"no canary VM ran in the cluster {work.host.cluster}: the template {template} is "
+                "for other clusters; see hypervisors.templates"
+            )
 
     def _restore(self) -> None:
         self.ctx.require_lock()

@@ -12,6 +12,7 @@ from xml.etree.ElementTree import Element
 from onebaton.cloud.canary import HostCanary
 from onebaton.cloud.survey import is_machine
 from onebaton.errors import StepFailedError
+from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
 from onebaton.model.world import Member
@@ -71,7 +72,7 @@ class OneHostPool(HostPool):
 
     def run_canary(self, ctx: StepContext, leader: Member, host: Host, template: str) -> bool:
         canary = HostCanary(ctx, self.api, leader.server.endpoint, template, self.canary_s)
-        return canary.run_on(host.id, host.cluster_id)
+        return canary.run_on(host.id, host.cluster_id, choose_datastore)
 
     def remove_canaries(self, ctx: StepContext, leader: Member) -> None:
         HostCanary(ctx, self.api, leader.server.endpoint, "", self.canary_s).remove_older(math.inf)

@@ -14,6 +14,8 @@ class HostRecord:
     :param processes: its QEMU processes before that step, as they were at ``listed_at``.
     :param front_ends: the domains that were taken out of service for its reboot.
     :param error: why it failed; empty while it is in progress, or was interrupted.
+    :param canary_before: why the canary VM failed before the host was changed; empty if it ran,
+        ``None`` if it was not tried.
     """
 
     id: int
@@ -25,6 +27,7 @@ class HostRecord:
     listed_at: float = 0.0
     front_ends: tuple[str, ...] = ()
     error: str = ""
+    canary_before: str | None = None
 
     def __str__(self) -> str:
         state = f"has failed: {self.error}" if self.error else "is unfinished"
