@@ -501,6 +501,9 @@ class StandBy(Protocol):
         :raises StepFailedError: if its fence leaks, or ``oned`` exits instead.
         """
 
+    def suspended(self, host: SshTarget, *, outside: Sequence[str]) -> AbstractContextManager[None]:
+        """During the block the held ``oned`` is suspended, and its node has no fence."""
+
     def held_status(self, host: SshTarget) -> RaftStatus | None:
         """Raft's status of the held ``oned``, asked on its node; ``None`` if it does not answer.
 

@@ -1,11 +1,13 @@
-"""When a rollout checks the cloud: before a new node joins, and before an old one is destroyed.
+"""When a rollout checks the cloud: before a new node joins, and around the leader change.
 
 The checks are not plan steps: the world does not show whether they passed, so each run repeats
 them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
+import math
 import threading
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
@@ -19,16 +21,18 @@ from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.situation import DesiredState, Situation, stage_of
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import StepContext, inventory_sources
+from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 
 ACCEPT = "To proceed without an item: --accept-loss ITEM, or name it in inventory.dropped."
 #: A zone with fewer servers survives no failure, and its next server must not wait for checks.
 REDUNDANT = 3
+#: A node that was updated this recently is not updated again before the leader changes.
+FRESH_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +73,8 @@ class CloudGuard:
     note: Note[Baseline]
     again: str
     warnings: list[str] = field(default_factory=list)
-    _compared: set[SshTarget] = field(default_factory=set)
+    #: When each node was last updated and compared.
+    _compared: dict[SshTarget, float] = field(default_factory=dict)
 
     def between_steps(
         self, desired: DesiredState, recorder: RunRecorder, stop: threading.Event
@@ -82,7 +87,7 @@ class CloudGuard:
                 raise InterruptedRunError(message, resolution=f"To resume: {self.again}")
 
         def check(itinerary: Itinerary) -> bool:
-            if nodes := self._list_new(Situation(desired, itinerary.world), itinerary):
+            if nodes := self._list_new(desired, itinerary, since=-math.inf):
                 self._require_like_leader(desired, itinerary.world, nodes)
                 return True
             # A cut-over destroys nothing, and is verified at its very end.
@@ -93,9 +98,18 @@ class CloudGuard:
 
         return check
 
-    def _list_new(self, situation: Situation, itinerary: Itinerary) -> list[SshTarget]:
-        """The seeded nodes that this run has not compared with the leader, and can compare now."""
+    def update_nodes(self, desired: DesiredState, itinerary: Itinerary) -> None:
+        """Right before the leader changes: update and compare the new nodes again."""
+        since = self.ctx.clock.monotonic() - FRESH_S
+        if nodes := self._list_new(desired, itinerary, since=since):
+            self._require_like_leader(desired, itinerary.world, nodes)
+
+    def _list_new(
+        self, desired: DesiredState, itinerary: Itinerary, *, since: float
+    ) -> list[SshTarget]:
+        """The seeded nodes that can be compared with the leader, and were not since that time."""
         steps, world = itinerary.plan.steps, itinerary.world
+        situation = Situation(desired, world)
         if not steps or isinstance(steps[0], Provision | Seed | Destroy):
             return []
         if not situation.old_leads and len(world.members) < REDUNDANT:
@@ -103,22 +117,33 @@ class CloudGuard:
         hosts = []
         for spec in situation.targets if situation.old_leads else situation.waiting:
             node, facts = situation.node_of(spec), situation.facts_of(spec)
-            if node is None or facts is None or not (facts.database or facts.ahead):
-                continue
-            # A held stand-by is fenced. It was compared before it was held.
-            if facts.ahead is None or facts.ahead.stage is not PremigrationStage.HELD:
+            if node is not None and facts is not None and (facts.database or facts.ahead):
                 hosts.append(node.host)
-        return [host for host in hosts if host not in self._compared]
+        return [host for host in hosts if self._compared.get(host, -math.inf) <= since]
+
+    def _update(self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]) -> None:
+        """The operator may have changed the old servers, or cluster.yaml, since the seed."""
+        ctx, leader = self.ctx, leader_of(world).host
+        ctx.reporter.progress(f"copying secrets, files and configuration from {leader.name}")
+        ctx.frontends.copy_secrets(leader, nodes)
+        ctx.frontends.apply_inventory(inventory_sources(world, nodes), nodes)
+        ctx.frontends.inherit_configuration(leader, nodes, accepted=ctx.accepted)
+        single = Situation(desired, world).single
+        if single is not None and single.facts is not None and single.facts.local_datastores:
+            ImageCopy(ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()
 
     def _require_like_leader(
         self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]
     ) -> None:
-        # The configuration may have been corrected since the nodes were seeded.
-        self.ctx.frontends.apply_inventory(inventory_sources(world, nodes), nodes)
-        single = Situation(desired, world).single
-        if single is not None and single.facts is not None and single.facts.local_datastores:
-            ImageCopy(self.ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()
-        baseline, findings = self.cloud.compare(self.ctx, world, nodes)
+        ctx = self.ctx
+        outside = [*(m.server.address for m in world.members), *(vip.address for vip in ctx.vips)]
+        with ExitStack() as stand_bys:
+            for host in nodes:
+                facts = world.node_facts.get(host.name)
+                if facts is not None and stage_of(facts) is PremigrationStage.HELD:
+                    stand_bys.enter_context(ctx.standby.suspended(host, outside=outside))
+            self._update(desired, world, nodes)
+            baseline, findings = self.cloud.compare(ctx, world, nodes)
         self._warn(findings.warnings)
         names = ", ".join(node.name for node in nodes)
         if findings.failures:
@@ -134,7 +159,7 @@ class CloudGuard:
             self.note.save(
                 self._with_unverified(replace(baseline, digest=desired.image.digest), world)
             )
-        self._compared |= {*nodes}
+        self._compared |= dict.fromkeys(nodes, ctx.clock.monotonic())
 
     def _with_unverified(self, baseline: Baseline, world: World) -> Baseline:
         """A rollout that repairs a failed one has to restore what that one lost."""

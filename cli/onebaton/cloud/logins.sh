@@ -4,6 +4,7 @@
 : "${remote:?}"  # the script, for sh
 : "${forward:?}"  # yes: with the ssh agent, so that the script can log in elsewhere
 : "${at_once:?}" "${deadline_s:?}"
+source ../node/oneadmin.sh
 
 # shellcheck disable=SC2016 # expanded by the shell that runs it
 log_in='
@@ -17,10 +18,5 @@ cheap="-o KexAlgorithms=^curve25519-sha256"
 # shellcheck disable=SC2086 # a list of words
 if ssh -G $cheap localhost &>/dev/null; then options+=" $cheap"; fi
 
-# The drivers' own agent may hold keys with a passphrase. It runs only with oned.
-socket=$(sed -n 's/^SSH_AUTH_SOCK=\([^;]*\).*/\1/p' /run/one/ssh-agent.env 2>/dev/null || true)
-agent=(env "SSH_AUTH_SOCK=$socket")
-[ -S "$socket" ] || agent=(ssh-agent sh -c 'ssh-add </dev/null >/dev/null 2>&1; exec "$@"' sh)
-cd /
-runuser -u oneadmin -- env HOME=/var/lib/one "REMOTE=$remote" "OPTIONS=$options" "DEADLINE_S=$deadline_s" \
-  "${agent[@]}" xargs -r -d '\n' -n 1 -P "$at_once" bash -c "$log_in" log_in
+as_driver "REMOTE=$remote" "OPTIONS=$options" "DEADLINE_S=$deadline_s" \
+  xargs -r -d '\n' -n 1 -P "$at_once" bash -c "$log_in" log_in

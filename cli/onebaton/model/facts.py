@@ -99,6 +99,7 @@ class FrontEndFacts:
     :param election_timeout_ms: of its ``oned.conf``: ``oned`` reads it at its next start.
     :param is_reconfigured: onebaton wrote ``oned.conf`` after it last started ``oned``, which may
         therefore run with another election timeout.
+    :param is_outdated: its running ``oned`` started before the operator's latest settings arrived.
     :param ahead: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
@@ -124,6 +125,7 @@ class FrontEndFacts:
     waiting: WaitingState | None = None
     has_no_voting_peers: bool = False
     is_reconfigured: bool = False
+    is_outdated: bool = False
     lacks_vips: tuple[str, ...] = ()
     local_directories: tuple[str, ...] = ()
     bound_objects: tuple[str, ...] = ()

@@ -76,7 +76,10 @@ def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
     return packed.getvalue()
 
 
-def write_carried(ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig) -> None:
+def write_carried(
+    ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig, origins: Iterable[str] = ()
+) -> None:
+    """``origins`` are the names of the machines that the archive was read from."""
     units = fates.baked_names("unit")
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         directories = [f"/{member.name}" for member in tar if member.isdir()]
@@ -85,6 +88,7 @@ def write_carried(ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryC
         digest=hashlib.sha256(archive).hexdigest()[:16],
         emptied="\n".join(filter(is_link_directory, directories)),
         units="\n".join(units),
+        origins="\n".join(origins),
     )
     timeout_s = TIMEOUT_S + 30 * len(units)
     ssh.run(target, script, stdin=archive, timeout_s=timeout_s, what="writing the carried files")

@@ -38,7 +38,7 @@ _DIRECTORY = "/etc/one"
 _ONED_CONF = "etc/one/oned.conf"
 _STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.oned_conf.merge` begins with (``packaged_conf.sh``).
-_BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
+BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
 #: The settings, by file, in which a front-end's own address gives way to the virtual IP.
 MOVED_SETTINGS = {
     _ONED_CONF: ("ONEGATE_ENDPOINT",),
@@ -206,7 +206,7 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
         if what:
             changes.append(ConfigChange(f"/{name}", what, conflict))
         if file is not None:
-            files[_BASIS.get(name, name)] = file
+            files[BASIS.get(name, name)] = file
     mounts = map(str.split, edited.mounts)
     changes += [ConfigChange(MOUNTS, f"{source} at {place}") for source, place, *_ in mounts]
     # An image that sets a time zone of its own keeps it.
@@ -224,7 +224,7 @@ def move_services(files: Files, addresses: Collection[str], vip: str) -> Files:
     own = rf"(?<![\d.])(?:{'|'.join(map(re.escape, addresses))})(?![\d.])"
     moved = dict(files)
     for name, keys in MOVED_SETTINGS.items():
-        place = _BASIS.get(name, name)
+        place = BASIS.get(name, name)
         for key in keys if place in files else ():
             new = "0.0.0.0" if (name, key) == _ON_EVERY_SERVER else vip  # noqa: S104 - its default
             line = re.compile(rf"^([ \t]*:?{key}[ \t]*[=:][^#\n]*){own}", re.M | re.I)

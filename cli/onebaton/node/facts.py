@@ -130,6 +130,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         parked_at=float(values["parked"]) if values.get("parked") else None,
         has_no_voting_peers=has_no_voting_peers,
         is_reconfigured=bool(values.get("next", "").split()),
+        is_outdated="outdated" in values,
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
 

@@ -21,6 +21,7 @@ echo "$shown"
 if [[ $shown == *=deactivating* ]] && [ -z "$(oned_processes)" ]; then echo ended=yes; fi
 printf 'waiting='; waiting_state; echo
 if [ -e $waiting/outside ]; then echo outside=yes; fi
+if is_outdated; then echo outdated=yes; fi
 if retired; then echo retired=yes; else echo retired=no; fi
 held='' lacking=''
 for one in $vips; do

@@ -84,7 +84,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
     ) -> None:
         """Install files read on another node; otherwise like :meth:`inherit_configuration`."""
         self.write_secrets(files.secrets, target)
-        self._apply_inventory(files.carried, target)
+        self._apply_inventory(files.carried, (), target)
         self.write_changes(files.configuration, [target], accepted)
 
     def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
@@ -92,12 +92,12 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
 
     def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         archive = carried.read_carried(self.ssh, sources, self.config.fates)
-        on_all(targets, partial(self._apply_inventory, archive))
+        on_all(targets, partial(self._apply_inventory, archive, [s.name for s in sources]))
 
-    def _apply_inventory(self, archive: bytes, target: SshTarget) -> None:
+    def _apply_inventory(self, archive: bytes, origins: Sequence[str], target: SshTarget) -> None:
         # The files come first: a mount may need its credentials.
         if archive:
-            carried.write_carried(self.ssh, target, archive, self.config.fates)
+            carried.write_carried(self.ssh, target, archive, self.config.fates, origins)
         apply_declared(self.ssh, target, self.config.fates.declared)
         if units := self.config.fates.baked_names("unit"):
             script = shell.script("node/start_failed.sh", units="\n".join(units))

@@ -8,7 +8,7 @@ from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
 from onebaton.model.node import SshTarget
-from onebaton.node import configuration, onecfg
+from onebaton.node import configuration, inherited, onecfg
 from onebaton.node.archives import TIMEOUT_S, read_archive
 from onebaton.node.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.declared import mount
@@ -77,17 +77,31 @@ class NodeChanges(OnedService):
                 details=[f"{change}: {change.conflict}" for change in lost],
                 resolution=configuration.REMEDY,
             )
-        if not found.files and not found.removed:
-            return
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)
-        script = shell.script("node/write_configuration.sh", removed="\n".join(found.removed))
-        for target in targets:
-            what = "writing configuration files"
-            self.ssh.run(target, script, stdin=pack_files(files), timeout_s=TIMEOUT_S, what=what)
-        for change in found.changes:
-            if not change.conflict:
-                self.reporter.note(f"carried over to {names}: {change}")
+        updated = {path for t in targets for path in self._update(t, files, found.removed, fresh)}
+        changes = {change.path: change for change in found.changes if not change.conflict}
+        for path in sorted(updated):
+            change = changes.get(path, f"{path} as the image has it")
+            self.reporter.note(f"carried over to {names}: {change}")
+
+    def _update(
+        self, target: SshTarget, files: Files, removed: Sequence[str], fresh: Files
+    ) -> frozenset[str]:
+        """Write what differs from the last time; returns those paths."""
+        record = self._run(target, f"cat /{inherited.RECORD} 2>/dev/null || true", "reading a list")
+        update = parse_or_raise(
+            target.name, lambda: inherited.plan_update(record, files, removed, fresh)
+        )
+        if update.paths:
+            script = shell.script(
+                "node/write_configuration.sh",
+                removed="\n".join(update.removed),
+                needs_restart="yes" if update.needs_restart else "no",
+            )
+            what, archive = "writing configuration files", pack_files(update.files)
+            self.ssh.run(target, script, stdin=archive, timeout_s=TIMEOUT_S, what=what)
+        return update.paths
 
     def _migrate(
         self,

@@ -8,6 +8,11 @@ retirement=$own.d/90-onebaton-retired.conf
 retired() { [ -e "$retirement" ]; }
 state() { systemctl show -p ActiveState --value "$unit"; }
 
+# The file names the run of oned that began before its configuration files were changed.
+outdated=/run/onebaton-outdated
+instance() { systemctl show -p InvocationID --value "$unit"; }
+is_outdated() { [ -s $outdated ] && [ "$(< $outdated)" = "$(instance)" ] && oned_runs; }
+
 require_no_oned() {
   ! oned_runs || refuse oned-runs "oned runs on {host}: its database is not touched" \
     "Stop $unit on {host} first." "wanted: {what}"

@@ -1,7 +1,14 @@
 # shellcheck shell=bash
 # Unpack an archive of configuration files on standard input, and remove others.
 : "${removed?}"  # their paths, a line each
+: "${needs_restart:?}"  # yes: services that run have read the former files
+source unit.sh
+
 cd / || exit
+if [ "$needs_restart" = yes ] && oned_runs; then instance > $outdated; fi
+while read -r file; do
+  [ -z "$file" ] || rm -f "/$file"
+done <<< "$removed"
 before=$(readlink -f /etc/localtime)
 tar -x -p --no-overwrite-dir -f -
 # Newer systems have no legacy names, such as US/Eastern, without the package tzdata-legacy.
@@ -18,6 +25,6 @@ if [ "$zone" != "$before" ]; then
   systemctl daemon-reload
   systemctl --no-block try-restart cron.service 2>/dev/null || true
 fi
-while read -r file; do
-  [ -z "$file" ] || rm -f "/$file"
-done <<< "$removed"
+if [ "$needs_restart" = yes ]; then
+  systemctl --no-block try-restart opennebula-{fireedge,hem,scheduler,sunstone}.service 2>/dev/null || true
+fi

@@ -252,6 +252,13 @@ class FakeStandBy:
         """Not imitated: the lock has always ended too early here, which is the harder case."""
         self._asked(host)
 
+    @contextmanager
+    def suspended(self, host: SshTarget, *, outside: Sequence[str]) -> Iterator[None]:
+        """A suspended ``oned`` does as little as a fenced one, so the model keeps the fence."""
+        assert outside
+        self._asked(host)
+        yield
+
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         with self._cluster.change(f"loosen {host.name}"):
             machine = self._running(host)

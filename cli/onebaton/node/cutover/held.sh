@@ -15,7 +15,6 @@ held=/var/lib/onebaton/held
 list_pipe=/run/onebaton-list
 drop_in=/etc/systemd/system/$unit.d/91-onebaton-held.conf
 
-instance() { systemctl show -p InvocationID --value "$unit"; }
 runs() { [ "$(state)" = active ]; }
 is_fenced() { nft list table inet onebaton_held >/dev/null 2>&1; }
 lower_fence() { nft delete table inet onebaton_held 2>/dev/null || true; }

@@ -18,6 +18,7 @@ echo "instance=$(instance)"
 echo "held=$(cat "$held" 2>/dev/null || true)"
 echo "held_instance=$(cat "$held-instance" 2>/dev/null || true)"
 echo "listening=$(ss -Hltn "sport = :$port" | wc -l)"
+is_outdated && echo outdated=yes || echo outdated=no
 is_fenced && echo fence=yes || echo fence=no
 [ -e "$drop_in" ] && echo bound=yes || echo bound=no
 [ -e /var/lock/one/one ] && echo lock=yes || echo lock=no

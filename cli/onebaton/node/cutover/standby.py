@@ -6,8 +6,8 @@ It cannot lead or reach the zone. At the cut it only needs the last records and 
 
 import base64
 import json
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
@@ -81,6 +81,17 @@ class SshStandBy:
         self.copies.set_stage(host, PremigrationStage.HELD)
         return not runs
 
+    @contextmanager
+    def suspended(self, host: SshTarget, *, outside: Sequence[str]) -> Iterator[None]:
+        nodes = self.nodes
+        try:
+            nodes.run(host, shell.script("node/cutover/suspend.sh"), "suspending the stand-by")
+            yield
+        finally:
+            nodes.fence(host, "onebaton_held", outside=outside)
+            resume = "systemctl kill --signal CONT opennebula.service 2>/dev/null || true"
+            nodes.run(host, resume, "resuming the stand-by")
+
     def held_status(self, host: SshTarget) -> RaftStatus | None:
         with suppress(NoAnswerError):
             api = api_on_node(self.nodes, host, self.session())
@@ -127,7 +138,7 @@ def is_held(seen: Mapping[str, str], token: str) -> bool:
         and seen["held_instance"] == seen["instance"] != ""
         and int(seen["listening"]) > 0
         and (seen["fence"], seen["bound"]) == ("yes", "yes")
-        and (seen["lock"], seen["vip"], seen["armed"]) == ("no", "no", "no")
+        and {seen["lock"], seen["vip"], seen["armed"], seen["outdated"]} == {"no"}
     )
 
 

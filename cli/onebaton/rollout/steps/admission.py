@@ -42,6 +42,7 @@ def is_waiting_as(
         and facts.server_id == server.id
         and facts.election_timeout_ms == ctx.timeout_ms(steered=steered)
         and known == expected
+        and not facts.is_outdated
     )
 
 

@@ -303,7 +303,8 @@ class Restart(FollowerStep):
     """Bring the log of a listed follower up to date, and start or restart it.
 
     It was parked or swapped, it has handed over, or its join was interrupted. Or it runs, and does
-    not know the servers that joined after its start, or needs another election timeout.
+    not know the servers that joined after its start, needs another election timeout, or was given
+    another configuration.
 
     :param source: name of the machine that the log is copied from: a follower, if there is one.
     """
@@ -327,6 +328,7 @@ class Restart(FollowerStep):
                 known_servers=known_in(situation.world),
                 parked_at=None,
                 is_reconfigured=False,
+                is_outdated=False,
             )
             raft = following(situation, server_id)
             return replace(
@@ -355,7 +357,7 @@ class Restart(FollowerStep):
             one_is_down = any(other is not None and not other.oned_active for other in others)
             has_timeout = facts.election_timeout_ms == timeout_ms and not facts.is_reconfigured
             in_time = has_timeout or (one_is_down and not self.steered)
-            if not is_ours or (knows and in_time):
+            if not is_ours or (knows and in_time and not facts.is_outdated):
                 return
             ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
         else:

@@ -30,6 +30,7 @@ SEEN = {
     "lock": "no",
     "vip": "no",
     "armed": "no",
+    "outdated": "no",
 }
 
 
@@ -55,6 +56,7 @@ def test_a_node_that_holds_what_it_should():
         {"lock": "yes"},
         {"vip": "yes"},
         {"armed": "yes"},
+        {"outdated": "yes"},
     ],
     ids=str,
 )
