@@ -72,6 +72,7 @@ if TYPE_CHECKING:
     from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
+    from onebaton.operations.ports import Operations
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
 #: a word to type instead of "y". Raises an error unless the answer is yes.
@@ -245,6 +246,12 @@ class Context(contextlib.ExitStack):
         return compare.SshCloud(
             probe.Probe(self.ssh, self.config), self.open_api(60.0), self.options.accepted
         )
+
+    @cached_property
+    def operations(self) -> "Operations":
+        from onebaton.operations.adapter import SshOperations
+
+        return SshOperations(self.ssh, self.open_api(60.0), self.config.database.name)
 
     @cached_property
     def hypervisors(self) -> Hypervisors:

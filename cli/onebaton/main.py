@@ -41,6 +41,7 @@ COMMANDS = {
     "park": ("servers", "take a server out of service; its id is kept"),
     "unpark": ("servers", "return a parked server to service"),
     "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
+    "recover": ("servers", "complete, repeat or fail the operations that a failover interrupted"),
     "status": ("health", "show the zone, its servers and their nodes"),
     "report": ("health", "list the reports of all runs, or show one"),
     "doctor": ("health", "examine the zone for anything that blocks a rollout"),

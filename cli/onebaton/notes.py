@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.node import SshTarget
+from onebaton.operations.record import RecoveryRecord, recovery_note
 from onebaton.options import MACHINES
 from onebaton.ports import Store
 from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
@@ -31,6 +32,7 @@ class Notes:
     replacement: Note[Replacement]
     switchover: Note[SwitchoverRecord]
     machines: Note[tuple[SshTarget, ...]]
+    recovery: Note[RecoveryRecord]
 
     def forget_rollout(self) -> None:
         self.rollout.forget()
@@ -107,4 +109,5 @@ def open_notes(store: Store, local: Store) -> Notes:
             about="the list of machines seen last",
             resolution="Remove it: the next command writes it again.",
         ),
+        recovery=recovery_note(store),
     )

@@ -86,6 +86,7 @@ class Play:
         starts = random.Random(schedule.seed + 2)
         cluster.start_s = lambda: draw_start_s(starts)
         self._servers = cluster.servers
+        cluster.cloud.users = random.Random(schedule.seed + 6) if schedule.has_users else None
 
     def to_its_end(self) -> Outcome:
         """Play it.
@@ -117,6 +118,7 @@ class Play:
         else:
             insist(False, f"stuck after all was healed: {self._last_words}")
         self.outcome.end = "rolled"
+        self.cluster.cloud.assert_settled()
         assert_rolled(self.cluster, self.goal)
         if self.goal.strategy == "swap":
             insist(self.cluster.servers == self._servers, "a swap changed the list of servers")
@@ -329,6 +331,7 @@ class Play:
         if swaps and self._up() < majority(len(cluster.servers)):
             cluster.unmask_all()
         self._give_up_lost()
+        cluster.cloud.end_by_hand()
         # One that is being swapped is without a machine for a while, and stays in the zone.
         for server in () if swaps else tuple(cluster.servers.values()):
             machine = cluster.endpoints.get(server.endpoint)
@@ -375,6 +378,7 @@ def play_single(schedule: Schedule, tell: Callable[[str], None]) -> Outcome:
             raise DiedError(pauses[number])
 
     cluster.at_point = point
+    cluster.cloud.users = random.Random(schedule.seed + 6) if schedule.has_users else None
     while outcome.end != "cut over":
         outcome.runs += 1
         insist(outcome.runs <= RUNS + RUNS_HEALED, f"stuck: {outcome.refusals}")
@@ -388,6 +392,8 @@ def play_single(schedule: Schedule, tell: Callable[[str], None]) -> Outcome:
             tell(f"ended: {error.message} {error.details}")
             outcome.refusals[error.message] += 1
             cluster.clock.sleep(AGAIN_AFTER_S)
+            cluster.cloud.end_by_hand()
+    cluster.cloud.assert_settled()
     case.assert_served_by_the_new(cluster)
     return outcome
 

@@ -50,6 +50,8 @@ WEIGHTS: dict[Kind, int] = {
 }
 #: Share of the schedules that also have a flapping link, and the seconds of each of its phases.
 FLAPPING_SHARE, FLAP_S = 0.2, (0.5, 6.0)
+#: Share of the schedules in which users work in the cloud.
+USERS_SHARE = 0.5
 #: Of how many points of a rollout (before and after each change) faults choose, by size.
 POINTS = {1: 120, 3: 110, 5: 190}
 ROLES: tuple[Role, ...] = ("leader", "follower", "old", "new", "any")
@@ -89,6 +91,7 @@ class Schedule:
 
     :param own: the zone's machines are the platform's; else somebody else's.
     :param leader: place of the server that leads at first.
+    :param has_users: operations on VMs, images and services are running at all times.
     """
 
     seed: int
@@ -98,11 +101,14 @@ class Schedule:
     leader: int
     faults: tuple[Fault, ...]
     crashes: tuple[Crash, ...]
+    has_users: bool = False
 
     def __str__(self) -> str:
         lines = [
             f"seed {self.seed}: {self.size} servers, {self.strategy}, "
-            f"{'own' if self.own else 'foreign'} machines, server {self.leader} leads",
+            f"{'own' if self.own else 'foreign'} machines, server {self.leader} leads"
+            + ", with users"
+            * self.has_users,
             *(
                 f"  point {f.point} + {f.after_s:.1f} s: {f.kind} ({f.role}), {f.lasts_s:.1f} s"
                 for f in self.faults
@@ -153,4 +159,5 @@ def drawn(seed: int) -> Schedule:
         leader=dice.randrange(size),
         faults=tuple(sorted(faults, key=lambda f: f.point)),
         crashes=tuple(sorted(crashes, key=lambda c: c.point)),
+        has_users=random.Random(seed + 5).random() < USERS_SHARE,
     )

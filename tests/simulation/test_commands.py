@@ -48,7 +48,9 @@ def test_before_a_leader_is_replaced_it_is_told_what_its_hand_over_kills(tmp_pat
             capsys.readouterr()
             assert main(["replace", node, "-c", str(file)]) == 2
             said = capsys.readouterr().err
-            assert ("aborts running operations: image 7 (debian) CLONE" in said) == is_told, said
+            assert ("interrupts running operations: image 7 (debian) CLONE" in said) == is_told, (
+                said
+            )
 
 
 def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):

@@ -179,7 +179,7 @@ def test_the_joins_after_a_cut_wait_for_nobody() -> None:
 
 # Running operations
 
-RUNS = Transient("VM", 12, "web", "MIGRATE")
+RUNS = Transient("VM", 12, "web", "DISK_RESIZE")
 
 
 def staged_zone(kind: str):
@@ -218,7 +218,7 @@ def test_it_asks_before_it_kills_operations_that_do_not_end(kind) -> None:
     _, report = run(cluster, goal, staging)
     assert cluster.clock.now() - begin > 600.0
     assert (report.ending, report.go_on) == ("waiting", "onebaton continue --config cluster.yaml")
-    assert "would abort running operations: VM 12 (web) MIGRATE" in report.notes[1]
+    assert "would abort running operations: VM 12 (web) DISK_RESIZE" in report.notes[1]
     assert cluster.elections == []
     approve(staging, cluster)
     begin = cluster.clock.now()
@@ -253,7 +253,7 @@ def test_the_wait_for_operations_can_be_stopped_and_cut_short() -> None:
     with pytest.raises(InterruptedRunError) as error:
         tool.roll()
     cluster.clock.sleep = sleep
-    assert "VM 12 (web) MIGRATE" in error.value.message
+    assert "VM 12 (web) DISK_RESIZE" in error.value.message
     assert "onebaton continue" in str(error.value.resolution)
     assert cluster.elections == []
     approve(staging, cluster)

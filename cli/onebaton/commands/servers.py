@@ -1,4 +1,4 @@
-"""``switchover``, ``park``, ``unpark`` and ``replace``."""
+"""``switchover``, ``park``, ``unpark``, ``replace`` and ``recover``."""
 
 from typing import Annotated
 
@@ -22,7 +22,7 @@ def switchover(
     """Move the leadership to a follower, with the checks and write downtime of a rollout.
 
     The follower is restarted with a short election timeout. Then the leader is stopped, and returns
-    as a follower. The leader change aborts running operations on VMs and images. After ^C or a
+    as a follower. Operations that this interrupts are recovered, as by `recover`. After ^C or a
     kill, run it again to resume.
     """
     return Answer(usecases.switchover.switch_over(call.obj, node))
@@ -57,3 +57,14 @@ def replace(call: Call, node: Node) -> Answer:
     resume.
     """
     return Answer(usecases.replace.replace_node(call.obj, node))
+
+
+@command(app, "recover")
+def recover(call: Call) -> Answer:
+    """Complete, repeat or fail the operations that a failover has interrupted.
+
+    It inspects the hosts and datastores of each VM, image, backup job and service that a former
+    leader left in a transient state. Operations of the present leader are not touched. It asks
+    first if one began more than a day ago. The status is 1 if one is left to you.
+    """
+    return Answer(usecases.recover.recover_operations(call.obj))

@@ -511,9 +511,9 @@ class StagesConfig(Section):
     """Maintenance windows for leader changes, e.g. ["Sat 02:00-05:00 Europe/Berlin", "Mon-Fri
     22:00-01:00 UTC"]. Default: any time."""
     interrupt_after_s: Seconds | None = None
-    """Seconds to wait for running VM and image operations (copies, migrations) before a leader
-    change aborts them. Default: wait 10 minutes, then exit with status 3 until `onebaton
-    continue`."""
+    """Seconds to wait for operations that cannot be finished after a leader change (such as a
+    resize) before it aborts them. Default: wait 10 minutes, then exit with status 3 until
+    `onebaton continue`."""
     hooks: HooksConfig = HooksConfig()
 
     @property

@@ -24,15 +24,18 @@ from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.world import World
 from onebaton.parallel import in_background, on_each
 from onebaton.rollout.steps.proof import leads
+from onebaton.rollout.steps.quiet import PostponedError
 from onebaton.rollout.steps.step import require_leads
 
 
 class Cut:
     """Begins a cut, or continues that of a killed run from the phase that it is in."""
 
-    def __init__(self, method: CutMethod) -> None:
+    def __init__(self, method: CutMethod, world: World) -> None:
+        self.world = world
         self.method, self.ctx, self.downtime = method, method.ctx, method.downtime
         self.old, self.new = method.old, method.new
 
@@ -56,9 +59,14 @@ class Cut:
 
     def begin(self) -> None:
         self.method.prepare()
-        with self.method.with_migrators_started():
+        with self.method.with_migrators_started(), self.ctx.guard.quiesce(self.world) as look_again:
             require_leads(self.ctx, self.old.leader)
             self.old.arm_auto_restart(self.new.host, after_s=self.downtime.limit_s)
+            try:
+                look_again()
+            except PostponedError:
+                on_each(self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
+                raise
             self.method.prepare_election()
             self.downtime.begin()
             self.execute_cut()

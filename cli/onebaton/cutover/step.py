@@ -126,7 +126,7 @@ class CutOver(Step):
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        Cut(self._choose_method(ctx, world)).run()
+        Cut(self._choose_method(ctx, world), world).run()
 
     def verify(self, ctx: StepContext, world: World) -> str:
         wait_one_vip_holder(ctx, host_named(world, self.node))

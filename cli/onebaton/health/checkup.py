@@ -39,6 +39,7 @@ class Checkup:
     :param readings: by server id, without servers that did not answer again.
     :param transients: ``None`` if the zone did not list them.
     :param references: to the front-ends, in their configuration and in the pools.
+    :param stranded: the operations that a former leader has left.
     """
 
     window_s: float
@@ -49,6 +50,7 @@ class Checkup:
     undecided: tuple[Undecided, ...] = ()
     survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
     references: tuple[Reference, ...] | Unknown = ()
+    stranded: tuple[str, ...] | Unknown = ()
 
     @property
     def carried(self) -> tuple[str, ...]:

@@ -330,7 +330,7 @@ def seeds(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("no database has to be copied again")
 
 
-@check("transients", because="a failover aborts operations in flight, by design", blocks=False)
+@check("transients", because="a failover interrupts operations in flight", blocks=False)
 def transients(case: DoctorInputs) -> Iterator[Finding]:
     """No operation on a VM or an image is in flight."""
     listed = case.checkup.transients
@@ -341,12 +341,27 @@ def transients(case: DoctorInputs) -> Iterator[Finding]:
         yield warning(
             f"{len(listed.found)} operations on VMs and images are in flight",
             name_some([f"{t.kind} {t.id} ({t.name}) {t.state}" for t in listed.found], NAMED),
-            "Wait until they end (`onevm list`, `oneimage list`); check again after the failover.",
+            "A rollout waits for those that it could not finish afterwards.",
         )
     if not listed.complete:
         remedy = "Check `onevm list` and `oneimage list` before the leader changes."
         yield from unknown(["all VMs and images"], f"only {listed.looked_at} were checked", remedy)
     yield seen(f"{listed.looked_at} active VMs and images checked")
+
+
+@check("stranded", because="OpenNebula never resumes a former leader's operations", blocks=False)
+def stranded(case: DoctorInputs) -> Iterator[Finding]:
+    """No failover has left an operation unfinished."""
+    found = case.checkup.stranded
+    if isinstance(found, Unknown):
+        yield from unknown(["operations"], found.reason)
+    elif found:
+        yield warning(
+            f"a failover has stranded {plural(len(found), 'operation')}",
+            name_some(found, NAMED),
+            "Run `onebaton recover`.",
+        )
+    yield seen("none was found")
 
 
 def _settings_unseen(case: DoctorInputs) -> Iterator[Finding]:

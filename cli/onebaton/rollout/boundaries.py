@@ -19,6 +19,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
+from onebaton.lists import name_some
 from onebaton.model.world import Health, World
 from onebaton.plural import plural
 from onebaton.ports import Reporter, ZoneApi
@@ -78,6 +79,7 @@ class StageBoundaries:
     :param approving: the command that approves the next stage and continues.
     :param check_cloud: runs the cloud checks that are due; returns whether there were any.
     :param prepare_hosts: runs once the leader may change; returns whether time has passed.
+    :param update_nodes: gives the new nodes what the old leader has now, and checks them.
     """
 
     ctx: StepContext
@@ -95,7 +97,9 @@ class StageBoundaries:
     notify: Callable[[Event, str, tuple[str, ...], Stage], None]
     prepare_hosts: Callable[[], bool]
     check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
+    update_nodes: Callable[[Itinerary], None] = lambda _itinerary: None
     _quiet_until: float | None = None
+    _are_nodes_current: bool = False
 
     def reached(self, world: World, plan: Plan) -> Clearance:
         """Run what is due before the next step.
@@ -211,9 +215,22 @@ class StageBoundaries:
             if stage in self.settings.hooks.before:
                 # The world may have changed while the hook ran.
                 return Clearance.OBSERVE_AGAIN
-        if changes_leader and self.prepare_hosts():
+        return self._prepare_leader_change(stage, route) if changes_leader else Clearance.GO
+
+    def _prepare_leader_change(self, stage: Stage, route: Itinerary) -> Clearance:
+        """The new nodes are updated after all long waits, and again if the step is postponed."""
+        if self.prepare_hosts():
             return Clearance.OBSERVE_AGAIN
-        return self._wait_for_operations(stage, route) if changes_leader else Clearance.GO
+        if self._are_nodes_current:
+            # The step looks at the operations again itself.
+            self._are_nodes_current = False
+            return Clearance.GO
+        clearance = self._wait_for_operations(stage, route)
+        if clearance is Clearance.GO:
+            self.update_nodes(route)
+            self._are_nodes_current = True
+            return Clearance.OBSERVE_AGAIN
+        return clearance
 
     def _begin(self, stage: Stage, route: Itinerary) -> None:
         self._run_hook("before", stage)
@@ -227,19 +244,20 @@ class StageBoundaries:
         self.events.emit(StageRow(now, stage, "entered", f"the stage {stage} begins"))
 
     def _wait_for_operations(self, stage: Stage, route: Itinerary) -> Clearance:
-        """Wait for operations that a leader change would abort; on timeout, ask for approval."""
-        allowed_s = self.settings.interrupt_after_s
+        """Wait for those that could not be finished afterwards; on timeout, ask for approval."""
+        allowed_s, guard = self.settings.interrupt_after_s, self.ctx.guard
         if self._quiet_until is None:
             self._quiet_until = self.ctx.clock.monotonic() + (allowed_s or QUIET_S)
+        # The approval of the stage was used up when the stage began. If there is one now, it was
+        # given for aborting operations.
+        approval = self._progress.approval
+        is_approved = approval is not None and approval.steps == route.step_ids
         clearance = Clearance.GO
-        while running := operations(self.ctx.api, route.world):
+        while True:
             rest_s = self._quiet_until - self.ctx.clock.monotonic()
-            # The approval of the stage was used up when the stage began. If there is one now, it
-            # was given for aborting these operations.
-            approval = self._progress.approval
-            is_approved = approval is not None and approval.steps == route.step_ids
-            if is_approved or (rest_s <= 0 and allowed_s is not None):
-                self.ctx.reporter.warn(f"the leader change aborts running operations: {running}")
+            guard.may_interrupt = is_approved or (rest_s <= 0 and allowed_s is not None)
+            running = guard.describe_awaited(route.world) or guard.postponed_for * (rest_s <= 0)
+            if not running or guard.may_interrupt:
                 break
             if self.stop.is_set():
                 self._ask(stage, route)
@@ -355,15 +373,14 @@ def _leading(world: World) -> tuple[str, int]:
 
 
 def operations(api: ZoneApi, world: World) -> str:
-    """Describe the first VM and image operations that a leader change would abort, if any."""
+    """Describe the first VM and image operations in progress, if any."""
     if world.leader is None:
         return ""
     try:
         seen = api.transients(world.leader.server.endpoint, limit=10_000_000)
     except OnebatonError as error:
         return f"not known ({error.message})"
-    named = [f"{op.kind} {op.id} ({op.name}) {op.state}" for op in seen.found]
-    return ", ".join(named[:5] + ([f"{len(named) - 5} more"] if len(named) > 5 else []))
+    return name_some([f"{op.kind} {op.id} ({op.name}) {op.state}" for op in seen.found], 5)
 
 
 def run_program(

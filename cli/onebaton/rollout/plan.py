@@ -49,9 +49,14 @@ from dataclasses import dataclass
 
 from onebaton.errors import RefusedError
 from onebaton.model.node import Node, NodeSpec
-from onebaton.model.world import Member
+from onebaton.model.world import Member, World
 from onebaton.model.zone import Quorum
-from onebaton.rollout.situation import Situation, is_machine_gone, is_stopped_and_masked
+from onebaton.rollout.situation import (
+    DesiredState,
+    Situation,
+    is_machine_gone,
+    is_stopped_and_masked,
+)
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
@@ -83,6 +88,10 @@ class Plan:
     def is_urgent(self) -> bool:
         """Whether the zone is down until its step is done."""
         return any(step.is_urgent for step in self.steps)
+
+    def with_first_step_left(self) -> "Plan":
+        """As if another step had come before this plan, so that all of it is left."""
+        return Plan((self.transitions[0], *self.transitions))
 
     def rest_of(self, previous: "Plan") -> bool:
         """Whether the steps are those of ``previous`` without its first.
@@ -173,6 +182,22 @@ def require_quorum(situation: Situation, transition: Transition) -> None:
         resolution="This step was not started. Add a healthy server first, or restore the one that "
         "is down.",
     )
+
+
+def plan_restarts(desired: DesiredState, world: World) -> Plan:
+    """Plan to restart the new followers whose configuration has changed since their start."""
+
+    def choose(situation: Situation) -> Choice | None:
+        for member in situation.new:
+            source, facts = situation.copy_source_for(member), member.facts
+            if facts is not None and facts.is_outdated and source and not member.is_leader:
+                restart = Restart(
+                    member.server, situation.is_preferred_leader(member), source.host.name
+                )
+                return restart, "its configuration was updated from the old leader"
+        return None
+
+    return plan_steps(Situation(desired, world), choose)
 
 
 def plan_recovery(situation: Situation) -> Plan | None:

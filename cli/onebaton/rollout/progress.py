@@ -25,6 +25,7 @@ class RolloutRecord:
         configuration. The zone is looked for there if no machine holds the virtual IP.
     :param strangers: names and addresses of replaced servers that onebaton did not create.
     :param strategy: a swap keeps no old generation, so it is aborted differently.
+    :param lacking: the items without a fate that its first plan has shown; ``None`` if unknown.
     """
 
     image: str
@@ -34,6 +35,7 @@ class RolloutRecord:
     endpoints: tuple[str, ...] = ()
     strategy: Strategy = "surge"
     strangers: tuple[str, ...] = ()
+    lacking: tuple[str, ...] | None = None
 
 
 def goal_of(

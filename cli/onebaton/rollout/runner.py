@@ -26,6 +26,7 @@ from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, 
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
 from onebaton.rollout.steps.provision import Provision
+from onebaton.rollout.steps.quiet import PostponedError
 from onebaton.rollout.steps.step import MAX_REPEATS, Step, StepContext, run_step
 from onebaton.views import StepRow
 
@@ -86,12 +87,7 @@ class Runner:
             if failure is not None and not plan.is_urgent:
                 raise failure
             if plan.steps and self.stop.is_set():
-                coming = plan.steps[0]
-                self.events.emit(RunChanged("interrupted", coming.id))
-                raise InterruptedRunError(
-                    f"stopped before the next step ({coming}); every step before it is complete",
-                    resolution=f"To resume: {self.resume_command}",
-                )
+                raise self._stop_before(plan.steps[0])
             with self._journalled("stopped between two steps; every step before is complete"):
                 age_s = self.ctx.clock.monotonic() - compared_at
                 if plan.steps and (plan.steps[0].id != compared or age_s > COMPARED_S):
@@ -103,11 +99,8 @@ class Runner:
                 clearance = Clearance.GO if plan.is_urgent else reached(world, plan)
             if clearance is Clearance.OBSERVE_AGAIN:
                 continue
-            if clearance is Clearance.STOP:
-                self.events.emit(RunChanged("stopped", plan.steps[0].id if plan.steps else ""))
-                return
-            if not plan.steps:
-                self.events.emit(RunChanged("finished"))
+            if clearance is Clearance.STOP or not plan.steps:
+                self._announce_end(plan, is_stopped=clearance is Clearance.STOP)
                 return
             step = plan.steps[0]
             taken += 1
@@ -116,20 +109,34 @@ class Runner:
             self.events.emit(StepBegun(step, position))
             try:
                 self._take(step, world, position)
+            except PostponedError as error:
+                self.events.warn(f"{error.message}; the step is postponed")
+                previous, taken = plan.with_first_step_left(), taken - 1
+                continue
             except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
                 if step.is_urgent or not self._is_zone_down(plan):
                     repeats[step.id] += 1
                     if repeats[step.id] > MAX_REPEATS or not self._may_repeat(plan, error):
                         raise
                     self.events.warn(f"{error.message}; the step is repeated")
-                    # The whole plan is left, as if another step had come before it.
-                    previous, taken = Plan((plan.transitions[0], *plan.transitions)), taken - 1
+                    previous, taken = plan.with_first_step_left(), taken - 1
                     continue
                 self.events.warn(f"{error.message}; the zone accepts no writes: recovering it")
                 # A server that fails each time must not cause one outage after another.
                 failure = error if has_failed else None
                 has_failed = True
             previous = plan
+
+    def _announce_end(self, plan: Plan, *, is_stopped: bool) -> None:
+        next_id = plan.steps[0].id if plan.steps else ""
+        self.events.emit(RunChanged("stopped" if is_stopped else "finished", next_id))
+
+    def _stop_before(self, coming: Step) -> InterruptedRunError:
+        self.events.emit(RunChanged("interrupted", coming.id))
+        return InterruptedRunError(
+            f"stopped before the next step ({coming}); every step before it is complete",
+            resolution=f"To resume: {self.resume_command}",
+        )
 
     def _plan_rest(self, previous: Plan | None) -> tuple[World, Plan]:
         """Observe, and plan what is left of ``previous``; slow followers are waited for."""
@@ -194,7 +201,7 @@ class Runner:
                     step, ctx, world, again=self.resume_command, may_repeat=self._may_verify_again
                 )
             outcome = "done" if is_left else "skipped"
-        except InterruptedRunError:
+        except (InterruptedRunError, PostponedError):
             outcome = "interrupted"
             raise
         finally:
@@ -207,6 +214,8 @@ class Runner:
         """Write errors to the journal; ``stopped`` is the message if the operator interrupts."""
         try:
             yield
+        except PostponedError:
+            raise
         except OnebatonError as error:
             self.events.emit(RunChanged("failed", step_id, text=error.message))
             raise

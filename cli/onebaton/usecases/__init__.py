@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         logs,
         park,
         plan,
+        recover,
         rehearse,
         replace,
         reports,

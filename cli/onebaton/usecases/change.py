@@ -1,7 +1,7 @@
 """What all changes have in common: check the platform, lock, take steps, verify, report."""
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
@@ -12,9 +12,12 @@ from onebaton.cloud.baseline import baselines
 from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
-from onebaton.errors import OnebatonError, RefusedError
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.model.world import World
+from onebaton.operations.guard import DowntimeGuard
+from onebaton.operations.model import Origin
+from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
 from onebaton.rollout.drivers import report_outdated, update_drivers
@@ -28,6 +31,7 @@ from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
+from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.target import Target
 from onebaton.views import GapRow, ReportView
@@ -73,6 +77,10 @@ class Change:
         return guard_cloud(self.context, self.command)
 
     @cached_property
+    def _recovery(self) -> RecoveryRun:
+        return RecoveryRun(self.context, self.recorder)
+
+    @cached_property
     def alert(self) -> str:
         """The hypervisors that cannot run the zone's drivers. Read it when the run has ended."""
         if self.context.config.clone is None and self.recorder.ending != "interrupted":
@@ -86,6 +94,7 @@ class Change:
         The first plan comes before the probe writes to the zone, as it may be refused, or empty.
         """
         if not decide(world).steps:
+            self.recover(world)
             return False
         self.take_steps(decide, probed="servers")
         return True
@@ -104,12 +113,16 @@ class Change:
 
         A report is kept even if the run fails or is interrupted.
 
-        :param probed: ``servers`` includes the virtual IP.
+        :param probed: ``servers`` includes the virtual IP. A zone that is probed has users: their
+            operations are guarded before a leader change, and recovered after it.
         :param staged: builds what happens between stages.
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
         context, resume = self.context, self.resume_command
         ctx = replace(make_step_context(context), require_lock=self.lock.require)
+        if probed != "nothing" and context.config.clone is None:
+            guard = DowntimeGuard(context.operations, ctx.clock, ctx.reporter, ctx.deadline_factor)
+            ctx = replace(ctx, guard=guard)
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
@@ -119,7 +132,40 @@ class Change:
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(ctx, events, partial(observer, context), decide, stop, resume)
-                runner.run(staged(runner).reached if staged else lambda _world, _plan: Clearance.GO)
+                reached = staged(runner).reached if staged else lambda _world, _plan: Clearance.GO
+                if probed == "nothing":
+                    runner.run(reached)
+                else:
+                    self._run_and_recover(runner, reached, is_staged=staged is not None)
+
+    def _run_and_recover(
+        self, runner: Runner, reached: Callable[[World, Plan], Clearance], *, is_staged: bool
+    ) -> None:
+        """Recover at the end, and in a rollout as soon as the zone survives a failure."""
+        recover = partial(self._recovery.run, runner.ctx, is_stopped=runner.stop.is_set)
+
+        def recover_first(world: World, plan: Plan) -> Clearance:
+            is_safe = world.quorum.tolerance > 0 and world.quorum.healthy == world.quorum.voters
+            if (not plan.steps or (is_staged and is_safe)) and recover(world):
+                return Clearance.OBSERVE_AGAIN
+            clearance = reached(world, plan)
+            if clearance is Clearance.STOP:
+                recover(world)
+            return clearance
+
+        try:
+            runner.run(recover_first)
+        except StepFailedError:
+            # A cut that was rolled back has interrupted operations too.
+            with contextlib.suppress(OnebatonError):
+                recover(observe_once(self.context))
+            raise
+
+    def recover(self, world: World, origins: Collection[Origin] = (Origin.FORMER,)) -> None:
+        """Recover interrupted operations in a run without steps."""
+        ctx = replace(make_step_context(self.context), require_lock=self.lock.require)
+        with self.reporting_failure():
+            self._recovery.run(ctx, world, origins)
 
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.
@@ -203,9 +249,12 @@ class Change:
         """The run's report; it is kept with the state if anything was done.
 
         :param nothing: the notes of a run that had nothing to do.
+        :raises StrandedError: if an interrupted operation is left to the operator.
         """
+        with self.reporting_failure(self.context.options.command_line("recover"), notes):
+            self._recovery.require_decided()
         if not self.recorder.is_worth_keeping:
-            notes = ("nothing to do", *nothing)
+            notes = ("nothing to do", *nothing, *self._recovery.notes)
             return ReportView(title, (), self._gaps(), notes, self.run, alert=self.alert)
         return self._keep(self.recorder.view(title, self._gaps(), notes))
 
@@ -223,7 +272,7 @@ class Change:
             if isinstance(error, OnebatonError):
                 error.alert = self.alert
             ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"
-            what = error.message if isinstance(error, CloudError) else ended
+            what = error.message if isinstance(error, CloudError | StrandedError) else ended
             view = recorder.view(
                 f"zone {self.context.config.zone.name}: {what}", self._gaps(), notes
             )
@@ -249,8 +298,9 @@ class Change:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
         note = f"kept as {location}, and as .md and .json beside it"
-        view = replace(view, notes=(*view.notes, note), alert=self.alert)
+        view = replace(view, notes=(*view.notes, *self._recovery.notes, note), alert=self.alert)
         kept.keep(self.context.store, view)
+        self._recovery.forget()
         return view
 
 
@@ -316,7 +366,7 @@ def name_run(context: Context, command: str) -> str:
 def warn_of_operations(context: Context, world: World, plan: Plan) -> None:
     hands_over = any(isinstance(step, HandOver) for step in plan.steps)
     if hands_over and (running := operations(context.api, world)):
-        context.reporter.warn(f"the leader change aborts running operations: {running}")
+        context.reporter.warn(f"the leader change interrupts running operations: {running}")
 
 
 def require_no_clone(context: Context, what: str) -> None:

@@ -15,8 +15,9 @@ from onebaton.model.references import Reference
 from onebaton.model.world import World
 from onebaton.node.configuration import unread
 from onebaton.node.oned_conf import hook_of
+from onebaton.operations.model import Origin
 from onebaton.rollout.situation import DesiredState, Situation
-from onebaton.rollout.steps.step import desired_nodes
+from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe, survey_cloud, survey_zones
 from onebaton.usecases.target import Target
@@ -27,7 +28,8 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
     desired, world = Target(context).desired_or_unbaked, observe(context, with_rate=True)
     context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")
     inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
-    checkup = replace(inputs.checkup, references=_find_references(context, world))
+    references, stranded = _find_references(context, world), _find_stranded(context, world)
+    checkup = replace(inputs.checkup, references=references, stranded=stranded)
     if context.config.upgrades_hosts and can_reach_hosts(world):
         upgrade = observe_hosts(context, world, "doctor", desired.image.version)
         inputs = replace(inputs, host_findings=tuple(upgrade.run_preflight(world)))
@@ -90,6 +92,16 @@ def _find_references(context: Context, world: World) -> tuple[Reference, ...] | 
         return context.find_references(hosts)
     except OnebatonError as error:
         return Unknown(error.message)
+
+
+def _find_stranded(context: Context, world: World) -> tuple[str, ...] | Unknown:
+    if context.config.clone is not None:
+        return ()
+    try:
+        found = context.operations.survey(leader_of(world))
+    except OnebatonError as error:
+        return Unknown(error.message)
+    return tuple(str(op) for op in found if op.origin in (Origin.FORMER, Origin.OLD))
 
 
 def _find_changed_files(

@@ -38,6 +38,8 @@ def replace_node(context: Context, node: str) -> ReportView:
         if decide(world).steps:
             context.notes.replacement.save(replacement)
             change.take_steps(decide, observer=partial(observe, with_rate=True), probed="servers")
+        else:
+            change.recover(world)
         context.notes.replacement.forget()
         return change.report(
             f"zone {desired.zone}: the machine {node} is replaced",

@@ -14,6 +14,7 @@ from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
 from onebaton.node.configuration import read_files
+from onebaton.operations.record import RecoveryRecord
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import run_step
@@ -151,6 +152,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
         # The unfinished changes of the old zone ended with it.
         context.notes.forget_changes()
         latest(context.store).forget()
+    context.notes.recovery.save(RecoveryRecord(is_stale=True))
     context.reporter.note(str(step))
     run_step(step, ctx, nowhere)
     return tuple(node.instance for node in context.platform.nodes())
@@ -165,5 +167,9 @@ def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> 
         f"the next {restore.LOST_IDS} ids of virtual machines, images, networks and datastores are "
         "skipped: lost ones may still be in use",
         *((*strays, warning) if strays else ["no virtual machine was found on another host"]),
-        *([f"these were in the middle of an operation: {running}"] if running else []),
+        *(
+            [f"in the middle of an operation (see `onebaton recover`): {running}"]
+            if running
+            else []
+        ),
     )

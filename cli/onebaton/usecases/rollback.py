@@ -12,6 +12,7 @@ from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
+from onebaton.operations.record import RecoveryRecord
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import host_of, leader_of
@@ -49,6 +50,7 @@ def roll_back(context: Context) -> ReportView:
             hosts = Records(context.store)
             hosts.is_rolling_back = True
             hosts.save()
+        context.notes.recovery.save(RecoveryRecord(is_stale=True))
         # Every server of both generations stops or starts: only the virtual IP is probed.
         change.take_steps(decide, observer=partial(observe, for_rollback=True), probed="vip")
         context.notes.forget_changes()

@@ -21,6 +21,7 @@ from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
+from onebaton.usecases.new_nodes import update_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
@@ -111,10 +112,19 @@ class Rollout:
         self._cut = CutReport(context.clock, decision.world)
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
+        self._record = replace(self._record, lacking=self._list_lacking())
         self._notes: list[str] = []
         self._driver_notes: tuple[str, ...] = ()
         self._hosts, self._are_hosts_due = HostRun(change), context.config.upgrades_hosts
         self._webhook: Notify = lambda _notice: None
+
+    def _list_lacking(self) -> tuple[str, ...] | None:
+        """What the first plan of this rollout has shown as missing on the new nodes."""
+        earlier, examined = self._earlier, self._decision.examined
+        is_resumed = earlier is not None and earlier.digest == self._image.digest
+        if earlier is not None and is_resumed and earlier.lacking is not None:
+            return earlier.lacking
+        return tuple(found.item for found in examined.checkup.undecided) if examined else None
 
     def has_work(self) -> bool:
         """Steps are left, or an earlier run stopped after its last one."""
@@ -194,6 +204,7 @@ class Rollout:
         return self._change.report(self._title, notes=self._notes)
 
     def report_nothing(self) -> ReportView:
+        self._change.recover(self._decision.world)
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
@@ -237,6 +248,9 @@ class Rollout:
             run_program=context.run_hook,
             notify=self._notify,
             prepare_hosts=self._prepare_hosts,
+            update_nodes=lambda route: update_new_nodes(
+                change, desired, route, self._record.lacking
+            ),
         )
         if change.cloud is not None:
             boundaries.check_cloud = change.cloud.between_steps(desired, change.recorder, stop)

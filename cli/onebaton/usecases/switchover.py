@@ -6,6 +6,7 @@ from dataclasses import replace
 from onebaton.context import Context
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.world import World
+from onebaton.operations.recovery import StrandedError
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import find_member
 from onebaton.rollout.situation import DesiredState, is_stopped_and_masked, parked
@@ -39,7 +40,11 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
                 resolution=f"Check `onebaton status`. To switch over again: {again}",
             )
             change.recorder.record_failure(failure, again)
-        report = change.report(title)
+        try:
+            report = change.report(title)
+        except StrandedError:
+            context.notes.switchover.forget()
+            raise
         # This comes last: without the note, the same command begins another switchover.
         context.notes.switchover.forget()
         if failure is not None:
@@ -77,6 +82,7 @@ def carry_out_switchover(change: Change, situation: Switchover) -> None:
     context = change.context
     plan = make_planner(context, change.command)
     if not plan(situation).steps:
+        change.recover(situation.world)
         return
     context.notes.switchover.save(situation.record)
     _verify_earlier_hand_over(context, situation)

@@ -29,6 +29,7 @@ from tests.fakes.simulated.machines import (
     row_of,
     servers_in,
 )
+from tests.fakes.simulated.operations import SimulatedOperations
 from tests.fakes.simulated.raft import (
     INTERNAL,
     SETTINGS,
@@ -88,6 +89,7 @@ class SimulatedCluster:
     :ivar write_every: ticks from one of their writes to the next.
     :ivar acknowledged: keys of the clients' records that were acknowledged.
     :ivar operations: what is done with virtual machines and images, and when it ends.
+    :ivar cloud: operations that a leader change strands, and their recovery.
     :ivar longest_gap_s: longest time without an acknowledged write.
     :ivar elections: servers that won, in order.
     :ivar at_point: called before and after each change the tool makes, with what it is.
@@ -123,6 +125,7 @@ class SimulatedCluster:
         self._images = {i.digest: i for i in images}
         self.standby = FakeStandBy(self)
         self.keeper = Keeper(self)
+        self.cloud = SimulatedOperations(self)
         self.cutover_note = FakePriors()
         self.store = MemoryStore()
         self.frontends = SimulatedFrontEnds(self)
@@ -236,6 +239,7 @@ class SimulatedCluster:
         self.standby.tick(now)
         self.raft.tick(now)
         self.keeper.tick(now)
+        self.cloud.tick(now)
         if self.other_zone is not None:
             self.other_zone.tick(now)
         if self._pending is not None:

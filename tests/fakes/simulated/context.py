@@ -79,6 +79,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         **dict.fromkeys(("federation_api", "federated_nodes"), cluster.other_zone),
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
+        "operations": cluster.cloud,
         "take_inventory": lambda _hosts: Inventory((), {}),
         "find_references": lambda _hosts: (),
         **ports,

@@ -48,6 +48,7 @@ class Patient(SeenZone):
     undecided: tuple[Undecided, ...] = ()
     survey: CloudSurvey | Unknown = ONE_HOST
     host_findings: tuple[Finding, ...] | None = ()
+    stranded: tuple[str, ...] | Unknown = ()
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -69,7 +70,7 @@ class Patient(SeenZone):
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
-        checkup = replace(checkup, survey=self.survey)
+        checkup = replace(checkup, survey=self.survey, stranded=self.stranded)
         situation = Situation(self.lab.desired, self.world)
         return DoctorInputs(
             situation,
@@ -275,6 +276,14 @@ def busy(p: Patient) -> None:
     )
 
 
+def stranded(p: Patient) -> None:
+    p.stranded = ("VM 3 (web) PROLOG",)
+
+
+def no_log(p: Patient) -> None:
+    p.stranded = Unknown("z-a1 does not answer")
+
+
 def too_many(p: Patient) -> None:
     p.transients = Transients((), 5000, complete=False)
 
@@ -394,6 +403,8 @@ CASES = [
     ("seeds", hopeless_seed, B, "z-b1", "seed-outdated"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
+    ("stranded", stranded, W, "VM 3 (web) PROLOG"),
+    ("stranded", no_log, U, "z-a1 does not answer"),
     ("transients", too_many, U, "only 5000 were checked"),
     ("transients", not_listed, U, "did not list"),
     ("zone-state", disabled, B, "STATE of zone 0", "zone-disabled"),

@@ -115,8 +115,7 @@ class HandOver(Step):
             raise RefusedError(
                 f"{self.to_server} is in term {own.term}, the leader in {ahead.term}"
             )
-        # Refuse instead of waiting: meanwhile the maintenance window may close, and operations may
-        # begin that the hand-over would abort.
+        # Refuse instead of waiting: meanwhile the maintenance window may close.
         if ahead.log_index - own.log_index > ctx.gates.max_lag_records:
             raise RefusedError(
                 f"{self.to_server} is {ahead.log_index - own.log_index} records behind"
@@ -136,13 +135,14 @@ class HandOver(Step):
             lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
             return True if lag <= IN_SYNC_RECORDS else Pending(f"{lag} records behind")
 
-        ctx.wait_for(
-            f"{self.to_server} to catch up with {self.from_server.name}",
-            poll,
-            timeout_s=ctx.timeouts.catch_up_s,
-            interval_s=0.1,
-        )
-        ctx.frontends.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
+        with ctx.guard.quiesce(world):
+            ctx.wait_for(
+                f"{self.to_server} to catch up with {self.from_server.name}",
+                poll,
+                timeout_s=ctx.timeouts.catch_up_s,
+                interval_s=0.1,
+            )
+            ctx.frontends.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)

@@ -34,6 +34,7 @@ from onebaton.ports import (
     ZoneApi,
 )
 from onebaton.rollout.situation import Situation, seeding_s
+from onebaton.rollout.steps.quiet import OperationGuard
 from onebaton.state.store import Note
 from onebaton.views import PartRow
 from onebaton.waiting import Pending, T, wait_for
@@ -102,6 +103,7 @@ class StepContext:
     require_lock: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
     emit: Callable[[Applying | Timed], None] = lambda _event: None
+    guard: OperationGuard = field(default_factory=OperationGuard)
 
     def endpoint(self, address: str) -> str:
         return xmlrpc_endpoint(address, self.port)

@@ -1,0 +1,94 @@
+"""Decides how to end an image's interrupted operation. No I/O.
+
+No call takes an image out of the state LOCKED, so its row is changed as ``oned`` changes it after a
+driver's error. Each statement does nothing if the row has changed since it was read.
+"""
+# ruff: noqa: S608 - constants and numbers
+
+from collections.abc import Mapping
+
+from onebaton.operations import actions
+from onebaton.operations.actions import Action, Call, Once, Verdict, Wait
+from onebaton.operations.model import CloneSource, ImageOperation, Inspection, Place
+
+#: STATE of an image.
+_READY, _ERROR = 1, 5
+_LOCKED = {"LOCKED": 4, "LOCKED_USED": 9, "LOCKED_USED_PERS": 10}
+
+
+def can_finish(image: ImageOperation) -> bool:
+    return image.state == "DELETE"
+
+
+def can_fail(image: ImageOperation) -> bool:
+    """Whether it can at least be ended without harm to existing data."""
+    return image.is_new and image.saved_from is None
+
+
+def list_places(image: ImageOperation) -> tuple[Place, ...]:
+    return (Place(image.bridge, ""),) if can_finish(image) or can_fail(image) else ()
+
+
+def decide(image: ImageOperation, found: Mapping[Place, Inspection], now: float) -> Verdict | Wait:
+    if not found:
+        return leave(image, "onebaton cannot tell how far this operation got")
+    ((place, seen),) = found.items()
+    if seen.is_busy:
+        return Wait(f"the former leader's driver still works on {place.host or 'the leader'}")
+    volume = image.volume
+    has_volume = volume is not None and volume.name in seen.volumes
+    if can_finish(image):
+        # Ceph's driver fails if the volume is gone already.
+        force = ("--force",) if volume is not None and not has_volume else ()
+        again = Once(("oneimage", "delete", *force, str(image.id)))
+        return Verdict("repeated", "it was being deleted", (again,))
+    if image.source is not None:
+        return Wait("its source is being released", (_release(image.source, image.id),))
+    removal: tuple[Action, ...] = ()
+    if volume is not None and has_volume:
+        removal = (actions.run_rbd(place.host, volume, "rm", volume.name, removes_data=True),)
+    old = f"<STATE>{_LOCKED[image.state]}</STATE><PREV_STATE>"
+    rest = (
+        actions.show_error("image", image.id, "the creation of this image", now),
+        Call("image.unlock", (image.id,)),
+        _replace(image.id, {old: f"<STATE>{_ERROR}</STATE><PREV_STATE>"}),
+    )
+    return Verdict("failed", "it may be incomplete", (*removal, *rest))
+
+
+def leave(image: ImageOperation, reason: str) -> Verdict:
+    command = (
+        "check its files in the datastore. To discard the image, run "
+        f"`oneimage delete --force {image.id}`"
+    )
+    if image.saved_from is not None:
+        command = f"run `onevm recover --failure {image.saved_from}`, and save the disk again"
+    return actions.undecided(reason, command)
+
+
+def _release(source: CloneSource, clone: int) -> Call:
+    def counters(cloning_ops: int) -> str:
+        return f"<RUNNING_VMS>{source.running_vms}</RUNNING_VMS><CLONING_OPS>{cloning_ops}<"
+
+    def clones(ids: tuple[int, ...]) -> str:
+        return f"<CLONES>{''.join(f'<ID>{number}</ID>' for number in ids)}</CLONES>"
+
+    left = max(source.cloning_ops - 1, 0)
+    state = source.state if left or source.running_vms else _READY
+    others = tuple(number for number in source.clones if number != clone)
+    return _replace(
+        source.id,
+        {
+            counters(source.cloning_ops): counters(left),
+            clones(source.clones): clones(others),
+            f"<STATE>{source.state}</STATE><PREV_STATE>": f"<STATE>{state}</STATE><PREV_STATE>",
+        },
+    )
+
+
+def _replace(image: int, changes: Mapping[str, str]) -> Call:
+    body = "body"
+    for old, new in changes.items():
+        body = f"REPLACE({body}, '{old}', '{new}')"
+    unchanged = "".join(f" AND INSTR(body, '{old}') > 0" for old in changes)
+    return actions.run_sql(f"UPDATE image_pool SET body = {body} WHERE oid = {image:d}{unchanged}")

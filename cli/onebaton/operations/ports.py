@@ -1,0 +1,31 @@
+"""The interface between the recovery and the cloud."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from onebaton.model.world import Member, World
+from onebaton.operations.actions import Action
+from onebaton.operations.model import Inspection, Operation, Place, VmOperation
+
+
+class Operations(Protocol):
+    """The operations of a cloud, through its leader."""
+
+    def list_running(self, leader: Member) -> Sequence[Operation]:
+        """The VMs and images in a transient state, quickly, and without their origin."""
+
+    def survey(self, leader: Member) -> Sequence[Operation]:
+        """Also services, backup jobs and half-started VMs, each with its origin."""
+
+    def read_vm(self, leader: Member, vm: int) -> VmOperation:
+        """A VM in any state."""
+
+    def inspect(self, world: World, operation: Operation, place: Place) -> Inspection:
+        """Look at a machine. Raises an error if it cannot tell, and never guesses."""
+
+    def perform(self, leader: Member, operation: Operation, action: Action) -> None: ...
+
+    def pause(self, leader: Member, *, limit_s: float) -> None:
+        """Pause the scheduler, and hold OneFlow's new requests back, for ``limit_s`` at most."""
+
+    def resume(self, leader: Member) -> None: ...

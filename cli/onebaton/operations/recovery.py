@@ -1,0 +1,219 @@
+"""Ends the operations that a former leader left: observe, decide, act, and observe again.
+
+Nothing is done twice, because an operation is stranded only as long as the cloud shows it so: each
+verdict ends with a call that changes its state, or with a :class:`Once`. The record holds what the
+cloud does not show: the report, and requests that have yet to be repeated.
+"""
+
+import threading
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+
+from onebaton.errors import (
+    DeadlineError,
+    InterruptedRunError,
+    StepFailedError,
+    UnavailableError,
+    ZoneRefusal,
+)
+from onebaton.lists import name_some
+from onebaton.model.world import World
+from onebaton.operations import rules
+from onebaton.operations.actions import Action, Call, Verdict, Wait, show_error
+from onebaton.operations.model import BOOTED, Operation, Origin, VmOperation
+from onebaton.operations.ports import Operations
+from onebaton.operations.record import Decision, RecoveryRecord
+from onebaton.parallel import map_limited
+from onebaton.plural import plural
+from onebaton.rollout.steps.step import StepContext, leader_of, require_leads
+from onebaton.state.store import Note
+from onebaton.waiting import Pending
+
+#: How long the drivers of a former leader are waited for.
+TIMEOUT_S = 600.0
+POLL_S = 3.0
+#: How long ``oned`` may take to apply a result.
+CONCLUDE_S = 30.0
+#: A request that a killed run has not repeated within this time is no longer repeated.
+FOLLOW_UP_S = 3600.0
+#: How often a failed inspection or action is tried.
+ATTEMPTS = 3
+#: Operations at a time: sshd allows ten sessions in a connection.
+AT_ONCE = 6
+#: The states from which a request can be repeated.
+_AT_REST = ("RUNNING", "POWEROFF", "BOOT_UNDEPLOY_FAILURE")
+_FAULTS = (StepFailedError, ZoneRefusal, UnavailableError, DeadlineError)
+
+
+class StrandedError(StepFailedError):
+    """The zone serves, and some operations need their operator."""
+
+    def __init__(self, undecided: Sequence[Decision], again: str) -> None:
+        count = plural(len(undecided), "interrupted operation needs", "interrupted operations need")
+        super().__init__(
+            f"{count} a decision: {name_some([decision.subject for decision in undecided], 3)}",
+            details=[*map(str, undecided)],
+            resolution=f"The zone serves. Run these commands on the leader, then: {again}",
+        )
+
+
+class Recovery:
+    """One recovery under one leader.
+
+    :ivar left: stranded operations of other origins than those asked for, which were not touched.
+    """
+
+    def __init__(
+        self, operations: Operations, ctx: StepContext, note: Note[RecoveryRecord], world: World
+    ) -> None:
+        self._operations, self._ctx, self._note, self._world = operations, ctx, note, world
+        self._leader, self._began = leader_of(world), ctx.clock.monotonic()
+        record = note.load() or RecoveryRecord()
+        self._is_stale = record.is_stale
+        # What was undecided is looked at again.
+        self._decisions = {d.key: d for d in record.decisions if d.outcome != "undecided"}
+        #: How each attempt at an operation has ended, by its key.
+        self._attempts: dict[str, list[str]] = {}
+        self._lock = threading.Lock()
+        self.left: list[Operation] = []
+
+    def run(
+        self, origins: Collection[Origin], is_stopped: Callable[[], bool] = bool
+    ) -> list[Decision]:
+        """Returns all decisions since the last report."""
+        ctx = self._ctx
+        while True:
+            found = self._survey()
+            self.left = [op for op in found if op.origin not in (*origins, Origin.CURRENT)]
+            stranded = [op for op in found if op.origin in origins and self._is_open(op)]
+            pending = [d for d in self._decisions.values() if d.follow_up is not None]
+            if not stranded and not pending:
+                return self._finish(found)
+            if is_stopped():
+                raise InterruptedRunError(
+                    "stopped while interrupted operations were recovered",
+                    resolution="To resume: onebaton recover",
+                )
+            ctx.require_lock()
+            keys = {operation.key for operation in stranded}
+            for decision in pending:
+                if decision.key not in keys:
+                    self._follow_up(decision)
+            if waits := [*filter(None, map_limited(self._handle, stranded, at_once=AT_ONCE))]:
+                ctx.reporter.progress(f"recovering {name_some(waits, 2)} ({self._waited_s:.0f} s)")
+            ctx.clock.sleep(POLL_S if waits else POLL_S / 10)
+
+    def _finish(self, found: Sequence[Operation]) -> list[Decision]:
+        """Without stranded operations, nothing is left that a stale database could misjudge."""
+        decisions = tuple(self._decisions.values())
+        if self._is_stale and all(operation.origin is Origin.CURRENT for operation in found):
+            self._note.save(RecoveryRecord(decisions))
+        return [*decisions]
+
+    @property
+    def _waited_s(self) -> float:
+        return self._ctx.clock.monotonic() - self._began
+
+    def _survey(self) -> Sequence[Operation]:
+        """Origins are relative to a term, so nothing is done after another election."""
+        found, then = self._operations.survey(self._leader), self._leader.raft
+        now = require_leads(self._ctx, self._leader.server)
+        if then is not None and now.term != then.term:
+            raise UnavailableError(
+                "an election took place while interrupted operations were recovered",
+                resolution="Run the same command again, or `onebaton recover`.",
+            )
+        return found
+
+    def _is_open(self, operation: Operation) -> bool:
+        decision = self._decisions.get(operation.key)
+        return decision is None or decision.outcome != "undecided"
+
+    def _handle(self, operation: Operation) -> str:
+        """Take an operation one step further; returns what it waits for."""
+        attempts = self._attempts.setdefault(operation.key, [])
+        if len(attempts) >= ATTEMPTS:
+            self._carry_out(operation, rules.leave(operation, attempts[-1]))
+            return ""
+        try:
+            answer = self._decide(operation)
+            if isinstance(answer, Wait) and self._waited_s < TIMEOUT_S * self._ctx.deadline_factor:
+                self._perform(operation, answer.actions)
+                return f"{operation}: {answer.reason}"
+            if isinstance(answer, Wait):
+                answer = rules.leave(operation, answer.reason)
+            if not self._has_moved_on(operation):
+                self._carry_out(operation, answer)
+        except _FAULTS as error:
+            attempts.append(error.summary)
+            return f"{operation}: {error.message}"
+        attempts.append("it stays in this state")
+        return ""
+
+    def _decide(self, operation: Operation) -> Verdict | Wait:
+        places = rules.list_places(operation)
+        found = {p: self._operations.inspect(self._world, operation, p) for p in places}
+        now = self._ctx.clock.now()
+        answer = rules.decide(operation, found, waited_s=self._waited_s, now=now)
+        if self._is_stale and isinstance(answer, Verdict) and rules.trusts_database(answer):
+            doubt = "after a rollback or a restore, the request may have been served already"
+            return rules.leave(operation, f"{answer.reason}, and {doubt}")
+        return answer
+
+    def _has_moved_on(self, operation: Operation) -> bool:
+        """The monitoring ends a start or a shutdown too, and an operator may have."""
+        if not isinstance(operation, VmOperation) or operation.state == BOOTED:
+            return False
+        return self._operations.read_vm(self._leader, operation.id).key != operation.key
+
+    def _carry_out(self, operation: Operation, verdict: Verdict) -> None:
+        decision = Decision(
+            *(operation.key, operation.id, operation.serial, str(operation), self._ctx.clock.now()),
+            *(verdict.outcome, verdict.reason, verdict.command, verdict.follow_up),
+        )
+        self._save(decision)
+        self._perform(operation, verdict.actions)
+        self._ctx.reporter.note(str(decision))
+        if decision.follow_up is not None:
+            self._follow_up(decision)
+
+    def _perform(self, operation: Operation, actions: Iterable[Action]) -> None:
+        for action in actions:
+            if isinstance(action, Call) and action.method == "vm.recover":
+                self._conclude(operation, action)
+            else:
+                self._operations.perform(self._leader, operation, action)
+
+    def _conclude(self, operation: Operation, result: Action) -> None:
+        """``oned`` applies a result to whatever state the VM has, a moment after the call."""
+        if self._has_moved_on(operation):
+            return
+        self._operations.perform(self._leader, operation, result)
+        self._ctx.wait_for(
+            f"{operation} to leave that state",
+            lambda: True if self._has_moved_on(operation) else Pending("not yet"),
+            timeout_s=CONCLUDE_S * self._ctx.deadline_factor,
+            interval_s=0.1,
+        )
+
+    def _follow_up(self, decision: Decision) -> None:
+        """Repeat a request, unless it was repeated, or the VM's user has asked for another."""
+        vm, request = self._operations.read_vm(self._leader, decision.id), decision.follow_up
+        now, refusal = self._ctx.clock.now(), "the VM has been used since, or an hour has passed"
+        is_unchanged = vm.state in _AT_REST and vm.serial == decision.serial
+        if request is not None and is_unchanged and now < decision.at + FOLLOW_UP_S:
+            self._save(replace(decision, is_sending=True))
+            try:
+                self._operations.perform(self._leader, vm, request)
+                refusal = ""
+            except ZoneRefusal as error:
+                refusal = error.message
+        if refusal and not decision.is_sending:
+            self._operations.perform(self._leader, vm, show_error("vm", vm.id, "a request", now))
+            decision = replace(decision, outcome="failed", reason=f"it was not repeated: {refusal}")
+        self._save(replace(decision, follow_up=None, is_sending=False))
+
+    def _save(self, decision: Decision) -> None:
+        with self._lock:
+            self._decisions[decision.key] = decision
+            self._note.save(RecoveryRecord((*self._decisions.values(),), self._is_stale))

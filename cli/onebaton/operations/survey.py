@@ -1,0 +1,201 @@
+"""Finds the operations of a cloud: candidates by SQL on the leader, their details by the API."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
+
+from onebaton import shell
+from onebaton.errors import ZoneRefusal
+from onebaton.lists import grouped
+from onebaton.model.world import Member
+from onebaton.node import mariadb
+from onebaton.node.facts import parse_or_raise
+from onebaton.node.ssh import Ssh
+from onebaton.operations import objects
+from onebaton.operations.model import (
+    BOOTED,
+    ImageOperation,
+    Operation,
+    Origin,
+    ServiceOperation,
+    VmOperation,
+)
+from onebaton.operations.objects import number
+from onebaton.operations.origins import History
+from onebaton.operations.service_rules import PENDING
+from onebaton.zone.api import NO_EXISTS, OneZone, vm_state
+
+TIMEOUT_S = 120.0
+#: How many records before a leader change are searched for VMs that were starting.
+RECENT_RECORDS = 5000
+_SERVICE_TYPE = 100
+#: The states in which a VM keeps its domain, on the same host.
+_WITH_DOMAIN = ("RUNNING", "HOTPLUG", "DISK_SNAPSHOT", "DISK_SNAPSHOT_DELETE", "BACKUP")
+
+Rows = Mapping[str, Sequence[Sequence[str]]]
+
+
+def term_of(leader: Member) -> int | None:
+    """``None`` for a server without Raft."""
+    return None if leader.server.is_solo or leader.raft is None else leader.raft.term
+
+
+@dataclass
+class Survey:
+    """One look at the cloud."""
+
+    ssh: Ssh
+    api: OneZone
+    database: str
+    leader: Member
+
+    def list_running(self) -> list[Operation]:
+        return self._read_running(self._list(everything="no"))
+
+    def list_all(self) -> list[Operation]:
+        """The log is read last: an object that changes meanwhile belongs to the present leader."""
+        rows = self._list(everything="yes")
+        running, services = self._read_running(rows), [*self._read_services(rows)]
+        strays = [vm for _, vms in services for vm in vms]
+        subjects = [f"{op.kind.upper()}><ID>{op.id}" for op in running]
+        history = self._read_history([*subjects, *(f"VM><ID>{number(v, 'ID')}" for v in strays)])
+        found = [replace(op, origin=history.origin_of(op)) for op in running]
+        return [
+            *self._without_live_cloning(found),
+            *self._list_booted(history),
+            *(op for service, vms in services if (op := _date_service(service, vms, history))),
+            *self._list_jobs(rows, found, history),
+        ]
+
+    def read_vm(self, vm: int) -> VmOperation:
+        info = self.read("vm.info", vm)
+        images = (self._find("image.info", image) for image in objects.list_cloning_images(info))
+        states = {image.findtext("STATE") for image in images if image is not None}
+        vm_operation = objects.parse_vm(info, self._base_paths)
+        return replace(vm_operation, awaits_images=not states.isdisjoint(("4", "9", "10")))
+
+    def read(self, method: str, *arguments: object) -> Element:
+        answer = str(self.api.request(self.leader.server.endpoint, method, *arguments))
+        return ElementTree.fromstring(answer)  # noqa: S314 - of our own oned
+
+    def _find(self, method: str, object_id: int) -> Element | None:
+        try:
+            return self.read(method, object_id)
+        except ZoneRefusal as refusal:
+            if refusal.code != NO_EXISTS:
+                raise
+        return None
+
+    @cached_property
+    def _datastores(self) -> Mapping[int, Element]:
+        return {number(store, "ID"): store for store in self.read("datastorepool.info")}
+
+    @property
+    def _base_paths(self) -> Mapping[int, str]:
+        return {key: store.findtext("BASE_PATH", "") for key, store in self._datastores.items()}
+
+    def _list(self, *, everything: str) -> Rows:
+        script = shell.script("operations/list.sh", database=self.database, everything=everything)
+        output = self._run(script, "listing running operations")
+        return grouped((kind, rest) for kind, *rest in (r.split("\t") for r in output.splitlines()))
+
+    def _read_running(self, rows: Rows) -> list[Operation]:
+        numbers = ([*map(int, row)] for row in rows.get("VM", ()))
+        states = {vm: name for vm, *state in numbers if (name := vm_state(*state))}
+        vms = [*map(self.read_vm, states)]
+        images = (self._read_image(int(image)) for (image,) in rows.get("image", ()))
+        return [*(vm for vm in vms if vm.state == states[vm.id]), *filter(None, images)]
+
+    def _read_image(self, image: int) -> ImageOperation | None:
+        if (info := self._find("image.info", image)) is None:
+            return None
+        datastore = self._datastores.get(number(info, "DATASTORE_ID"), Element("DATASTORE"))
+        source = number(info, "CLONING_ID")
+        return objects.parse_image(
+            info, datastore, self._find("image.info", source) if source >= 0 else None
+        )
+
+    def _read_services(self, rows: Rows) -> Iterator[tuple[ServiceOperation, list[Element]]]:
+        """Each service, with the VMs that name it and that it does not list."""
+        if "service" not in rows:
+            return
+        members = grouped((service, int(vm)) for vm, service in rows.get("member", ()))
+        for document in self.read("documentpool.info", -2, -1, -1, _SERVICE_TYPE):
+            if (parsed := objects.parse_service(document)) is not None:
+                service, listed = parsed
+                unlisted = (vm for vm in members.get(str(service.id), ()) if vm not in listed)
+                vms = (self.read("vm.info", vm) for vm in unlisted)
+                # Any user can give a VM that attribute.
+                owner = document.findtext("UID")
+                yield service, [vm for vm in vms if vm.findtext("UID") == owner]
+
+    def _read_history(self, subjects: Sequence[str]) -> History:
+        term, statements = term_of(self.leader), ""
+        if term is not None:
+            statements = mariadb.sql(
+                "operations/history.sql",
+                term=term,
+                objects="|".join(subjects),
+                recent=RECENT_RECORDS,
+            )
+        script = shell.script("operations/history.sh", database=self.database, term=term or 0)
+        output = self._run(script, "reading which leader began operations", stdin=statements)
+        return parse_or_raise(self.leader.host.name, lambda: History.parse(output, term))
+
+    def _without_live_cloning(self, found: Sequence[Operation]) -> Iterator[Operation]:
+        """A VM that waits for its images is stranded only if an image is."""
+        images = {op.origin for op in found if op.kind == "image"}
+        for operation in found:
+            is_waiting = isinstance(operation, VmOperation) and operation.awaits_images
+            if not is_waiting or operation.origin in images:
+                yield operation
+
+    def _list_booted(self, history: History) -> Iterator[Operation]:
+        origin = history.origin_at(history.led_since - 1)
+        for vm in map(self.read_vm, history.list_booting() if origin is Origin.FORMER else ()):
+            if vm.networks and vm.is_kvm and vm.state in _WITH_DOMAIN:
+                yield replace(vm, state=BOOTED, origin=origin)
+
+    def _list_jobs(
+        self, rows: Rows, running: Sequence[Operation], history: History
+    ) -> Iterator[Operation]:
+        """The backup jobs that wait for a VM whose backup has ended."""
+        for (job,) in rows.get("job", ()):
+            if (info := self._find("backupjob.info", int(job))) is None:
+                continue
+            busy = {op.id for op in running if op.kind == "VM"}
+            vms = {int(vm.text or 0) for vm in info.iterfind("BACKING_UP_VMS/ID")} - busy
+            is_stuck = any(not self.read_vm(vm).state.startswith("BACKUP") for vm in vms)
+            # The job may have gone on to its next VM meanwhile.
+            again = self.read("backupjob.info", int(job)).iterfind("BACKING_UP_VMS/ID")
+            if is_stuck and vms <= {int(vm.text or 0) for vm in again}:
+                yield Operation(
+                    kind="backup job",
+                    id=int(job),
+                    name=info.findtext("NAME", ""),
+                    state="ONGOING",
+                    origin=history.origin_at(number(info, "LAST_BACKUP_TIME")),
+                )
+
+    def _run(self, script: str, what: str, stdin: str = "") -> str:
+        host = self.leader.host
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what).stdout
+
+
+def _date_service(
+    service: ServiceOperation, unlisted: Sequence[Element], history: History
+) -> Operation | None:
+    """``None`` if OneFlow needs no help with the service."""
+    by_origin = grouped(
+        (history.creator_of(number(vm, "ID"), number(vm, "STIME")), vm) for vm in unlisted
+    )
+    service = replace(service, is_growing=Origin.CURRENT in by_origin)
+    for origin in (Origin.FORMER, Origin.OLD):
+        if origin in by_origin:
+            strays = tuple(map(objects.parse_stray, by_origin[origin]))
+            return replace(service, strays=strays, origin=origin)
+    if service.state != PENDING or service.key in history.marks:
+        return None
+    return replace(service, origin=history.origin_at(service.began_at))

@@ -1,0 +1,80 @@
+"""What all commands that may change the leader share: recovering the interrupted operations."""
+
+from collections import Counter
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field, replace
+
+from onebaton.context import Context
+from onebaton.lists import name_some
+from onebaton.model.world import World
+from onebaton.operations.model import Origin
+from onebaton.operations.record import Decision
+from onebaton.operations.recovery import Recovery, StrandedError
+from onebaton.rollout.recorder import RunRecorder
+from onebaton.rollout.steps.step import StepContext
+from onebaton.views import StepRow
+
+STEP_ID = "operations:recover"
+
+
+@dataclass
+class RecoveryRun:
+    """The recoveries of one command: one under each leader."""
+
+    context: Context
+    recorder: RunRecorder
+    _decisions: list[Decision] = field(default_factory=list)
+    _left: str = ""
+    _done: set[tuple[str, int]] = field(default_factory=set)
+
+    def run(
+        self,
+        ctx: StepContext,
+        world: World,
+        origins: Collection[Origin] = (Origin.FORMER,),
+        is_stopped: Callable[[], bool] = bool,
+    ) -> bool:
+        """Returns whether anything was decided."""
+        context, leader = self.context, world.leader
+        # A clone must not reach the hypervisors in its database.
+        if context.config.clone is not None or leader is None or leader.raft is None:
+            return False
+        if world.cutting or (tenure := (leader.server.name, leader.raft.term)) in self._done:
+            return False
+        started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
+        recovery = Recovery(context.operations, ctx, context.notes.recovery, world)
+        earlier, self._decisions = self._decisions, recovery.run(origins, is_stopped)
+        self._left = name_some(recovery.left, 5)
+        self._done.add(tenure)
+        if not (new := [decision for decision in self._decisions if decision not in earlier]):
+            return False
+        counts = Counter(decision.outcome for decision in new)
+        proved = "interrupted operations: " + ", ".join(f"{n} {word}" for word, n in counts.items())
+        what, took_s = "recover interrupted operations", ctx.clock.monotonic() - begin
+        row = StepRow(STEP_ID, what, started_at, took_s, "done", proved)
+        self.recorder.steps.append(replace(row, outcome="failed") if counts["undecided"] else row)
+        return True
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """For the report: every decision, and what was not touched."""
+        notes = [f"interrupted: {decision}" for decision in self._decisions]
+        if self._left:
+            again = self.context.options.command_line("recover")
+            notes.append(f"possibly stranded by an earlier failover: {self._left}. See `{again}`")
+        return tuple(notes)
+
+    def require_decided(self) -> None:
+        if undecided := [d for d in self._decisions if d.outcome == "undecided"]:
+            raise StrandedError(undecided, self.context.options.command_line("recover"))
+
+    def forget(self) -> None:
+        """Once a report has the decisions."""
+        note = self.context.notes.recovery
+        if self._decisions and (record := note.load()) is not None:
+            # A later recovery may have been interrupted.
+            rest = tuple(d for d in record.decisions if d not in self._decisions)
+            if rest or record.is_stale:
+                note.save(replace(record, decisions=rest))
+            else:
+                note.forget()

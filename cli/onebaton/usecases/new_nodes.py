@@ -1,0 +1,54 @@
+"""Right before the leader changes: the new nodes get what the old ones have gained meanwhile."""
+
+from collections.abc import Collection
+
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import RefusedError
+from onebaton.model.node import Node
+from onebaton.model.world import World
+from onebaton.rollout.plan import plan_restarts
+from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.stages import Itinerary
+from onebaton.usecases.change import Change
+from onebaton.usecases.doctor import find_undecided
+from onebaton.usecases.observation import observe
+
+
+def update_new_nodes(
+    change: Change, desired: DesiredState, route: Itinerary, known: Collection[str] | None
+) -> None:
+    """``known`` has what new nodes lacked when the rollout began, which its plan has shown."""
+    if change.cloud is None:
+        return
+    if known is not None:
+        _require_nothing_added(change, desired, route.world, known)
+    change.cloud.update_nodes(desired, route)
+    # In a cut-over, the cut restarts the stand-by and the waiting servers.
+    if plan_restarts(desired, observe(change.context)).steps:
+        change.take_steps(lambda world: plan_restarts(desired, world), inherits_stop=True)
+
+
+def _require_nothing_added(
+    change: Change, desired: DesiredState, world: World, known: Collection[str]
+) -> None:
+    context = change.context
+    context.reporter.progress("taking the inventory of the old servers again")
+    old = {m.host.name for m in world.members if not _runs_image(m.node, desired)}
+    added = [
+        found
+        for found in find_undecided(context, desired, world)
+        if found.item not in known and not old.isdisjoint(found.servers)
+        if not is_accepted(found.item, context.options.accepted)
+    ]
+    if added:
+        raise RefusedError(
+            "the old servers have changed during the rollout, and the new nodes lack that",
+            details=[f"{found}{f': {found.problem}' * bool(found.problem)}" for found in added],
+            resolution="The old generation still serves. Put a file into inventory.carried, then: "
+            f"{change.resume_command}. For a package or a baked file, run `onebaton abort`, update "
+            "inventory.baked, and bake again. To do without an item: --accept-loss ITEM.",
+        )
+
+
+def _runs_image(node: Node | None, desired: DesiredState) -> bool:
+    return node is not None and node.spec.image_digest == desired.image.digest

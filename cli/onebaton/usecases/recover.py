@@ -1,0 +1,28 @@
+"""``recover``: ends the operations that a failover has interrupted."""
+
+from onebaton.context import Context
+from onebaton.operations.model import Origin
+from onebaton.plural import plural
+from onebaton.rollout.steps.step import leader_of
+from onebaton.usecases.change import begin_change, require_no_clone
+from onebaton.usecases.observation import observe
+from onebaton.views import ReportView
+
+
+def recover_operations(context: Context) -> ReportView:
+    require_no_clone(context, "the hypervisors")
+    context.platform.check()
+    found = context.operations.survey(leader_of(observe(context)))
+    origins = [Origin.FORMER]
+    if old := [operation for operation in found if operation.origin is Origin.OLD]:
+        for operation in old:
+            context.reporter.note(f"began more than a day ago: {operation}")
+        count = plural(len(old), "operation")
+        context.confirm(f"also complete or repeat {count} that users may no longer expect", "")
+        origins.append(Origin.OLD)
+    with begin_change(context, "recover") as change:
+        world = observe(context)
+        leader_of(world)
+        change.recover(world, origins)
+        state = "are recovered" if change.recorder.steps else "were not found"
+        return change.report(f"zone {context.config.zone.name}: interrupted operations {state}")

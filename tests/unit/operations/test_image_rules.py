@@ -1,0 +1,63 @@
+"""The statements that end an image's operation, run on a real database."""
+
+import sqlite3
+
+import pytest
+
+from onebaton.operations import rules
+from onebaton.operations.actions import Call, Program
+from onebaton.operations.model import CloneSource, ImageOperation, Inspection, Volume
+
+BODY = (
+    "<STATE>{}</STATE><PREV_STATE>2</PREV_STATE><RUNNING_VMS>{}</RUNNING_VMS>"
+    "<CLONING_OPS>{}</CLONING_OPS><CLONES>{}</CLONES>"
+)
+VOLUME = Volume("one/one-9")
+
+
+def decide(seen: Inspection | None = None, **fields):
+    image = ImageOperation(**{"id": 9, "name": "copy", "state": "LOCKED", "is_new": True, **fields})
+    found = dict.fromkeys(rules.list_places(image), seen or Inspection())
+    return rules.decide(image, found, waited_s=0.0, now=0.0)
+
+
+def apply(call: Call, oid: int, body: str) -> str:
+    database = sqlite3.connect(":memory:")
+    database.execute("CREATE TABLE image_pool (oid, body)")
+    database.execute("INSERT INTO image_pool VALUES (?, ?)", (oid, body))
+    database.execute(call.arguments[0])
+    return database.execute("SELECT body FROM image_pool").fetchone()[0]
+
+
+@pytest.mark.parametrize(("running", "state"), [(0, 1), (3, 2)])
+def test_the_source_of_a_clone_is_released_first(running, state):
+    (release,) = decide(source=CloneSource(4, 2, running, 1, (9,))).actions
+    before = BODY.format(2, running, 1, "<ID>9</ID>")
+    assert apply(release, 4, before) == BODY.format(state, running, 0, "")
+
+
+def test_a_source_that_has_changed_meanwhile_is_left_as_it_is():
+    (release,) = decide(source=CloneSource(4, 2, 0, 1, (9,))).actions
+    changed = BODY.format(2, 1, 1, "<ID>9</ID>")
+    assert apply(release, 4, changed) == changed
+
+
+def test_a_new_image_loses_its_partial_volume_and_gets_an_error():
+    verdict = decide(Inspection(volumes={VOLUME.name: {}}), volume=VOLUME, bridge="kvm1")
+    removal, error, _, failure = verdict.actions
+    assert removal == Program("kvm1", ("rbd", "rm", "one/one-9"), removes_data=True)
+    assert (error.method, rules.trusts_database(verdict)) == ("image.update", True)
+    assert apply(failure, 9, BODY.format(4, 0, 0, "")) == BODY.format(5, 0, 0, "")
+    assert apply(failure, 9, BODY.format(1, 0, 0, "")) == BODY.format(1, 0, 0, "")
+
+
+@pytest.mark.parametrize(("volumes", "is_forced"), [({VOLUME.name: {}}, False), ({}, True)])
+def test_a_deletion_is_forced_only_if_the_volume_is_gone(volumes, is_forced):
+    verdict = decide(Inspection(volumes=volumes), state="DELETE", is_new=False, volume=VOLUME)
+    assert ("--force" in verdict.actions[0].words) is is_forced
+
+
+@pytest.mark.parametrize("fields", [{"is_new": False}, {"saved_from": 3}])
+def test_an_image_with_data_is_never_touched(fields):
+    verdict = decide(**fields)
+    assert (verdict.outcome, verdict.actions) == ("undecided", ())

@@ -1,0 +1,46 @@
+"""VMs that OneFlow has created for a service, and has not saved."""
+
+import json
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from onebaton.operations.actions import Once, Wait
+from onebaton.operations.model import ServiceOperation, StrayVm
+from onebaton.operations.service_rules import START_S, decide
+
+ROLE = {"name": "web", "cardinality": 1, "last_vmname": 1, "nodes": [{"deploy_id": 1}]}
+STRAYS = (StrayVm(5, "web", {"NAME": "a]]><b&"}), StrayVm(6, "web"))
+
+
+def service(state="RUNNING", role=ROLE, **fields) -> ServiceOperation:
+    body = json.dumps({"roles": [role]})
+    return ServiceOperation(
+        id=3, name="shop", state=state, body=body, **{"strays": STRAYS, **fields}
+    )
+
+
+@pytest.mark.parametrize(("cardinality", "expected"), [(1, 3), (4, 4)])
+def test_they_are_added_to_their_role(cardinality, expected):
+    (save,) = decide(service(role=ROLE | {"cardinality": cardinality}), 0.0, 0.0).actions
+    (role,) = json.loads(ET.fromstring(save.arguments[1]).findtext("BODY"))["roles"]
+    assert (role["cardinality"], role["last_vmname"]) == (expected, 3)
+    assert [node["deploy_id"] for node in role["nodes"]] == [1, 5, 6]
+    assert role["nodes"][1]["vm_info"]["VM"]["NAME"] == "a]]><b&"
+
+
+@pytest.mark.parametrize("role", [ROLE | {"max_vms": 2}, ROLE | {"name": "database"}])
+def test_without_room_they_are_named(role):
+    verdict = decide(service(role=role), 0.0, 0.0)
+    assert (verdict.outcome, "onevm terminate 5,6" in verdict.command) == ("undecided", True)
+
+
+@pytest.mark.parametrize("busy", [service("SCALING"), service(is_growing=True)])
+def test_a_service_that_oneflow_is_changing_is_not_written(busy):
+    assert isinstance(decide(busy, 1000.0, 0.0), Wait)
+
+
+def test_a_pending_service_is_deployed_once_oneflow_has_started():
+    pending = service("PENDING", strays=())
+    assert isinstance(decide(pending, 0.0, 0.0), Wait)
+    assert decide(pending, START_S, 0.0).actions == (Once(("oneflow", "recover", "3")),)
