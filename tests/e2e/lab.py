@@ -233,13 +233,15 @@ class Lab:
         shown = self.sh(address, "ip -o -4 address show")
         return [vip for vip in self.vips if f" {vip}/" in shown]
 
-    def call(self, endpoint: str, method: str, *arguments, timeout_s: float = 60.0):
-        """One call; its value.
+    def call(
+        self, endpoint: str, method: str, *arguments, timeout_s: float = 60.0, session: str = ""
+    ):
+        """One call, by default as oneadmin; its value.
 
         :raises AssertionError: if it answers with an error.
         """
         proxy = xmlrpc.client.ServerProxy(endpoint, transport=DeadlineTransport(timeout_s))
-        answer = getattr(proxy, method)(self.session, *arguments)
+        answer = getattr(proxy, method)(session or self.session, *arguments)
         assert answer[0], answer[1]
         return answer[1]
 

@@ -40,6 +40,12 @@ class Administrator:
         """Run a command on the cluster, and require its exit status."""
         return self._run(self.estate.command(*words), status)
 
+    def run(self, *words: str) -> Outcome:
+        """Run a command whose exit status does not matter."""
+        argv = self.estate.command(*words)
+        outcome = run(argv, timeout_s=COMMAND_TIMEOUT_S)
+        return self.record(argv, outcome, status=outcome.status)
+
     def adopt_command(self, *options: str) -> list[str]:
         estate = self.estate
         return [

@@ -9,11 +9,13 @@ from tests.e2e.containers import as_script, run_in, run_script, running_containe
 from tests.e2e.lab import LEADER, Lab
 from tests.real.images import SCRIPTS
 
+from onebaton.process import run
+
 #: The generation of the front-ends that onebaton did not create.
 HAND_BUILT = "hand-built"
 #: Host names, with the last number of their addresses.
 FRONT_ENDS = {"fe1": 5, "fe2": 6, "fe3": 7}
-MACHINES = {**FRONT_ENDS, "kvm1": 50, "kvm2": 51, "kvm3": 52}
+MACHINES = {**FRONT_ENDS, "kvm1": 50, "kvm2": 51, "kvm3": 52, "storage": 60}
 #: STATE of a server without Raft, and of a leader.
 LEADING = (0, LEADER)
 
@@ -82,6 +84,11 @@ class Estate(Lab):
         """Run a script as root on a machine, and return its output; a name is in ``scripts``."""
         container = self._container(address)
         return run_script(container, SCRIPTS / name, timeout_s=timeout_s, **variables)
+
+    def in_network_of(self, address: str, command: str) -> None:
+        """Run a program of this machine on another one's network."""
+        process = str(running_containers()[self._container(address)])
+        run(["nsenter", "--target", process, "--net", *shlex.split(command)], timeout_s=30)
 
     def copy(self, source: str, target: str, *paths: str, into: "Estate | None" = None) -> None:
         """Copy files with their owners and permissions; ``into`` is the target's other estate."""

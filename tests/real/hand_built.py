@@ -1,7 +1,7 @@
 """Builds the zone that the suite adopts, and its hypervisor, without onebaton."""
 
 import shutil
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import wait_for_boot
@@ -14,6 +14,7 @@ from tests.real.images import (
     HYPERVISOR,
     ONE_MACHINE,
     PODMAN,
+    Role,
     build_image,
     repository_mount,
 )
@@ -28,6 +29,10 @@ START_FIREEDGE = "systemctl enable --now --quiet opennebula-fireedge"
 def build_zone(estate: Estate, packages: Packages) -> None:
     """Start the machines, and wait until the three servers have a leader."""
     start_machines(estate, packages, (*FRONT_ENDS, *estate.hypervisor_names))
+    configure_zone(estate)
+
+
+def configure_zone(estate: Estate) -> None:
     first, *others = servers = estate.addresses(HAND_BUILT)
     estate.run_script(first, "make_certificate.sh")
     for address in others:
@@ -35,7 +40,10 @@ def build_zone(estate: Estate, packages: Packages) -> None:
     for address in servers:
         estate.run_script(address, "configure_front_end.sh", VIP=estate.vips[0])
         estate.run_script(address, "customise_front_end.sh", VIP=estate.vips[0], SHARED=SHARED)
-        estate.run_script(address, "age_front_end.sh")
+        if estate.has_fireedge:
+            estate.run_script(address, "age_front_end.sh")
+        else:
+            remove_fireedge(estate, address)
     estate.run_script(first, "set_password.sh", SESSION=estate.session)
     estate.run_script(first, "start_server.sh", SERVER_ID=-1)
     estate.run_script(
@@ -123,9 +131,13 @@ def remove_hand_built(name: str) -> None:
 
 
 def start_machines(
-    estate: Estate, packages: Packages, machines: Iterable[str], *options: str
+    estate: Estate,
+    packages: Packages,
+    machines: Iterable[str],
+    *options: str,
+    roles: Mapping[str, Role] | None = None,
 ) -> None:
-    """``options`` are further arguments of ``podman run``."""
+    """``options`` are further arguments of ``podman run``; ``roles`` replace the usual ones."""
     # With this name and label, onebaton puts its nodes into the same network.
     network = f"onebaton-{estate.name}"
     PODMAN.run(["network", "rm", network], timeout_s=30, check=False)
@@ -148,6 +160,7 @@ def start_machines(
             role, own = HYPERVISOR, ["--restart=always", *known]
         elif address in estate.hypervisors:
             role, own = ONE_MACHINE, []
+        role = (roles or {}).get(machine, role)
         PODMAN.run(
             [
                 *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),

@@ -45,6 +45,19 @@ HYPERVISOR = Role(
     ),
     (ROOT / "tests/kvm/scripts/configure_libvirt.sh", SCRIPTS / "configure_hypervisor.sh"),
 )
+CEPH_HYPERVISOR = Role(
+    "ceph-hypervisor",
+    (*HYPERVISOR.packages, "ceph-common", "ipset", "qemu-block-extra"),
+    (*HYPERVISOR.scripts, SCRIPTS / "install_gates.sh"),
+)
+STORAGE = Role(
+    "storage",
+    (
+        *("opennebula-common", "ceph-mgr", "ceph-mon", "ceph-osd", "rsync", "slapd"),
+        *("busybox-static", "cpio", "kmod", "qemu-utils"),
+    ),
+    (SCRIPTS / "build_guest.sh",),
+)
 ONE_MACHINE = Role(
     "one-machine",
     (*FRONT_END_PACKAGES, *HYPERVISOR.packages, "dnsmasq"),

@@ -1,0 +1,118 @@
+"""Users who work in the cloud all the time. A seed decides what each of them does next."""
+
+import contextlib
+import http.client
+import math
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+
+from tests.real.in_use import operations
+from tests.real.in_use.operations import DONE, POWEROFF, RUNNING, Request, disks_of, state_of
+from tests.real.in_use.site import SERVICE_RUNNING, Site
+
+#: The cloud refused a call, or did not answer it.
+UNACKNOWLEDGED = (AssertionError, OSError, http.client.HTTPException)
+VM_USERS = 2
+#: Bounds what a run leaves in the cloud.
+MAX_REQUESTS = 600
+POLL_S = 0.5
+
+
+class Workload:
+    """Runs during its ``with`` block. After it, users only watch their last requests."""
+
+    def __init__(self, site: Site, seed: int) -> None:
+        self._site, self._stop = site, threading.Event()
+        self.requests: list[Request] = []
+        users = [self._use_vms] * VM_USERS + [self._use_images_and_service]
+        self._threads = [
+            threading.Thread(target=use, args=(random.Random(f"{seed}:{number}"),), daemon=True)  # noqa: S311 - seeded
+            for number, use in enumerate(users)
+        ]
+
+    def __enter__(self) -> "Workload":
+        for thread in self._threads:
+            thread.start()
+        while len(self.requests) < len(self._threads):
+            assert all(thread.is_alive() for thread in self._threads)
+            time.sleep(POLL_S)
+        self.began = time.monotonic()
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.ended = time.monotonic()
+        self._stop.set()
+        for thread in self._threads:
+            thread.join(150)
+
+    def list_unanswered(self) -> list[Request]:
+        """Acknowledged requests that have neither completed, nor failed with an error."""
+        return [request for request in self.requests if not request.poll(self._site)]
+
+    def count_outcomes(self) -> Counter:
+        return Counter(f"{request.kind} {request.outcome}" for request in self.requests)
+
+    def measure_idle_s(self) -> float:
+        """For how long no operation was running."""
+        idle_s, busy_until = 0.0, self.began
+        for request in sorted(self.requests, key=lambda request: request.began):
+            idle_s += max(0.0, min(request.began, self.ended) - busy_until)
+            busy_until = max(busy_until, request.ended or math.inf)
+        return idle_s + max(0.0, self.ended - busy_until)
+
+    def _is_working(self) -> bool:
+        return not self._stop.is_set() and len(self.requests) < MAX_REQUESTS
+
+    def _carry_out(self, operation: Callable[[], Request]) -> Request:
+        self.requests.append(request := operation())
+        while not request.outcome and not self._stop.wait(POLL_S):
+            with contextlib.suppress(*UNACKNOWLEDGED):
+                request.poll(self._site)
+        return request
+
+    def _use_vms(self, dice: random.Random) -> None:
+        site, vm = self._site, None
+        while self._is_working():
+            try:
+                if vm is None:
+                    vm = self._carry_out(partial(operations.deploy, site)).id
+                    continue
+                info = site.read("vm", vm)
+                if choices := _list_choices(info):
+                    self._carry_out(partial(dice.choice(choices), site, vm))
+                elif state_of(info) == DONE or state_of(info)[1] in operations.VM_FAILURES:
+                    vm = None
+                else:
+                    time.sleep(POLL_S)
+            except UNACKNOWLEDGED:
+                time.sleep(POLL_S)
+
+    def _use_images_and_service(self, dice: random.Random) -> None:
+        site = self._site
+        while self._is_working():
+            try:
+                choices = [partial(operations.create_image, site)]
+                choices += [partial(operations.clone_image, site)]
+                service = site.read_service(site.service)
+                if service["state"] == SERVICE_RUNNING:
+                    size = 1 if service["roles"][0]["cardinality"] > 1 else 2
+                    choices += [partial(operations.scale, site, size)] * 2
+                self._carry_out(dice.choice(choices))
+            except UNACKNOWLEDGED:
+                time.sleep(POLL_S)
+
+
+def _list_choices(vm) -> list[Callable[[Site, int], Request]]:
+    if state_of(vm) == POWEROFF:
+        return [operations.resume]
+    if state_of(vm) != RUNNING:
+        return []
+    return [
+        operations.detach if len(disks_of(vm)) > 1 else operations.attach,
+        *(operations.terminate, operations.power_off, operations.migrate),
+        *(operations.snapshot, operations.back_up),
+    ]

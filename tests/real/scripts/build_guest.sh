@@ -1,0 +1,46 @@
+#!/bin/sh
+# Builds /srv/guest/kernel and /srv/guest/ramdisk: Debian's Linux, and a guest that configures its
+# network from its context, and reports a rising number to OneGate.
+set -eu
+
+scratch=$(mktemp -d)
+cd "$scratch"
+apt-get download -q "$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends/ { print $2 }')"
+dpkg-deb --extract linux-image-*.deb package
+release=$(ls package/lib/modules)
+depmod --basedir package "$release"
+
+mkdir -p /srv/guest root/bin root/dev root/mnt
+cp package/boot/vmlinuz-* /srv/guest/kernel
+cp /bin/busybox root/bin
+modprobe --dirname package --set-version "$release" --show-depends --all \
+    virtio_pci virtio_net virtio_scsi sr_mod isofs | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
+    while read -r module; do
+        cp "$module" root
+        echo "/${module##*/}" >>root/modules
+    done
+
+cat >root/init <<'INIT'
+#!/bin/busybox sh
+/bin/busybox --install -s /bin
+mount -t devtmpfs none /dev
+for module in $(cat /modules); do insmod "$module"; done
+until mount -r -t iso9660 /dev/sr0 /mnt; do sleep 1; done
+. /mnt/context.sh
+ifconfig eth0 "$ETH0_IP" netmask 255.255.255.0 up
+gate=${ONEGATE_ENDPOINT#http://}
+count=0
+while sleep 5; do
+    count=$((count + 1))
+    body="HEARTBEAT=$count"
+    {
+        printf 'PUT /vm HTTP/1.0\r\nHost: %s\r\nContent-Length: %s\r\n' "$gate" "${#body}"
+        printf 'X-ONEGATE-TOKEN: %s\r\nX-ONEGATE-VMID: %s\r\n\r\n%s' "$(cat /mnt/token.txt)" "$VMID" "$body"
+        sleep 5
+    } | timeout 15 nc "${gate%:*}" "${gate#*:}" >/dev/null
+done
+INIT
+chmod 0755 root/init
+(cd root && find . | cpio --quiet --create --format newc | gzip >/srv/guest/ramdisk)
+cd /
+rm -r "$scratch"

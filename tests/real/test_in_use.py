@@ -1,0 +1,237 @@
+"""A cloud with Ceph, LDAP, backups and OneFlow is upgraded while its users work in it.
+
+Each test starts from the result of the previous one.
+"""
+
+import contextlib
+import json
+import re
+import signal
+from collections import Counter
+from collections.abc import Iterator
+
+import pytest
+from tests.e2e.running import running, wait_until
+from tests.real.administrator import REFUSED, Administrator
+from tests.real.conftest import FIGURES
+from tests.real.estate import HAND_BUILT
+from tests.real.hosts import ON, Hosts
+from tests.real.in_use.checker import find_differences
+from tests.real.in_use.gates import Gates
+from tests.real.in_use.interruptions import KINDS, Interruptions
+from tests.real.in_use.operations import COMPLETED, FAILED
+from tests.real.in_use.site import CephEstate, Site, build_site
+from tests.real.in_use.workload import Workload
+from tests.real.lab import LOGS, built_estate
+from tests.real.packages import FIRST, LATEST, Packages
+from tests.real.zone import Zone
+
+pytestmark = pytest.mark.timeout(3600)
+
+#: How long after a command the cloud has to be at rest.
+SETTLE_S = 120.0
+#: By how much each of the drivers' commands is slowed down while users work.
+DELAY_S = 4.0
+#: They fail with an error if their command had no effect; an image does in any case.
+FAILING = ("attach", "snapshot")
+#: The monitoring may end these first, once their domain is gone.
+MONITORED = ("terminate", "power-off")
+#: Prints the four things that ``change_front_ends.sh`` changes.
+CHANGED = """grep -h '^# edited' /var/lib/one/remotes/hooks/billing.sh /etc/ceph/*.keyring
+grep '^VNC_PORTS=' /var/lib/one/config; cat /var/lib/one/.ssh/id_rsa.pub"""
+
+
+@pytest.fixture(scope="module")
+def estate(packages: Packages) -> Iterator[CephEstate]:
+    with built_estate(build_site, packages, LOGS / "test_in_use", CephEstate) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def site(estate: CephEstate) -> Site:
+    made = Site(estate)
+    made.set_up()
+    return made
+
+
+@pytest.fixture(scope="module")
+def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
+    return Zone(site.estate, None, pytestconfig.stash.setdefault(FIGURES, []))
+
+
+def require_consistent(site: Site, list_unanswered=list) -> None:
+    found = []
+
+    def is_consistent() -> bool:
+        found[:] = [*list_unanswered(), *find_differences(site)]
+        return not found
+
+    with contextlib.suppress(AssertionError):
+        wait_until("a cloud at rest", is_consistent, timeout_s=SETTLE_S, interval_s=3)
+    assert found == []
+    site.require_guest_reporting()
+
+
+@contextlib.contextmanager
+def in_use(site: Site, zone: Zone, operation: str, *, seed: int) -> Iterator[None]:
+    """Users work during the block. Afterwards each has an answer, and the cloud is consistent."""
+    with (
+        Gates(site.estate).delaying(DELAY_S),
+        Workload(site, seed) as workload,
+        zone.under_writes(f"{operation}, in use"),
+    ):
+        yield
+    require_consistent(site, workload.list_unanswered)
+    print(operation, sorted(workload.count_outcomes().items()))  # noqa: T201 - for a human to read
+    assert workload.measure_idle_s() == 0
+
+
+def change_front_ends(site: Site, generation: str, mark: int) -> str:
+    """Edit a hook, oned.conf and Ceph's keyring, and rotate oneadmin's ssh key; returns that."""
+    estate = site.estate
+    leader = estate.leader()
+    key = estate.run_script(leader, "rotate_key.sh").strip()
+    for address in estate.addresses(generation):
+        estate.run_script(address, "change_front_end.sh", MARK=mark)
+        if address != leader:
+            estate.copy(leader, address, "/var/lib/one/.ssh/id_rsa", "/var/lib/one/.ssh/id_rsa.pub")
+    for address in (*estate.hypervisors, estate.storage, *estate.addresses(generation)):
+        estate.sh(address, f"echo '{key}' >> /var/lib/one/.ssh/authorized_keys")
+    for address in estate.addresses(generation):
+        estate.sh(address, "systemctl reload opennebula-ssh-agent")
+    # The old key stops working.
+    for address in (*estate.hypervisors, estate.storage):
+        estate.copy(leader, address, "/var/lib/one/.ssh/id_rsa", "/var/lib/one/.ssh/id_rsa.pub")
+        estate.sh(address, f"echo '{key}' > /var/lib/one/.ssh/authorized_keys")
+    return key
+
+
+def require_changed(site: Site, generation: str, mark: int, key: str) -> None:
+    """``oned`` writes the settings that it has read to /var/lib/one/config."""
+    for address in site.estate.addresses(generation):
+        found = site.estate.sh(address, CHANGED)
+        assert found.count(f"# edited {mark}\n") == 2, f"{address}: {found}"
+        assert (f"START={mark}" in found, key in found) == (True, True), f"{address}: {found}"
+
+
+def test_adopt(site: Site, administrator: Administrator):
+    require_consistent(site)
+    administrator.adopt()
+    administrator.accept_proposals()
+    administrator.onebaton("bake")
+
+
+def test_roll(site: Site, zone: Zone, administrator: Administrator):
+    administrator.onebaton("rollout", "--until", "joined")
+    key = change_front_ends(site, HAND_BUILT, 6100)
+    with in_use(site, zone, "roll", seed=1):
+        administrator.onebaton("rollout")
+    zone.verify("a", FIRST, led_by=[HAND_BUILT, "a"])
+    require_changed(site, "a", 6100, key)
+
+
+def test_switch_over(site: Site, zone: Zone, administrator: Administrator):
+    with in_use(site, zone, "switchover", seed=2):
+        administrator.onebaton("switchover")
+    zone.verify("a", FIRST, led_by=["a", "a"])
+
+
+def switch_over_with_gates(site: Site, administrator: Administrator, *, takes_effect: bool):
+    """The gates open only when the recovery waits at them."""
+    with administrator.edit() as settings:
+        settings["rollout"] = {"probe": {"enabled": False}}
+    interruptions, argv = Interruptions(site), site.estate.command("switchover", "--json", "-v")
+    with interruptions.held(), running(argv) as command:
+        command.wait_for_line("driver still works on", timeout_s=600)
+        interruptions.release(takes_effect=takes_effect)
+        outcome = command.finish(timeout_s=600)
+    with administrator.edit() as settings:
+        del settings["rollout"]
+    interruptions.notes = json.loads(administrator.record(argv, outcome, status=0).out)["notes"]
+    require_consistent(site, interruptions.list_unanswered)
+    return interruptions
+
+
+def require_answered(site: Site, interruptions: Interruptions, kind: str, *, takes_effect: bool):
+    if kind == "scale":
+        role = site.read_service(site.service)["roles"][0]
+        assert (role["cardinality"], len(role["nodes"])) == (interruptions.cardinality,) * 2
+        subject = f"service {site.service} "
+    else:
+        request = interruptions.requests[kind]
+        fails = request.pool == "image" or (kind in FAILING and not takes_effect)
+        assert request.outcome == (FAILED if fails else COMPLETED)
+        subject = f"{'VM' if request.pool == 'vm' else 'image'} {request.id} "
+    is_reported = any(note.startswith(f"interrupted: {subject}") for note in interruptions.notes)
+    assert is_reported or (takes_effect and kind in MONITORED)
+
+
+@pytest.fixture(scope="module")
+def interrupted_early(site: Site, administrator: Administrator) -> Interruptions:
+    return switch_over_with_gates(site, administrator, takes_effect=False)
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "scale"])
+def test_interrupted_before_its_effect(site: Site, interrupted_early: Interruptions, kind: str):
+    require_answered(site, interrupted_early, kind, takes_effect=False)
+
+
+def test_a_killed_recovery_after_a_failover(
+    site: Site, interrupted_early: Interruptions, administrator: Administrator
+):
+    estate, interruptions = site.estate, Interruptions(site)
+    interrupted_early.remove_vms()
+    with interruptions.held():
+        former = estate.leader()
+        estate.sh(former, "systemctl kill --signal KILL opennebula")
+        wait_until("a failover", lambda: estate.leader() not in (None, former), interval_s=1)
+    interruptions.release(takes_effect=False)
+    wait_until("the former leader", lambda: estate.raft(former), timeout_s=300, interval_s=1)
+    rows = json.loads(administrator.run("doctor", "--json").out)["rows"]
+    assert [row["verdict"] for row in rows if row["check"] == "stranded"] == ["warning"]
+    assert find_differences(site)
+
+    for _ in range(3):
+        with running(estate.command("recover")) as command:
+            command.wait_for_line(r"(?s)(, because.*){2}")
+            command.signal(signal.SIGKILL)
+            command.finish()
+    administrator.onebaton("recover")
+    require_consistent(site, interruptions.list_unanswered)
+    log = estate.sh(estate.leader(), "cat /var/log/one/oned.log")
+    calls = Counter(re.findall(r"one\.vm\.(recover|detach|backup) invoked , (\d+)", log))
+    assert (len(calls) >= 10, max(calls.values())) == (True, 1), calls
+    assert "nothing to do" in administrator.onebaton("recover").out
+    interruptions.remove_vms()
+
+
+def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
+    estate, hosts = site.estate, Hosts(site.estate)
+    administrator.choose_release(LATEST)
+    with administrator.edit() as settings:
+        settings["hypervisors"] = {"upgrade": True}
+    administrator.onebaton("bake")
+    administrator.onebaton("rehearse")
+    administrator.onebaton("rollout", "--until", "held")
+    key = change_front_ends(site, "a", 6200)
+
+    estate.sh(estate.leader(), "install /dev/null /usr/local/bin/added-in-the-hold")
+    with in_use(site, zone, f"cut-over to {LATEST}", seed=3):
+        assert "added-in-the-hold" in administrator.onebaton("rollout", status=REFUSED).err
+        estate.sh(estate.leader(), "rm /usr/local/bin/added-in-the-hold")
+        report = administrator.onebaton("rollout").out
+    zone.verify("b", LATEST, led_by=["a", "b"])
+    require_changed(site, "b", 6200, key)
+    # The canary ran on Ceph, although the system datastore 0 is enabled.
+    assert (hosts.states(), hosts.packages()) == ([ON] * 2, [LATEST] * 2)
+    assert "untested" not in report
+
+
+@pytest.fixture(scope="module")
+def interrupted_late(site: Site, administrator: Administrator) -> Interruptions:
+    return switch_over_with_gates(site, administrator, takes_effect=True)
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "scale"])
+def test_interrupted_after_its_effect(site: Site, interrupted_late: Interruptions, kind: str):
+    require_answered(site, interrupted_late, kind, takes_effect=True)
