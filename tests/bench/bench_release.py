@@ -1,0 +1,108 @@
+"""The write downtime of this checkout, as a ratio to that of an earlier commit of onebaton.
+
+It needs real packages (``ONEBATON_REPO``). Both take turns on one zone of three servers with a
+hypervisor: first cut-overs that are rolled back, then switchovers. Fails if a write is lost, or a
+ratio of medians exceeds the limit.
+
+    python -m tests.bench.bench_release --baseline d819fc9c --rounds 3
+"""
+
+import argparse
+import statistics
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.bench.bench_single import say
+from tests.e2e.conftest import wait_whole
+from tests.e2e.lab import ROOT
+from tests.e2e.running import run
+from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
+from tests.real.cloud import Cloud
+from tests.real.estate import HAND_BUILT, Estate
+from tests.real.hand_built import build_zone
+from tests.real.lab import LOGS, built_estate
+from tests.real.packages import LATEST, MissingPackagesError, find_packages
+from tests.real.zone import Zone
+
+from onebaton.lists import grouped
+
+MAX_RATIO = 1.2
+CURRENT = "this checkout"
+
+
+class PlainEstate(Estate):
+    has_fireedge = False
+
+
+def export(commit: str) -> Path:
+    directory = ROOT / ".cache" / f"release-{commit}"
+    directory.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    return directory
+
+
+def measure(zone: Zone, administrator: Administrator, source: Path, *words: str) -> float:
+    argv = ["env", f"PYTHONPATH={source / 'cli'}", *zone.estate.command(*words)]
+    with zone.under_writes(words[0]):
+        administrator.record(argv, run(argv, timeout_s=COMMAND_TIMEOUT_S), status=0)
+    wait_whole(zone.estate, "a", timeout_s=300)
+    zone.require_writes(zone.estate.addresses("a"))
+    return zone.figures[-1].downtime_s
+
+
+def take_turns(
+    zone: Zone, administrator: Administrator, sources: dict[str, Path], rounds: int
+) -> Iterator[tuple[tuple[str, str], float]]:
+    turns = [name for number in range(rounds) for name in [*sources][:: (-1) ** number]]
+    for number, name in enumerate(turns):
+        if number:
+            administrator.onebaton("rollback", "--yes")
+            wait_whole(zone.estate, HAND_BUILT, timeout_s=300)
+            zone.writes.clear()
+        administrator.onebaton("rollout", "--until", "held")
+        yield ("cut-over", name), measure(zone, administrator, sources[name], "rollout")
+    administrator.onebaton("finalize", "--yes")
+    for name in turns:
+        yield ("switchover", name), measure(zone, administrator, sources[name], "switchover")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--baseline", default="d819fc9c", help="a commit")
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    try:
+        packages = find_packages()
+    except MissingPackagesError as error:
+        say(f"skipped: {error}")
+        return 0
+    sources, results = {options.baseline: export(options.baseline), CURRENT: ROOT}, []
+    with built_estate(build_zone, packages, LOGS / "bench_release", PlainEstate) as estate:
+        administrator = Administrator(estate, packages, LOGS / "bench_release" / "commands.log")
+        Cloud(estate).set_up()
+        administrator.adopt("--version", LATEST)
+        administrator.accept_proposals()
+        with administrator.edit() as settings:
+            # These checks come after the downtime, and take minutes.
+            settings["inventory"]["dropped"].append("monitoring:*")
+            del settings["verify"]
+        administrator.onebaton("bake")
+        administrator.onebaton("rehearse", "--keep")
+        for key, seconds in take_turns(
+            Zone(estate, None, []), administrator, sources, options.rounds
+        ):
+            say(f"{key[0]}, {key[1]}: write downtime {seconds:.2f} s")
+            results.append((key, seconds))
+    medians = {key: statistics.median(values) for key, values in grouped(results).items()}
+    ratios = {op: medians[op, CURRENT] / medians[op, options.baseline] for op, _ in medians}
+    for operation, ratio in ratios.items():
+        median = medians[operation, CURRENT]
+        say(f"{operation}: median {median:.2f} s, {ratio:.2f} × {options.baseline}")
+    return 1 if max(ratios.values()) > MAX_RATIO else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
