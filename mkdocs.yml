@@ -44,6 +44,7 @@ nav:
       - Federations: federation.md
       - Hypervisors: hypervisors.md
       - Stages: stages.md
+      - Operations during a failover: operations.md
       - Cloud checks: verify.md
   - Operate:
       - Troubleshooting: troubleshooting.md
