@@ -19,6 +19,7 @@ from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import make_failure
 from onebaton.cloud.guard import Findings
 from onebaton.main import main
+from onebaton.model.facts import ConfigChange
 from onebaton.model.world import World
 
 NO_LOGIN = Findings((make_failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
@@ -141,6 +142,32 @@ def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, st
     assert zone.run("plan") == status
     assert job.id in zone.out + zone.err
     assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
+
+
+@pytest.mark.parametrize("stage", ["provisioned", "joined"])
+def test_what_changes_in_a_pause_is_on_all_new_servers_when_one_leads(make_zone, cloud, stage):
+    zone, changes = make_zone(), (ConfigChange("/etc/one/oned.conf", "VNC_PORTS"),)
+    machines = zone.cluster.machines
+    assert zone.run("rollout", "--until", stage) == 0, zone.err
+    for name in OLD:
+        machines[name].changes = changes
+    zone.cluster.clock.sleep(3600.0)
+    cloud.compared.clear()
+    assert zone.run("rollout", "--until", "handed-over") == 0, zone.err
+    assert [(machines[n].changes, machines[n].is_outdated) for n in NEW] == [(changes, False)] * 3
+    assert {name for names in cloud.compared for name in names} == {*NEW}
+    assert len(zone.cluster.elections) == 1
+
+
+def test_an_item_that_is_added_in_a_pause_stops_the_hand_over(make_zone):
+    items = []
+    zone = make_zone(take_inventory=lambda _hosts: Inventory((*items,), {}))
+    assert zone.run("rollout", "--until", "joined") == 0, zone.err
+    items.append(Item("/usr/local/bin/purge", "added file", "baked", servers=tuple(OLD)))
+    zone.refused("rollout", naming="/usr/local/bin/purge")
+    assert zone.cluster.elections == []
+    assert zone.run("rollout", "--accept-loss", "/usr/local/bin/purge") == 0, zone.err
+    assert servers(zone) == NEW
 
 
 def test_a_cut_over_is_not_final_before_its_cloud_has_worked(tmp_path, cloud, capsys):

@@ -50,7 +50,7 @@ def test_each_cluster_and_system_has_a_canary_before_the_waves():
     hosts.hosts[5].cluster_id, hosts.hosts[6].system = 1, "almalinux 9.4"
     waves = [step.partition(":")[2] for step in tool.upgrade_hosts()]
     assert (waves, hosts.most_disabled) == (["0", "5", "6", "1,2,3", "4,7"], 3)
-    order = ["disable", "install", "libvirt", "copy", "agent", "canary", "enable"]
+    order = ["disable", "canary", "install", "libvirt", "copy", "agent", "canary", "enable"]
     assert hosts.of_all("changes") == [order] * 8
     assert (hosts.of_all("packages"), hosts.of_all("drivers")) == ([NEW] * 8, [OLD] * 8)
     assert tool.upgrade_hosts() == []
@@ -107,6 +107,18 @@ def test_a_failed_canary_stops_the_rollout_before_the_cut_whatever_the_limit(fau
     hosts.hosts[0].faults.clear()
     tool.roll()
     assert (hosts.of_all("state"), hosts.of_all("agent")) == (["on"] * 4, [NEW] * 4)
+
+
+@pytest.mark.parametrize("death", [None, "after install"])
+def test_a_canary_that_failed_before_the_upgrade_does_not_blame_it(death):
+    tool, hosts = make(2)
+    hosts.hosts[0].faults = {"bridge"}
+    assert death is None or let_die(tool.cluster, tool.upgrade_hosts, death)
+    tool.upgrade_hosts()
+    assert (hosts.of_all("state"), hosts.of_all("packages")) == (["on"] * 2, [NEW] * 2)
+    untested = [note for note in tool.report.notes if "untested" in note]
+    assert len(untested) == 1
+    assert "kvm0 is untested: the canary VM failed there before it too (deploy" in untested[0]
 
 
 @pytest.mark.parametrize(("limit", "last"), [(0, OLD), (1, NEW)])
@@ -225,7 +237,7 @@ def test_a_failed_migration_prevents_the_reboot():
     tool, hosts = make()
     hosts.hosts[0].faults = {"migrate"}
     assert "unable to connect" in failure(tool.upgrade_hosts, REBOOT)
-    assert hosts.hosts[0].changes == ["disable", "migrate"]
+    assert hosts.hosts[0].changes == ["disable", "canary", "migrate"]
 
 
 def test_hosts_of_front_ends_are_rebooted_alone_after_the_leadership_has_moved():

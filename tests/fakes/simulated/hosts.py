@@ -24,7 +24,8 @@ BOOT_S, MIGRATION_S = 6.0, 2.0
 class FakeHost:
     """A host and its machine.
 
-    :ivar faults: which of its changes go wrong, e.g. ``install``.
+    :ivar faults: which of its changes go wrong, e.g. ``install``. A canary VM fails after an
+        upgrade with ``canary``, and always with ``bridge``.
     :ivar domains: those that are no VMs of OpenNebula.
     :ivar libvirt: the packages that it was last started with; ``agent`` likewise, the drivers.
     :ivar changes: all that were made to it, in order.
@@ -162,7 +163,8 @@ class SimulatedHosts(FakeCloud):
         with self._change("canary", self.hosts[host.id]):
             self.canaries += 1
         self.canaries -= 1
-        if "canary" in self.hosts[host.id].faults:
+        found = self.hosts[host.id]
+        if "bridge" in found.faults or ("canary" in found.faults and "agent" in found.changes):
             raise StepFailedError("deploy of VM 99: no bridge")
         return True
 

@@ -139,6 +139,7 @@ class FakeMachine:
     :param waiting: how far its ``oned`` is as a waiting server.
     :param closed_ports: a firewall drops what comes to them.
     :param changes: what an operator changed in its configuration files.
+    :param is_outdated: they arrived after its ``oned`` had started.
     :param starts_with_vip: each start of its ``oned`` adds the virtual IP.
     :param images: contents by name, of the files in its datastores.
     """
@@ -173,6 +174,7 @@ class FakeMachine:
     waiting: WaitingState | None = None
     closed_ports: frozenset[int] = frozenset()
     changes: tuple[ConfigChange, ...] = ()
+    is_outdated: bool = False
     starts_with_vip: bool = False
     images: dict[str, str] = field(default_factory=dict)
     bound_objects: tuple[str, ...] = ()
@@ -330,6 +332,7 @@ class FakeFrontEnds:
             cluster=machine.cluster,
             has_no_voting_peers=outside,
             is_reconfigured=bool(machine.next_servers),
+            is_outdated=machine.active and machine.is_outdated,
             waiting=machine.waiting,
         )
 
@@ -371,7 +374,9 @@ class FakeFrontEnds:
             raise RefusedError(f"changed configuration files do not fit: {lost}")
         fitting = tuple(one for one in changes if not one.conflict)
         for target in targets:
-            self._asked("inherit_configuration", target).changes = fitting
+            machine = self._asked("inherit_configuration", target)
+            machine.is_outdated |= machine.active and machine.changes != fitting
+            machine.changes = fitting
 
     def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         database = self._check_seed(source, targets)
@@ -481,7 +486,7 @@ class FakeFrontEnds:
             raise StepFailedError(f"oned on {host.name} exited during startup")
         if not machine.database.log:
             machine.database.append(0, ("system", "bootstrap", host.name))
-        machine.active = True
+        machine.active, machine.is_outdated = True, False
         if self._started is not None:
             self._started(host)
 
