@@ -144,19 +144,32 @@ def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, st
     assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
 
 
+@pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
 @pytest.mark.parametrize("stage", ["provisioned", "joined"])
-def test_what_changes_in_a_pause_is_on_all_new_servers_when_one_leads(make_zone, cloud, stage):
-    zone, changes = make_zone(), (ConfigChange("/etc/one/oned.conf", "VNC_PORTS"),)
+def test_what_changes_in_a_pause_is_on_all_new_servers(make_zone, cloud, stage, strategy):
+    zone, changes = make_zone(strategy), (ConfigChange("/etc/one/oned.conf", "VNC_PORTS"),)
     machines = zone.cluster.machines
     assert zone.run("rollout", "--until", stage) == 0, zone.err
-    for name in OLD:
+    for name in machines.keys() & OLD:
         machines[name].changes = changes
     zone.cluster.clock.sleep(3600.0)
     cloud.compared.clear()
-    assert zone.run("rollout", "--until", "handed-over") == 0, zone.err
-    assert [(machines[n].changes, machines[n].is_outdated) for n in NEW] == [(changes, False)] * 3
-    assert {name for names in cloud.compared for name in names} == {*NEW}
+    assert zone.run("rollout") == 0, zone.err
+    new = [machines[name] for name in servers(zone)]
+    assert [(machine.changes, machine.is_outdated) for machine in new] == [(changes, False)] * 3
+    assert {name for names in cloud.compared for name in names} >= {*servers(zone)} - {OLD[0]}
     assert len(zone.cluster.elections) == 1
+
+
+def test_new_servers_are_restarted_before_old_ones_are_retired(make_zone):
+    cluster = (zone := make_zone()).cluster
+    assert zone.run("rollout", "--until", "joined") == 0, zone.err
+    cluster.machines[cluster.leader.machine].changes = (ConfigChange("/etc/one/a", "added"),)
+    cluster.clock.sleep(3600.0)
+    assert zone.run("rollout", "--json") == 0, zone.err
+    steps = [step["id"].partition(":")[0] for step in json.loads(zone.out)["steps"]]
+    assert steps[:4] == ["restart"] * 3 + ["retire"]
+    assert_rolled(cluster, desired(3))
 
 
 def test_an_item_that_is_added_in_a_pause_stops_the_hand_over(make_zone):

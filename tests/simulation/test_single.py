@@ -4,8 +4,8 @@ from dataclasses import replace
 from unittest import mock
 
 import pytest
-from tests.fakes.simulated.cluster import SOLO, TRAFFIC, SimulatedCluster, let_die, let_happen
-from tests.fakes.simulated.cutover import go_on, moments
+from tests.fakes.simulated.cluster import SOLO, SimulatedCluster, let_die, let_happen
+from tests.fakes.simulated.cutover import accept_loss, go_on, moments
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool
 
@@ -57,10 +57,7 @@ def test_if_nobody_runs_it_again_the_old_front_end_returns_with_the_virtual_ip()
 def test_rollback(case: Single) -> None:
     cluster = case.build()
     Tool(cluster, case.goal).roll()
-    cluster.traffic = False
-    cluster.clock.sleep(1.0)
-    kept = cluster.machines[case.old].database.tables[TRAFFIC]
-    cluster.acknowledged = [key for key in cluster.acknowledged if key in kept]
+    accept_loss(cluster, case.old)
     Tool(cluster, case.goal).rollback()
     case.assert_served_by_the_old(cluster)
 
@@ -165,6 +162,7 @@ def test_servers_with_raft_are_left_to_their_hooks() -> None:
     cluster = ONE_TO_ONE.build()
     routes = watch_routes(cluster)
     Tool(cluster, ONE_TO_ONE.goal).roll()
+    accept_loss(cluster, ONE_TO_ONE.old)
     Tool(cluster, ONE_TO_ONE.goal).rollback()
     assert routes == []
 

@@ -8,14 +8,14 @@ set -euo pipefail
 export LC_ALL=C
 
 if [ -n "$domain" ]; then
-  virsh() { timeout 30 virsh --connect qemu:///system "$@" </dev/null; }
-  if grep -q -x -F -e "$domain" <<< "$(virsh list --all --name --uuid | tr ' ' '\n')"; then
-    state=$(virsh domstate "$domain")
+  ask_libvirt() { timeout 30 virsh --connect qemu:///system "$@" </dev/null; }
+  if grep -q -x -F -e "$domain" <<< "$(ask_libvirt list --all --name --uuid | tr ' ' '\n')"; then
+    state=$(ask_libvirt domstate "$domain")
     printf 'domain\t%s\n' "${state%%$'\n'*}"
-    virsh domblklist "$domain" | awk 'NR > 2 && NF { print "target\t" $1 }'
-    virsh domjobinfo "$domain" | awk '/^Job type:/ && $3 != "None" { print "job\t" $3 }'
+    ask_libvirt domblklist "$domain" | awk 'NR > 2 && NF { print "target\t" $1 }'
+    ask_libvirt domjobinfo "$domain" | awk '/^Job type:/ && $3 != "None" { print "job\t" $3 }'
   else
-    virsh version >/dev/null
+    ask_libvirt version >/dev/null
   fi
 fi
 if [ -n "$directory" ] && [ -d "$directory" ]; then

@@ -80,6 +80,7 @@ class StageBoundaries:
     :param check_cloud: runs the cloud checks that are due; returns whether there were any.
     :param prepare_hosts: runs once the leader may change; returns whether time has passed.
     :param update_nodes: gives the new nodes what the old leader has now, and checks them.
+    :param restart_nodes: restarts those that need it after that; returns whether there were any.
     """
 
     ctx: StepContext
@@ -98,6 +99,7 @@ class StageBoundaries:
     prepare_hosts: Callable[[], bool]
     check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
     update_nodes: Callable[[Itinerary], None] = lambda _itinerary: None
+    restart_nodes: Callable[[World], bool] = lambda _world: False
     _quiet_until: float | None = None
     _are_nodes_current: bool = False
 
@@ -215,6 +217,8 @@ class StageBoundaries:
             if stage in self.settings.hooks.before:
                 # The world may have changed while the hook ran.
                 return Clearance.OBSERVE_AGAIN
+        if self.restart_nodes(route.world):
+            return Clearance.OBSERVE_AGAIN
         return self._prepare_leader_change(stage, route) if changes_leader else Clearance.GO
 
     def _prepare_leader_change(self, stage: Stage, route: Itinerary) -> Clearance:

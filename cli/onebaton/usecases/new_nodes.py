@@ -1,6 +1,7 @@
 """Right before the leader changes: the new nodes get what the old ones have gained meanwhile."""
 
 from collections.abc import Collection
+from functools import partial
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
@@ -11,7 +12,6 @@ from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change
 from onebaton.usecases.doctor import find_undecided
-from onebaton.usecases.observation import observe
 
 
 def update_new_nodes(
@@ -23,9 +23,17 @@ def update_new_nodes(
     if known is not None:
         _require_nothing_added(change, desired, route.world, known)
     change.cloud.update_nodes(desired, route)
-    # In a cut-over, the cut restarts the stand-by and the waiting servers.
-    if plan_restarts(desired, observe(change.context)).steps:
-        change.take_steps(lambda world: plan_restarts(desired, world), inherits_stop=True)
+
+
+def restart_new_nodes(change: Change, desired: DesiredState, world: World) -> bool:
+    """As early as possible, because each old server that is retired weakens the quorum.
+
+    In a cut-over, the cut restarts the stand-by and the waiting servers.
+    """
+    if not plan_restarts(desired, world).steps:
+        return False
+    change.take_steps(partial(plan_restarts, desired), inherits_stop=True)
+    return True
 
 
 def _require_nothing_added(

@@ -21,7 +21,7 @@ from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
-from onebaton.usecases.new_nodes import update_new_nodes
+from onebaton.usecases.new_nodes import restart_new_nodes, update_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
@@ -251,6 +251,7 @@ class Rollout:
             update_nodes=lambda route: update_new_nodes(
                 change, desired, route, self._record.lacking
             ),
+            restart_nodes=lambda world: restart_new_nodes(change, desired, world),
         )
         if change.cloud is not None:
             boundaries.check_cloud = change.cloud.between_steps(desired, change.recorder, stop)

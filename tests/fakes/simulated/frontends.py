@@ -49,11 +49,10 @@ class SimulatedFrontEnds(FakeFrontEnds):
         for target in targets:
             with self._cluster.change(f"copy_secrets {target.name}", after_s=0.2):
                 super().copy_secrets(source, [target])
-                if target.name in self._cluster.faults.other_secrets:
-                    self.machines[target.name].secrets = "oneadmin:another"
-                oned = self._cluster.raft.oneds.get(target.name)
-                if oned is not None:
+                if (oned := self._cluster.raft.oneds.get(target.name)) is not None:
                     oned.secrets = self.machines[target.name].secrets
+                elif target.name in self._cluster.faults.other_secrets:
+                    self.machines[target.name].secrets = "oneadmin:another"
 
     def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         self._check_seed(source, targets)
