@@ -18,7 +18,7 @@ from tests.real.estate import HAND_BUILT
 from tests.real.hosts import ON, Hosts
 from tests.real.in_use.checker import find_differences
 from tests.real.in_use.gates import Gates
-from tests.real.in_use.interruptions import KINDS, Interruptions
+from tests.real.in_use.interruptions import KINDS, SCALE_DOWN, Interruptions
 from tests.real.in_use.operations import COMPLETED, FAILED
 from tests.real.in_use.site import CephEstate, Site, build_site
 from tests.real.in_use.workload import Workload
@@ -31,11 +31,13 @@ pytestmark = pytest.mark.timeout(3600)
 #: How long after a command the cloud has to be at rest.
 SETTLE_S = 120.0
 #: By how much each of the drivers' commands is slowed down while users work.
-DELAY_S = 4.0
+DELAY_S = 2.0
 #: They fail with an error if their command had no effect; an image does in any case.
 FAILING = ("attach", "snapshot")
 #: The monitoring may end these first, once their domain is gone.
 MONITORED = ("terminate", "power-off")
+#: How a report names the objects of each pool.
+SUBJECTS = {"vm": "VM", "image": "image", "document": "service"}
 #: Prints the four things that ``change_front_ends.sh`` changes.
 CHANGED = """grep -h '^# edited' /var/lib/one/remotes/hooks/billing.sh /etc/ceph/*.keyring
 grep '^VNC_PORTS=' /var/lib/one/config; cat /var/lib/one/.ssh/id_rsa.pub"""
@@ -68,7 +70,7 @@ def require_consistent(site: Site, list_unanswered=list) -> None:
 
     with contextlib.suppress(AssertionError):
         wait_until("a cloud at rest", is_consistent, timeout_s=SETTLE_S, interval_s=3)
-    assert found == []
+    assert not found, found
     site.require_guest_reporting()
 
 
@@ -161,7 +163,7 @@ def require_answered(site: Site, interruptions: Interruptions, kind: str, *, tak
         request = interruptions.requests[kind]
         fails = request.pool == "image" or (kind in FAILING and not takes_effect)
         assert request.outcome == (FAILED if fails else COMPLETED)
-        subject = f"{'VM' if request.pool == 'vm' else 'image'} {request.id} "
+        subject = f"{SUBJECTS[request.pool]} {request.id} "
     is_reported = any(note.startswith(f"interrupted: {subject}") for note in interruptions.notes)
     assert is_reported or (takes_effect and kind in MONITORED)
 
@@ -171,7 +173,7 @@ def interrupted_early(site: Site, administrator: Administrator) -> Interruptions
     return switch_over_with_gates(site, administrator, takes_effect=False)
 
 
-@pytest.mark.parametrize("kind", [*KINDS, "scale"])
+@pytest.mark.parametrize("kind", [*KINDS, "scale", SCALE_DOWN])
 def test_interrupted_before_its_effect(site: Site, interrupted_early: Interruptions, kind: str):
     require_answered(site, interrupted_early, kind, takes_effect=False)
 
@@ -232,6 +234,6 @@ def interrupted_late(site: Site, administrator: Administrator) -> Interruptions:
     return switch_over_with_gates(site, administrator, takes_effect=True)
 
 
-@pytest.mark.parametrize("kind", [*KINDS, "scale"])
+@pytest.mark.parametrize("kind", [*KINDS, "scale", SCALE_DOWN])
 def test_interrupted_after_its_effect(site: Site, interrupted_late: Interruptions, kind: str):
     require_answered(site, interrupted_late, kind, takes_effect=True)

@@ -167,7 +167,7 @@ def test_new_servers_are_restarted_before_old_ones_are_retired(make_zone):
     cluster.machines[cluster.leader.machine].changes = (ConfigChange("/etc/one/a", "added"),)
     cluster.clock.sleep(3600.0)
     assert zone.run("rollout", "--json") == 0, zone.err
-    steps = [step["id"].partition(":")[0] for step in json.loads(zone.out)["steps"]]
+    steps = [step["what"].split()[0] for step in json.loads(zone.out)["steps"]]
     assert steps[:4] == ["restart"] * 3 + ["retire"]
     assert_rolled(cluster, desired(3))
 

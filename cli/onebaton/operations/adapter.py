@@ -13,7 +13,7 @@ from onebaton.node.facts import parse_or_raise
 from onebaton.node.ssh import Ssh
 from onebaton.operations import inspection, objects
 from onebaton.operations.actions import Action, Call, Once, Program
-from onebaton.operations.model import Inspection, Operation, Place, VmOperation
+from onebaton.operations.model import Inspection, Operation, Place, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.survey import Survey, term_of
 from onebaton.parallel import on_each
@@ -41,6 +41,9 @@ class SshOperations(Operations):
 
     def read_vm(self, leader: Member, vm: int) -> VmOperation:
         return self._look(leader).read_vm(vm)
+
+    def has_changed(self, leader: Member, service: ServiceOperation) -> bool:
+        return self._look(leader).read_service_body(service.id) != service.body
 
     def inspect(self, world: World, operation: Operation, place: Place) -> Inspection:
         """Processes are listed first: what has ended by then shows in what follows."""

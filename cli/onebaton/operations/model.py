@@ -163,12 +163,14 @@ class ServiceOperation(Operation):
     """A service of OneFlow; ``body`` is its JSON, which may hold secrets.
 
     :param is_growing: the present leader's OneFlow is adding VMs to it right now.
+    :param leaving: the VMs that it lists, and that are terminated or being removed.
     """
 
     kind: str = "service"
     body: str = field(default="{}", repr=False)
     strays: tuple[StrayVm, ...] = ()
     is_growing: bool = False
+    leaving: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

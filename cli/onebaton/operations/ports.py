@@ -5,7 +5,7 @@ from typing import Protocol
 
 from onebaton.model.world import Member, World
 from onebaton.operations.actions import Action
-from onebaton.operations.model import Inspection, Operation, Place, VmOperation
+from onebaton.operations.model import Inspection, Operation, Place, ServiceOperation, VmOperation
 
 
 class Operations(Protocol):
@@ -19,6 +19,9 @@ class Operations(Protocol):
 
     def read_vm(self, leader: Member, vm: int) -> VmOperation:
         """A VM in any state."""
+
+    def has_changed(self, leader: Member, service: ServiceOperation) -> bool:
+        """Whether OneFlow has saved the service since it was read."""
 
     def inspect(self, world: World, operation: Operation, place: Place) -> Inspection:
         """Look at a machine. Raises an error if it cannot tell, and never guesses."""

@@ -20,7 +20,7 @@ from onebaton.lists import name_some
 from onebaton.model.world import World
 from onebaton.operations import rules
 from onebaton.operations.actions import Action, Call, Verdict, Wait, show_error
-from onebaton.operations.model import BOOTED, Operation, Origin, VmOperation
+from onebaton.operations.model import BOOTED, Operation, Origin, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.record import Decision, RecoveryRecord
 from onebaton.parallel import map_limited
@@ -162,6 +162,8 @@ class Recovery:
 
     def _has_moved_on(self, operation: Operation) -> bool:
         """The monitoring ends a start or a shutdown too, and an operator may have."""
+        if isinstance(operation, ServiceOperation):
+            return self._operations.has_changed(self._leader, operation)
         if not isinstance(operation, VmOperation) or operation.state == BOOTED:
             return False
         return self._operations.read_vm(self._leader, operation.id).key != operation.key

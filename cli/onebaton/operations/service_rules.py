@@ -1,10 +1,13 @@
 """Decides how to end the interrupted operation of a OneFlow service. No I/O.
 
 OneFlow creates a role's VMs first, and saves the service afterwards. When it starts, it resumes the
-services that it has saved in a transient state (docs/opennebula.md, "Interrupted operations").
+services that it has saved in a transient state, but miscounts a VM that is being removed already
+(docs/opennebula.md, "Interrupted operations").
 """
 
+import contextlib
 import json
+from typing import Any
 from xml.sax.saxutils import escape
 
 from onebaton.operations import actions
@@ -17,6 +20,30 @@ PENDING = "PENDING"
 _STABLE = (PENDING, "RUNNING", "WARNING", "COOLDOWN", "HOLD")
 #: For how long OneFlow may take to start on a new leader.
 START_S = 45.0
+#: The states of a service from the beginning of a scaling that has not failed.
+_SCALED = ("SCALING", "COOLDOWN", "RUNNING", "WARNING")
+#: In a service's log.
+_SCALING_BEGINS, _COUNTS_DOWN = "New state: SCALING", "scaling down from"
+
+
+def find_shrinking(service: ServiceOperation) -> float | None:
+    """When the scaling began that has left a role with more VMs than its cardinality, if any."""
+    body = json.loads(service.body)
+    # Its owner can write anything into a document.
+    with contextlib.suppress(ValueError, LookupError, TypeError, AttributeError):
+        if service.state in _SCALED and sum(map(_count_surplus, body["roles"])):
+            return float(_list_since_scaling(body)[0]["timestamp"])
+    return None
+
+
+def _count_surplus(role: dict[str, Any]) -> int:
+    return max(0, len(role.get("nodes", ())) - int(role.get("cardinality", 0)))
+
+
+def _list_since_scaling(body: dict[str, Any]) -> list[dict[str, Any]]:
+    log = body.get("log") or []
+    starts = [n for n, entry in enumerate(log) if entry.get("message") == _SCALING_BEGINS]
+    return log[starts[-1] :] if starts else []
 
 
 def decide(service: ServiceOperation, waited_s: float, now: float) -> Verdict | Wait:
@@ -25,6 +52,8 @@ def decide(service: ServiceOperation, waited_s: float, now: float) -> Verdict | 
         return Wait("OneFlow is changing it")
     if service.strays:
         return _adopt(service, now)
+    if service.state != PENDING:
+        return _shrink(service, now)
     if waited_s < START_S:
         return Wait("OneFlow is starting")
     again = Once(("oneflow", "recover", str(service.id)))
@@ -53,12 +82,31 @@ def _adopt(service: ServiceOperation, now: float) -> Verdict:
         if len(nodes) > int(role.get("max_vms") or len(nodes)):
             return leave(service, f"with VM {vm.id}, the role {vm.role} would exceed its maximum")
     vms = ", ".join(str(vm.id) for vm in service.strays)
-    entry = {
-        "timestamp": int(now),
-        "severity": "I",
-        "message": f"VMs added after a failover: {vms}",
-    }
-    body.setdefault("log", []).append(entry)
-    template = f"<TEMPLATE><BODY>{escape(json.dumps(body))}</BODY></TEMPLATE>"
-    save = Call("document.update", (service.id, template, 1))
+    save = _save(service, body, f"VMs added after a failover: {vms}", now)
     return Verdict("completed", f"it lacked the VMs {vms}, which were created for it", (save,))
+
+
+def _shrink(service: ServiceOperation, now: float) -> Verdict:
+    """Take the removed VMs off their roles, or give back what OneFlow has counted down twice."""
+    body, raised = json.loads(service.body), 0
+    for role in filter(_count_surplus, body["roles"]):
+        leaving = [node for node in role["nodes"] if int(node["deploy_id"]) in service.leaving]
+        for node in leaving[: _count_surplus(role)]:
+            role["nodes"].remove(node)
+        raised += _count_surplus(role)
+        role["cardinality"] = len(role["nodes"])
+    if raised > sum(_COUNTS_DOWN in str(e.get("message")) for e in _list_since_scaling(body)):
+        save = _save(service, body, "A failover interrupted the scaling. Repeat it.", now, "E")
+        return Verdict("failed", "OneFlow could not terminate its VMs", (save,))
+    save = _save(service, body, "Cardinality corrected after a failover", now)
+    return Verdict("completed", "OneFlow had miscounted the VMs that it removed", (save,))
+
+
+def _save(
+    service: ServiceOperation, body: dict[str, Any], message: str, now: float, severity: str = "I"
+) -> Call:
+    entry = {"timestamp": int(now), "severity": severity, "message": message}
+    text = json.dumps(body | {"log": [*(body.get("log") or ()), entry]})
+    return Call(
+        "document.update", (service.id, f"<TEMPLATE><BODY>{escape(text)}</BODY></TEMPLATE>", 1)
+    )

@@ -24,7 +24,7 @@ from onebaton.operations.model import (
 )
 from onebaton.operations.objects import number
 from onebaton.operations.origins import History
-from onebaton.operations.service_rules import PENDING
+from onebaton.operations.service_rules import PENDING, find_shrinking
 from onebaton.zone.api import NO_EXISTS, OneZone, vm_state
 
 TIMEOUT_S = 120.0
@@ -33,6 +33,8 @@ RECENT_RECORDS = 5000
 _SERVICE_TYPE = 100
 #: The states in which a VM keeps its domain, on the same host.
 _WITH_DOMAIN = ("RUNNING", "HOTPLUG", "DISK_SNAPSHOT", "DISK_SNAPSHOT_DELETE", "BACKUP")
+#: The states of a VM that has been terminated.
+_LEAVING = ("SHUTDOWN", "EPILOG", "CLEANUP_DELETE", "EPILOG_FAILURE", "DONE")
 
 Rows = Mapping[str, Sequence[Sequence[str]]]
 
@@ -75,6 +77,10 @@ class Survey:
         states = {image.findtext("STATE") for image in images if image is not None}
         vm_operation = objects.parse_vm(info, self._base_paths)
         return replace(vm_operation, awaits_images=not states.isdisjoint(("4", "9", "10")))
+
+    def read_service_body(self, service: int) -> str:
+        document = self._find("document.info", service)
+        return "" if document is None else document.findtext("TEMPLATE/BODY", "")
 
     def read(self, method: str, *arguments: object) -> Element:
         answer = str(self.api.request(self.leader.server.endpoint, method, *arguments))
@@ -125,8 +131,12 @@ class Survey:
         for document in self.read("documentpool.info", -2, -1, -1, _SERVICE_TYPE):
             if (parsed := objects.parse_service(document)) is not None:
                 service, listed = parsed
-                unlisted = (vm for vm in members.get(str(service.id), ()) if vm not in listed)
-                vms = (self.read("vm.info", vm) for vm in unlisted)
+                living = members.get(str(service.id), ())
+                vms = (self.read("vm.info", vm) for vm in living if vm not in listed)
+                if find_shrinking(service) is not None:
+                    others = map(self.read_vm, listed.difference(living))
+                    leaving = frozenset(vm.id for vm in others if vm.state in _LEAVING)
+                    service = replace(service, leaving=leaving)
                 # Any user can give a VM that attribute.
                 owner = document.findtext("UID")
                 yield service, [vm for vm in vms if vm.findtext("UID") == owner]
@@ -196,6 +206,8 @@ def _date_service(
         if origin in by_origin:
             strays = tuple(map(objects.parse_stray, by_origin[origin]))
             return replace(service, strays=strays, origin=origin)
+    if (shrinks_since := find_shrinking(service)) is not None:
+        return replace(service, origin=history.origin_at(shrinks_since))
     if service.state != PENDING or service.key in history.marks:
         return None
     return replace(service, origin=history.origin_at(service.began_at))

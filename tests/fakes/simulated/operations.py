@@ -189,6 +189,10 @@ class SimulatedOperations:
         self._reach(leader)
         return self._show(self.requests[vm])
 
+    def has_changed(self, leader, service):
+        self._reach(leader)
+        return self.requests[service.id].owner is None
+
     def inspect(self, world, operation, place):
         self._reach(world.leader)
         if place.host in self.unreachable:

@@ -28,9 +28,12 @@ class Kind:
     preparation: Callable[[Site, int], Request] | None = None
 
 
+_EPILOG = "^rbd .* rm one/one-[0-9]+-{id}-0"
+#: Of a second service. The scale-up is ``Interruptions.cardinality``.
+SCALE_DOWN = "scale-down"
 KINDS = {
     "terminate": Kind(operations.terminate, "destroy {uuid}"),
-    "epilog": Kind(operations.terminate, "^rbd .* rm one/one-[0-9]+-{id}-0"),
+    "epilog": Kind(operations.terminate, _EPILOG),
     "power-off": Kind(operations.power_off, "destroy {uuid}"),
     "resume": Kind(operations.resume, "create .*/{id}/deploy", preparation=operations.power_off),
     "migrate": Kind(operations.migrate, "migrate .*{uuid}"),
@@ -53,12 +56,14 @@ class Interruptions:
         self.requests: dict[str, Request] = {}
         #: The size that the interrupted request asked of the service.
         self.cardinality = 0
+        self._depot = 0
         #: Of the report of the command that recovered them.
         self.notes: list[str] = []
 
     def _prepare_vms(self) -> dict[str, int]:
         site = self._site
         deployed = {name: operations.deploy(site) for name, kind in KINDS.items() if kind.needs_vm}
+        self._depot = site.start_service("depot")
         vms = {name: request.require_completed(site) for name, request in deployed.items()}
         for request in [k.preparation(site, vms[n]) for n, k in KINDS.items() if k.preparation]:
             request.require_completed(site)
@@ -76,7 +81,10 @@ class Interruptions:
             # Other operations could pass these gates, so they are reached one at a time.
             if not kind.needs_vm:
                 self._gates.wait_until_reached(name)
-        for name in vms:
+        first = site.read_service(self._depot)["roles"][0]["nodes"][0]["deploy_id"]
+        self._gates.close(SCALE_DOWN, _EPILOG.format(id=first))
+        self.requests[SCALE_DOWN] = operations.scale(site, 1, self._depot)
+        for name in (*vms, SCALE_DOWN):
             self._gates.wait_until_reached(name)
         with self._gates.holding_flow(site.estate.leader()):
             self._begin_scaling()
@@ -95,7 +103,7 @@ class Interruptions:
         wait_until("the service's VMs", lambda: len(site.list("vm", -1)) == count + 2, interval_s=1)
 
     def release(self, *, takes_effect: bool) -> None:
-        for name in KINDS:
+        for name in self.requests:
             self._gates.open(name, takes_effect=takes_effect)
 
     def list_unanswered(self) -> list[Request]:
@@ -104,6 +112,7 @@ class Interruptions:
     def remove_vms(self) -> None:
         """Make room for the next round."""
         site = self._site
+        site.ask_flow("DELETE", f"/service/{self._depot}")
         vms = [request.id for request in self.requests.values() if request.pool == "vm"]
         left = [vm for vm in vms if operations.state_of(site.read("vm", vm)) != operations.DONE]
         for request in [*map(partial(operations.terminate, site), left), operations.scale(site, 1)]:

@@ -165,7 +165,9 @@ def clone_image(site: Site) -> Request:
     return Request("clone image", "image", image, _judge_image)
 
 
-def scale(site: Site, cardinality: int) -> Request:
+def scale(site: Site, cardinality: int, number: int | None = None) -> Request:
+    number = site.service if number is None else number
+
     def judge(document: Element) -> str:
         service = json.loads(document.findtext("TEMPLATE/BODY"))
         has_size = len(service["roles"][0]["nodes"]) == cardinality
@@ -174,6 +176,5 @@ def scale(site: Site, cardinality: int) -> Request:
         return FAILED * (service["state"] == FAILED_SCALING)
 
     body = {"role_name": "web", "cardinality": cardinality, "force": False}
-    answer = site.post_to_flow(f"/service/{site.service}/scale", body)
-    assert answer.ok, answer.text
-    return Request("scale", "document", site.service, judge)
+    site.ask_flow("POST", f"/service/{number}/scale", body)
+    return Request("scale", "document", number, judge)

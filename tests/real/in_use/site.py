@@ -110,11 +110,13 @@ class Site:
     def read_service(self, number: int) -> dict:
         return json.loads(self.read("document", number).findtext("TEMPLATE/BODY"))
 
-    def post_to_flow(self, path: str, body: dict) -> requests.Response:
+    def ask_flow(self, method: str, path: str, body: dict | None = None) -> requests.Response:
         with requests.Session() as client:
             client.trust_env = False
             url = f"http://{self.estate.vips[0]}:2474{path}"
-            return client.post(url, json=body, auth=(USER, PASSWORD), timeout=120)
+            answer = client.request(method, url, json=body, auth=(USER, PASSWORD), timeout=120)
+        assert answer.ok, answer.text
+        return answer
 
     @cached_property
     def worker_template(self) -> int:
@@ -144,7 +146,9 @@ class Site:
             self.create_image(f"NAME = {name}\nTYPE = {name}\nPATH = {SHARED}/guest/{name}", 2)
         self.call("template.chmod", self.call("template.allocate", WORKER), *PUBLIC, False)
         self.call("vm.allocate", GUEST, False)
-        self._start_service()
+        self.register_service("shop", 1)
+        self.register_service("depot", 2)
+        self.start_service("shop")
 
     def _register_hosts(self) -> None:
         def is_monitored(host: int) -> bool:
@@ -187,27 +191,19 @@ class Site:
         wait_until(f"image {image}", is_ready, timeout_s=TIMEOUT_S, interval_s=1)
         return image
 
-    def _start_service(self) -> None:
-        role = {"name": "web", "cardinality": 1, "vm_template": self.worker_template, "cooldown": 1}
-        template = {"name": "shop", "shutdown_action": "terminate-hard", "roles": [role]}
-        created = self.post_to_flow("/service_template", template)
-        assert created.ok, created.text
-        path = f"/service_template/{created.json()['DOCUMENT']['ID']}/action"
-        started = self.post_to_flow(path, {"action": {"perform": "instantiate", "params": {}}})
-        assert started.ok, started.text
+    def register_service(self, name: str, size: int) -> None:
+        role = {"name": "web", "cardinality": size, "vm_template": self.worker_template}
+        template = {"name": name, "shutdown_action": "terminate-hard"}
+        self.ask_flow("POST", "/service_template", template | {"roles": [role | {"cooldown": 1}]})
+
+    def start_service(self, name: str) -> int:
+        path = f"/service_template/{self.find('document', name, SERVICE_TYPE + 1)}/action"
+        started = self.ask_flow("POST", path, {"action": {"perform": "instantiate", "params": {}}})
+        service = int(started.json()["DOCUMENT"]["ID"])
         wait_until(
-            "the service",
-            lambda: self.read_service(self.service)["state"] == SERVICE_RUNNING,
+            f"the service {name}",
+            lambda: self.read_service(service)["state"] == SERVICE_RUNNING,
             timeout_s=TIMEOUT_S,
             interval_s=1,
         )
-
-    def require_guest_reporting(self) -> None:
-        """The guest reaches OneGate over its network."""
-        guest = self.find("vm", "guest", -1)
-
-        def read_count() -> int:
-            return int(self.read("vm", guest).findtext("USER_TEMPLATE/HEARTBEAT") or 0)
-
-        before = read_count()
-        wait_until("the guest's report", lambda: read_count() > before, timeout_s=300, interval_s=1)
+        return service

@@ -1,4 +1,4 @@
-"""VMs that OneFlow has created for a service, and has not saved."""
+"""Services whose scaling was interrupted."""
 
 import json
 from xml.etree import ElementTree as ET
@@ -7,14 +7,15 @@ import pytest
 
 from onebaton.operations.actions import Once, Wait
 from onebaton.operations.model import ServiceOperation, StrayVm
-from onebaton.operations.service_rules import START_S, decide
+from onebaton.operations.service_rules import START_S, decide, find_shrinking
 
 ROLE = {"name": "web", "cardinality": 1, "last_vmname": 1, "nodes": [{"deploy_id": 1}]}
 STRAYS = (StrayVm(5, "web", {"NAME": "a]]><b&"}), StrayVm(6, "web"))
 
 
-def service(state="RUNNING", role=ROLE, **fields) -> ServiceOperation:
-    body = json.dumps({"roles": [role]})
+def service(state="RUNNING", role=ROLE, log=(), **fields) -> ServiceOperation:
+    entries = [{"timestamp": at, "message": message} for at, message in enumerate(log)]
+    body = json.dumps({"roles": [role], "log": entries})
     return ServiceOperation(
         id=3, name="shop", state=state, body=body, **{"strays": STRAYS, **fields}
     )
@@ -44,3 +45,37 @@ def test_a_pending_service_is_deployed_once_oneflow_has_started():
     pending = service("PENDING", strays=())
     assert isinstance(decide(pending, 0.0, 0.0), Wait)
     assert decide(pending, START_S, 0.0).actions == (Once(("oneflow", "recover", "3")),)
+
+
+SHRINKING = ("Role web scaling down from 2 to 1 nodes", "New state: SCALING", "New state: RUNNING")
+
+
+@pytest.mark.parametrize(
+    ("cardinality", "vms", "leaving", "later", "expected"),
+    [
+        (1, [1, 2], {1}, (), ("completed", [2])),
+        # A user has terminated the other one. OneFlow counts that down itself.
+        (1, [1, 2], {1, 2}, (), ("completed", [2])),
+        (0, [2], set(), ("Role web scaling down from 1 to 0 nodes",), ("completed", [2])),
+        (1, [1, 2], set(), (), ("failed", [1, 2])),
+    ],
+)
+def test_a_role_that_shrank_gets_its_true_size(cardinality, vms, leaving, later, expected):
+    outcome, kept = expected
+    role = ROLE | {"cardinality": cardinality, "nodes": [{"deploy_id": vm} for vm in vms]}
+    shrunk = service(role=role, log=SHRINKING + later, strays=(), leaving=frozenset(leaving))
+    assert find_shrinking(shrunk) == 1
+    verdict = decide(shrunk, 0.0, 0.0)
+    body = json.loads(ET.fromstring(verdict.actions[0].arguments[1]).findtext("BODY"))
+    (role,) = body["roles"]
+    assert [node["deploy_id"] for node in role["nodes"]] == kept
+    assert (verdict.outcome, role["cardinality"]) == (outcome, len(kept))
+    assert body["log"][-1]["severity"] == ("E" if outcome == "failed" else "I")
+
+
+@pytest.mark.parametrize(
+    ("state", "cardinality"),
+    [("RUNNING", 1), ("SCALING", 2), ("FAILED_SCALING", 0), ("RUNNING", "x")],
+)
+def test_other_services_are_not_shrinking(state, cardinality):
+    assert find_shrinking(service(state, ROLE | {"cardinality": cardinality}, SHRINKING)) is None
