@@ -31,7 +31,7 @@ def find_shrinking(service: ServiceOperation) -> float | None:
     body = json.loads(service.body)
     # Its owner can write anything into a document.
     with contextlib.suppress(ValueError, LookupError, TypeError, AttributeError):
-        if service.state in _SCALED and sum(map(_count_surplus, body["roles"])):
+        if service.state in _SCALED and sum(_count_surplus(role) for role in body["roles"]):
             return float(_list_since_scaling(body)[0]["timestamp"])
     return None
 

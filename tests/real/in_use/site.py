@@ -207,3 +207,13 @@ class Site:
             interval_s=1,
         )
         return service
+
+    def require_guest_reporting(self) -> None:
+        """The guest reaches OneGate over its network."""
+        guest = self.find("vm", "guest", -1)
+
+        def read_count() -> int:
+            return int(self.read("vm", guest).findtext("USER_TEMPLATE/HEARTBEAT") or 0)
+
+        before = read_count()
+        wait_until("the guest's report", lambda: read_count() > before, timeout_s=300, interval_s=1)
