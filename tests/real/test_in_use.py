@@ -201,7 +201,8 @@ def test_a_killed_recovery_after_a_failover(
     administrator.onebaton("recover")
     require_consistent(site, interruptions.list_unanswered)
     log = estate.sh(estate.leader(), "cat /var/log/one/oned.log")
-    calls = Counter(re.findall(r"one\.vm\.(recover|detach|backup) invoked , (\d+)", log))
+    # OneFlow makes such calls too, as the service's owner.
+    calls = Counter(re.findall(r"UID:0 \S+ one\.vm\.(recover|detach|backup) invoked , (\d+)", log))
     assert (len(calls) >= 10, max(calls.values())) == (True, 1), calls
     assert "nothing to do" in administrator.onebaton("recover").out
     interruptions.remove_vms()

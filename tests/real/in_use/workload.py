@@ -16,7 +16,10 @@ from tests.real.in_use.site import SERVICE_RUNNING, Site
 
 #: The cloud refused a call, or did not answer it.
 UNACKNOWLEDGED = (AssertionError, OSError, http.client.HTTPException)
-VM_USERS = 2
+VM_USERS, VMS_A_USER = 2, 2
+#: The monitoring can report a VM as running before its driver has ended. OpenNebula then takes that
+#: driver's result for the result of the next operation, with or without a failover.
+STARTING_S = 20.0
 #: Bounds what a run leaves in the cloud.
 MAX_REQUESTS = 600
 POLL_S = 0.5
@@ -68,26 +71,34 @@ class Workload:
         return not self._stop.is_set() and len(self.requests) < MAX_REQUESTS
 
     def _carry_out(self, operation: Callable[[], Request]) -> Request:
+        sent_at = time.monotonic()
         self.requests.append(request := operation())
+        request.began = sent_at
         while not request.outcome and not self._stop.wait(POLL_S):
             with contextlib.suppress(*UNACKNOWLEDGED):
                 request.poll(self._site)
         return request
 
     def _use_vms(self, dice: random.Random) -> None:
-        site, vm = self._site, None
+        site = self._site
+        #: From when each of this user's VMs may be used.
+        vms: dict[int, float] = {}
         while self._is_working():
             try:
-                if vm is None:
-                    vm = self._carry_out(partial(operations.deploy, site)).id
-                    continue
-                info = site.read("vm", vm)
-                if choices := _list_choices(info):
-                    self._carry_out(partial(dice.choice(choices), site, vm))
+                ready = [vm for vm, since in vms.items() if since <= time.monotonic()]
+                if not ready:
+                    other = operations.deploy if len(vms) < VMS_A_USER else operations.create_image
+                    request = self._carry_out(partial(other, site))
+                elif choices := _list_choices(info := site.read("vm", ready[0])):
+                    request = self._carry_out(partial(dice.choice(choices), site, ready[0]))
                 elif state_of(info) == DONE or state_of(info)[1] in operations.VM_FAILURES:
-                    vm = None
+                    del vms[ready[0]]
+                    continue
                 else:
-                    time.sleep(POLL_S)
+                    vms[ready[0]] = time.monotonic() + POLL_S
+                    continue
+                if request.kind in ("deploy", "resume"):
+                    vms[request.id] = time.monotonic() + STARTING_S
             except UNACKNOWLEDGED:
                 time.sleep(POLL_S)
 
