@@ -208,26 +208,37 @@ def test_a_killed_recovery_after_a_failover(
     interruptions.remove_vms()
 
 
-def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
-    estate, hosts = site.estate, Hosts(site.estate)
+def test_a_file_that_is_added_in_the_hold_stops_the_cut(site: Site, administrator: Administrator):
+    estate = site.estate
     administrator.choose_release(LATEST)
     with administrator.edit() as settings:
         settings["hypervisors"] = {"upgrade": True}
     administrator.onebaton("bake")
     administrator.onebaton("rehearse")
     administrator.onebaton("rollout", "--until", "held")
-    key = change_front_ends(site, "a", 6200)
-
     estate.sh(estate.leader(), "install /dev/null /usr/local/bin/added-in-the-hold")
+    assert "added-in-the-hold" in administrator.onebaton("rollout", status=REFUSED).err
+    assert Hosts(estate).packages() == [FIRST] * 2
+    estate.sh(estate.leader(), "rm /usr/local/bin/added-in-the-hold")
+
+
+def test_the_hosts_canary_runs_on_ceph(site: Site, administrator: Administrator):
+    """The system datastore 0 is enabled too."""
+    hosts, outcome = Hosts(site.estate), administrator.onebaton("hypervisors", "upgrade")
+    assert (hosts.states(), hosts.packages()) == ([ON] * 2, [LATEST] * 2)
+    assert "of the canary VM" in outcome.err
+    assert "untested" not in outcome.err
+
+
+def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
+    key = change_front_ends(site, "a", 6200)
+    with administrator.edit() as settings:
+        # Beside the users, each canary VM takes minutes.
+        del settings["verify"]
     with in_use(site, zone, f"cut-over to {LATEST}", seed=3):
-        assert "added-in-the-hold" in administrator.onebaton("rollout", status=REFUSED).err
-        estate.sh(estate.leader(), "rm /usr/local/bin/added-in-the-hold")
-        report = administrator.onebaton("rollout").out
+        administrator.onebaton("rollout")
     zone.verify("b", LATEST, led_by=["a", "b"])
     require_changed(site, "b", 6200, key)
-    # The canary ran on Ceph, although the system datastore 0 is enabled.
-    assert (hosts.states(), hosts.packages()) == ([ON] * 2, [LATEST] * 2)
-    assert "untested" not in report
 
 
 @pytest.fixture(scope="module")

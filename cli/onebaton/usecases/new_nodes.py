@@ -9,20 +9,8 @@ from onebaton.model.node import Node
 from onebaton.model.world import World
 from onebaton.rollout.plan import plan_restarts
 from onebaton.rollout.situation import DesiredState
-from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change
 from onebaton.usecases.doctor import find_undecided
-
-
-def update_new_nodes(
-    change: Change, desired: DesiredState, route: Itinerary, known: Collection[str] | None
-) -> None:
-    """``known`` has what new nodes lacked when the rollout began, which its plan has shown."""
-    if change.cloud is None:
-        return
-    if known is not None:
-        _require_nothing_added(change, desired, route.world, known)
-    change.cloud.update_nodes(desired, route)
 
 
 def restart_new_nodes(change: Change, desired: DesiredState, world: World) -> bool:
@@ -36,9 +24,10 @@ def restart_new_nodes(change: Change, desired: DesiredState, world: World) -> bo
     return True
 
 
-def _require_nothing_added(
+def require_nothing_added(
     change: Change, desired: DesiredState, world: World, known: Collection[str]
 ) -> None:
+    """``known`` has what new nodes lacked when the rollout began, which its plan has shown."""
     context = change.context
     context.reporter.progress("taking the inventory of the old servers again")
     old = {m.host.name for m in world.members if not _runs_image(m.node, desired)}

@@ -9,6 +9,7 @@ from dataclasses import replace
 from onebaton.config.schema import Event
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.report.cut import CutReport
 from onebaton.review.artefact import Artefact
@@ -18,10 +19,11 @@ from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.runner import Runner
 from onebaton.rollout.stage_progress import Approval, is_unfinished
+from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
-from onebaton.usecases.new_nodes import restart_new_nodes, update_new_nodes
+from onebaton.usecases.new_nodes import require_nothing_added, restart_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
@@ -170,8 +172,19 @@ class Rollout:
         """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
         was_due, self._are_hosts_due = self._are_hosts_due, False
         if was_due:
+            if self._context.config.upgrades_hosts:
+                self._require_nothing_added(observe(self._context))
             self._hosts.prepare(self._image.version, self._guard.hosts)
         return was_due
+
+    def _require_nothing_added(self, world: World) -> None:
+        if self._change.cloud is not None and self._record.lacking is not None:
+            require_nothing_added(self._change, self._decision.desired, world, self._record.lacking)
+
+    def _update_nodes(self, route: Itinerary) -> None:
+        self._require_nothing_added(route.world)
+        if self._change.cloud is not None:
+            self._change.cloud.update_nodes(self._decision.desired, route)
 
     def repair_database(self) -> None:
         """Repair what the migration of a cut-over has left for ``onedb fsck``."""
@@ -248,9 +261,7 @@ class Rollout:
             run_program=context.run_hook,
             notify=self._notify,
             prepare_hosts=self._prepare_hosts,
-            update_nodes=lambda route: update_new_nodes(
-                change, desired, route, self._record.lacking
-            ),
+            update_nodes=self._update_nodes,
             restart_nodes=lambda world: restart_new_nodes(change, desired, world),
         )
         if change.cloud is not None:
