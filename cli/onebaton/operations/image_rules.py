@@ -48,10 +48,14 @@ def decide(image: ImageOperation, found: Mapping[Place, Inspection], now: float)
     if volume is not None and has_volume:
         removal = (actions.run_rbd(place.host, volume, "rm", volume.name, removes_data=True),)
     old = f"<STATE>{_LOCKED[image.state]}</STATE><PREV_STATE>"
+    changes = {old: f"<STATE>{_ERROR}</STATE><PREV_STATE>"}
+    if image.cloned_from is not None:
+        # Otherwise ``onedb fsck`` would count it as a running clone of that image.
+        changes[f"<CLONING_ID>{image.cloned_from:d}<"] = "<CLONING_ID>-1<"
     rest = (
         actions.show_error("image", image.id, "the creation of this image", now),
         Call("image.unlock", (image.id,)),
-        _replace(image.id, {old: f"<STATE>{_ERROR}</STATE><PREV_STATE>"}),
+        _replace(image.id, changes),
     )
     return Verdict("failed", "it may be incomplete", (*removal, *rest))
 

@@ -135,10 +135,12 @@ class ImageOperation(Operation):
     :param is_new: it is being created, cloned or uploaded, and has no source yet.
     :param saved_from: the VM whose disk is being saved in it.
     :param bridge: a machine that reaches its ``volume``.
-    :param source: the image that it is cloned from, as long as that one lists it.
+    :param cloned_from: the id of the image that it is cloned from.
+    :param source: that image, as long as it lists this one.
     """
 
     kind: str = "image"
+    cloned_from: int | None = None
     is_new: bool = False
     saved_from: int | None = None
     volume: Volume | None = None

@@ -152,6 +152,7 @@ def parse_image(
         volume=volume,
         # As the drivers choose it.
         bridge=bridges[image_id % len(bridges)] if bridges else "",
+        cloned_from=number(source, "ID") if source is not None else None,
         source=_parse_source(source, image_id) if source is not None else None,
     )
 

@@ -34,8 +34,10 @@ def _find_transient(site: Site, vms: list, images: list) -> Iterator[str]:
         if state_of(vm) not in (RUNNING, POWEROFF) and not has_failed:
             yield f"VM {vm.findtext('ID')} is in the state {state_of(vm)}"
     for image in images:
-        if image.findtext("STATE") not in IMAGE_AT_REST or image.findtext("CLONING_OPS") != "0":
+        if image.findtext("STATE") not in IMAGE_AT_REST:
             yield f"image {image.findtext('ID')} is in the state {image.findtext('STATE')}"
+        if (image.findtext("CLONING_OPS"), image.findtext("CLONING_ID")) != ("0", "-1"):
+            yield f"image {image.findtext('ID')} takes part in a clone"
     for job in site.list("backupjob"):
         if job.findall("BACKING_UP_VMS/ID") or job.findall("OUTDATED_VMS/ID"):
             yield f"backup job {job.findtext('ID')} has not ended"

@@ -51,6 +51,12 @@ def test_a_new_image_loses_its_partial_volume_and_gets_an_error():
     assert apply(failure, 9, BODY.format(1, 0, 0, "")) == BODY.format(1, 0, 0, "")
 
 
+def test_a_failed_clone_no_longer_names_its_source():
+    body = BODY + "<CLONING_ID>{}</CLONING_ID>"
+    failure = decide(cloned_from=0).actions[-1]
+    assert apply(failure, 9, body.format(4, 0, 0, "", 0)) == body.format(5, 0, 0, "", -1)
+
+
 @pytest.mark.parametrize(("volumes", "is_forced"), [({VOLUME.name: {}}, False), ({}, True)])
 def test_a_deletion_is_forced_only_if_the_volume_is_gone(volumes, is_forced):
     verdict = decide(Inspection(volumes=volumes), state="DELETE", is_new=False, volume=VOLUME)
