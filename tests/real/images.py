@@ -47,7 +47,7 @@ HYPERVISOR = Role(
 )
 CEPH_HYPERVISOR = Role(
     "ceph-hypervisor",
-    (*HYPERVISOR.packages, "ceph-common", "ipset", "qemu-block-extra"),
+    (*HYPERVISOR.packages, "ceph-common", "ipset", "jq", "qemu-block-extra"),
     (*HYPERVISOR.scripts, SCRIPTS / "install_gates.sh"),
 )
 STORAGE = Role(

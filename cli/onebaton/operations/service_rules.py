@@ -16,12 +16,15 @@ from onebaton.operations.model import ServiceOperation
 
 #: The state of a service whose deployment was not saved. OneFlow does not resume it.
 PENDING = "PENDING"
+SCALING = "SCALING"
+#: The number of the state RUNNING, of a service and of a role.
+_RUNNING = 2
 #: In the other states OneFlow may be about to save the service.
 _STABLE = (PENDING, "RUNNING", "WARNING", "COOLDOWN", "HOLD")
 #: For how long OneFlow may take to start on a new leader.
 START_S = 45.0
 #: The states of a service from the beginning of a scaling that has not failed.
-_SCALED = ("SCALING", "COOLDOWN", "RUNNING", "WARNING")
+_SCALED = (SCALING, "COOLDOWN", "RUNNING", "WARNING")
 #: In a service's log.
 _SCALING_BEGINS, _COUNTS_DOWN = "New state: SCALING", "scaling down from"
 
@@ -31,13 +34,27 @@ def find_shrinking(service: ServiceOperation) -> float | None:
     body = json.loads(service.body)
     # Its owner can write anything into a document.
     with contextlib.suppress(ValueError, LookupError, TypeError, AttributeError):
-        if service.state in _SCALED and sum(_count_surplus(role) for role in body["roles"]):
+        surplus = sum(map(_count_surplus, body["roles"]))
+        if service.state in _SCALED and surplus:
             return float(_list_since_scaling(body)[0]["timestamp"])
     return None
 
 
 def _count_surplus(role: dict[str, Any]) -> int:
     return max(0, len(role.get("nodes", ())) - int(role.get("cardinality", 0)))
+
+
+def _list_leaving(role: dict[str, Any], service: ServiceOperation) -> list[dict[str, Any]]:
+    leaving = [node for node in role["nodes"] if int(node["deploy_id"]) in service.leaving]
+    return leaving[: _count_surplus(role)]
+
+
+def _has_shrunk(service: ServiceOperation) -> bool:
+    """Whether only the end of a scale-down has to be saved. In 7.x, OneFlow may never do that."""
+    if service.state != SCALING or not service.leaving or service.is_growing:
+        return False
+    roles = filter(_count_surplus, json.loads(service.body)["roles"])
+    return all(len(_list_leaving(role, service)) == _count_surplus(role) for role in roles)
 
 
 def _list_since_scaling(body: dict[str, Any]) -> list[dict[str, Any]]:
@@ -48,6 +65,8 @@ def _list_since_scaling(body: dict[str, Any]) -> list[dict[str, Any]]:
 
 def decide(service: ServiceOperation, waited_s: float, now: float) -> Verdict | Wait:
     is_stable = service.state in _STABLE or service.state.startswith("FAILED")
+    if _has_shrunk(service) and waited_s >= START_S:
+        return _shrink(service, now)
     if service.is_growing or not is_stable:
         return Wait("OneFlow is changing it")
     if service.strays:
@@ -90,16 +109,18 @@ def _shrink(service: ServiceOperation, now: float) -> Verdict:
     """Take the removed VMs off their roles, or give back what OneFlow has counted down twice."""
     body, raised = json.loads(service.body), 0
     for role in filter(_count_surplus, body["roles"]):
-        leaving = [node for node in role["nodes"] if int(node["deploy_id"]) in service.leaving]
-        for node in leaving[: _count_surplus(role)]:
+        for node in _list_leaving(role, service):
             role["nodes"].remove(node)
+        if service.state == SCALING:
+            role["state"] = body["state"] = _RUNNING
+            role.pop("scale_way", None)
         raised += _count_surplus(role)
         role["cardinality"] = len(role["nodes"])
     if raised > sum(_COUNTS_DOWN in str(e.get("message")) for e in _list_since_scaling(body)):
         save = _save(service, body, "A failover interrupted the scaling. Repeat it.", now, "E")
         return Verdict("failed", "OneFlow could not terminate its VMs", (save,))
     save = _save(service, body, "Cardinality corrected after a failover", now)
-    return Verdict("completed", "OneFlow had miscounted the VMs that it removed", (save,))
+    return Verdict("completed", "OneFlow had not recorded which VMs it removed", (save,))
 
 
 def _save(

@@ -24,7 +24,7 @@ from onebaton.operations.model import (
 )
 from onebaton.operations.objects import number
 from onebaton.operations.origins import History
-from onebaton.operations.service_rules import PENDING, find_shrinking
+from onebaton.operations.service_rules import PENDING, SCALING, find_shrinking
 from onebaton.zone.api import NO_EXISTS, OneZone, vm_state
 
 TIMEOUT_S = 120.0
@@ -135,7 +135,9 @@ class Survey:
                 vms = (self.read("vm.info", vm) for vm in living if vm not in listed)
                 if find_shrinking(service) is not None:
                     others = map(self.read_vm, listed.difference(living))
-                    leaving = frozenset(vm.id for vm in others if vm.state in _LEAVING)
+                    # While it is SCALING, OneFlow may be waiting for them.
+                    states = ("DONE",) if service.state == SCALING else _LEAVING
+                    leaving = frozenset(vm.id for vm in others if vm.state in states)
                     service = replace(service, leaving=leaving)
                 # Any user can give a VM that attribute.
                 owner = document.findtext("UID")

@@ -41,8 +41,8 @@ KINDS = {
     "detach": Kind(operations.detach, "detach-disk .*{uuid}", preparation=operations.attach),
     "snapshot": Kind(operations.snapshot, "snap create one/one-[0-9]+-{id}-0@"),
     "backup": Kind(operations.back_up, "export .*one/one-[0-9]+-{id}-0@"),
-    "prolog": Kind(operations.deploy, " clone .*-0$", needs_vm=False),
-    "boot": Kind(operations.deploy, "create .*/deployment.0", needs_vm=False),
+    "prolog": Kind(operations.deploy_directly, " clone .*-0$", needs_vm=False),
+    "boot": Kind(operations.deploy_directly, "create .*/deployment.0", needs_vm=False),
     "create-image": Kind(operations.create_image, " create .*--size", needs_vm=False),
     "clone-image": Kind(operations.clone_image, " copy ", needs_vm=False),
 }

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element
 
 from tests.e2e.running import wait_until
-from tests.real.in_use.site import BACKUPS, BLANK, IMAGES, READY, SERVICE_RUNNING, Site
+from tests.real.in_use.site import BACKUPS, BLANK, IMAGES, READY, SERVICE_RUNNING, SYSTEM, Site
 
 #: ``STATE`` and ``LCM_STATE`` of a VM.
 RUNNING, DONE, POWEROFF = ("3", "3"), ("6", "0"), ("8", "0")
@@ -81,6 +81,13 @@ def _act(site: Site, kind: str, vm: int, action: str, state: tuple[str, str]) ->
 
 def deploy(site: Site) -> Request:
     vm = site.call_as_user("template.instantiate", site.worker_template, "", False, "", False)
+    return Request("deploy", "vm", vm, _judge_vm(lambda now: state_of(now) == RUNNING))
+
+
+def deploy_directly(site: Site) -> Request:
+    """From 7.0 on, the scheduler waits until a host has no other deployment or migration."""
+    vm = site.call_as_user("template.instantiate", site.worker_template, "", True, "", False)
+    site.call("vm.deploy", vm, 0, False, SYSTEM, "")
     return Request("deploy", "vm", vm, _judge_vm(lambda now: state_of(now) == RUNNING))
 
 

@@ -79,3 +79,14 @@ def test_a_role_that_shrank_gets_its_true_size(cardinality, vms, leaving, later,
 )
 def test_other_services_are_not_shrinking(state, cardinality):
     assert find_shrinking(service(state, ROLE | {"cardinality": cardinality}, SHRINKING)) is None
+
+
+def test_a_scale_down_that_oneflow_does_not_end_is_ended():
+    role = ROLE | {"nodes": [{"deploy_id": 1}, {"deploy_id": 2}], "state": 8, "scale_way": 1}
+    running = service("SCALING", role, SHRINKING[:2], strays=())
+    gone = service("SCALING", role, SHRINKING[:2], strays=(), leaving=frozenset({1}))
+    assert isinstance(decide(running, START_S, 0.0), Wait)
+    assert isinstance(decide(gone, 0.0, 0.0), Wait)
+    (save,) = decide(gone, START_S, 0.0).actions
+    body = json.loads(ET.fromstring(save.arguments[1]).findtext("BODY"))
+    assert (body["state"], body["roles"]) == (2, [ROLE | {"nodes": [{"deploy_id": 2}], "state": 2}])
