@@ -52,6 +52,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "hold": lambda port, host: port.hold(
         host, server=ANY, election_timeout_ms=1000, outside=[host.address], timeout_s=TIMEOUT_S
     ),
+    "suspended": lambda port, host: port.suspended(host, outside=["192.0.2.1"]).__enter__(),
     "held_status": lambda port, host: port.held_status(host),
     "heartbeat": lambda port, host: port.heartbeat(host, 1),
     "pause_election": lambda port, host: port.pause_election(host, server=ANY),
