@@ -315,7 +315,8 @@ def test_a_heartbeat_is_refused_in_an_old_term_and_heard_in_a_new_one(standby, n
     wait_for(lambda: standby.held_status(new).state is RaftState.CANDIDATE, "a candidate")
     with pytest.raises(OnebatonError):
         standby.heartbeat(new, 0)
-    standby.heartbeat(new, standby.held_status(new).term + 1)
+    # A candidate raises its term all the time.
+    standby.heartbeat(new, standby.held_status(new).term + 100)
     assert standby.held_status(new).state is RaftState.FOLLOWER
 
 
