@@ -15,6 +15,12 @@ def grouped(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
     return groups
 
 
+def group_rows(output: str) -> dict[str, list[list[str]]]:
+    """The tab-separated fields of each line of a script's output, by the line's first field."""
+    rows = (line.split("\t") for line in output.splitlines())
+    return grouped((kind, fields) for kind, *fields in rows)
+
+
 def name_some(values: Sequence[object], limit: int | None = None, *, total: int = 0) -> str:
     """``a, b and 3 more``; ``total`` is their number if only the first ones are given."""
     more = max(total, len(values)) - len(values[:limit])

@@ -1,5 +1,5 @@
--- From Raft's log: when the present term began, the oldest term, and the states that records gave
--- to the VMs and images that match :objects, and to any VM shortly before the term.
+-- From Raft's log: when the present term began, the last record before it, and the states that
+-- records gave to the VMs and images that match :objects, and to any shortly before the term.
 --
 -- A record is base64(zlib(SQL)). UNCOMPRESS needs the size of its buffer in front: 4 MiB. A body
 -- follows an unescaped quote, which no name or attribute can imitate.

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterable
 
-from onebaton.lists import grouped
+from onebaton.lists import group_rows, grouped
 from onebaton.operations.model import ImageOperation, Inspection, Operation, VmOperation, Volume
 
 #: How a command line names any VM or image: by a volume, a domain, a directory or a UUID.
@@ -40,7 +40,7 @@ def has_script(operation: Operation, command_lines: Iterable[str]) -> bool:
 
 
 def parse_inspection(operation: Operation, output: str) -> Inspection:
-    rows = grouped((kind, rest) for kind, *rest in (r.split("\t") for r in output.splitlines()))
+    rows = group_rows(output)
 
     def column(kind: str) -> list[str]:
         return [row[0] for row in rows.get(kind, ())]

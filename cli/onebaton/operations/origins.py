@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple, Self
 
-from onebaton.lists import grouped
+from onebaton.lists import group_rows, grouped
 from onebaton.operations.model import Operation, Origin
 from onebaton.zone.api import image_state, vm_state
 
@@ -47,7 +47,7 @@ class History:
 
     @classmethod
     def parse(cls, output: str, term: int | None) -> Self:
-        rows = grouped((kind, rest) for kind, *rest in (r.split("\t") for r in output.splitlines()))
+        rows = group_rows(output)
         return cls(
             term,
             float(rows["now"][0][0]),

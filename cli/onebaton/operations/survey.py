@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from onebaton import shell
 from onebaton.errors import ZoneRefusal
-from onebaton.lists import grouped
+from onebaton.lists import group_rows, grouped
 from onebaton.model.world import Member
 from onebaton.node import mariadb
 from onebaton.node.facts import parse_or_raise
@@ -105,7 +105,7 @@ class Survey:
     def _list(self, *, everything: str) -> Rows:
         script = shell.script("operations/list.sh", database=self.database, everything=everything)
         output = self._run(script, "listing running operations")
-        return grouped((kind, rest) for kind, *rest in (r.split("\t") for r in output.splitlines()))
+        return group_rows(output)
 
     def _read_running(self, rows: Rows) -> list[Operation]:
         numbers = ([*map(int, row)] for row in rows.get("VM", ()))

@@ -119,7 +119,7 @@ class Change:
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
         context, resume = self.context, self.resume_command
-        ctx = replace(make_step_context(context), require_lock=self.lock.require)
+        ctx = self._make_locked_context()
         if probed != "nothing" and context.config.clone is None:
             guard = DowntimeGuard(context.operations, ctx.clock, ctx.reporter, ctx.deadline_factor)
             ctx = replace(ctx, guard=guard)
@@ -163,9 +163,12 @@ class Change:
 
     def recover(self, world: World, origins: Collection[Origin] = (Origin.FORMER,)) -> None:
         """Recover interrupted operations in a run without steps."""
-        ctx = replace(make_step_context(self.context), require_lock=self.lock.require)
+        ctx = self._make_locked_context()
         with self.reporting_failure():
             self._recovery.run(ctx, world, origins)
+
+    def _make_locked_context(self) -> StepContext:
+        return replace(make_step_context(self.context), require_lock=self.lock.require)
 
     def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
         """Update the hypervisors' drivers if that is configured; otherwise explain how to.
