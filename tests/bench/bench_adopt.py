@@ -10,12 +10,19 @@ import argparse
 import sys
 import time
 
-from tests.bench.bench_single import HERE, MAX_MEMORY_MB, VM, run_for_memory, say
+from tests.bench.bench_single import (
+    HERE,
+    MAX_MEMORY_MB,
+    VM,
+    find_packages_or_skip,
+    run_for_memory,
+    say,
+)
 from tests.real.administrator import Administrator
 from tests.real.cloud import Cloud
 from tests.real.hand_built import build_single
 from tests.real.lab import LOGS, built_estate
-from tests.real.packages import LATEST, MissingPackagesError, find_packages
+from tests.real.packages import LATEST
 
 #: The scheduler would read all VMs into the cache again. Prints how many bytes are left there.
 EVICT = """systemctl stop opennebula-scheduler.service
@@ -27,10 +34,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--machines", type=int, default=100_000)
     machines, logs = parser.parse_args().machines, LOGS / "bench-adopt"
-    try:
-        packages = find_packages()
-    except MissingPackagesError as error:
-        say(f"skipped: {error}")
+    if (packages := find_packages_or_skip()) is None:
         return 0
     with built_estate(build_single, packages, logs) as estate:
         cloud, address = Cloud(estate), estate.own_address

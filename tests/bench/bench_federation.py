@@ -16,12 +16,12 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 
-from tests.bench.bench_single import say
+from tests.bench.bench_single import find_packages_or_skip, say
 from tests.real.estate import HAND_BUILT
 from tests.real.federated import EAST, WEST, MasterEstate, SlaveEstate, build_master, build_slave
 from tests.real.federation import Federation, Site, built_site
 from tests.real.lab import LOGS, Place
-from tests.real.packages import LATEST, MissingPackagesError, Packages, find_packages
+from tests.real.packages import LATEST, Packages
 
 from onebaton.lists import grouped
 
@@ -124,10 +124,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     rounds = parser.parse_args().rounds
-    try:
-        packages = find_packages()
-    except MissingPackagesError as error:
-        say(f"skipped: {error}")
+    if (packages := find_packages_or_skip()) is None:
         return 0
     results = [result for number in range(rounds) for result in run_round(packages, number + 1)]
     failures = [str(one) for one in results if one.failed_elsewhere and one.role != UNFEDERATED]

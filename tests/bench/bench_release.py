@@ -14,7 +14,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.bench.bench_single import say
+from tests.bench.bench_single import find_packages_or_skip, say
 from tests.e2e.conftest import wait_whole
 from tests.e2e.lab import ROOT
 from tests.e2e.running import run
@@ -23,7 +23,7 @@ from tests.real.cloud import Cloud
 from tests.real.estate import HAND_BUILT, Estate
 from tests.real.hand_built import build_zone
 from tests.real.lab import LOGS, built_estate
-from tests.real.packages import LATEST, MissingPackagesError, find_packages
+from tests.real.packages import LATEST
 from tests.real.zone import Zone
 
 from onebaton.lists import grouped
@@ -74,10 +74,7 @@ def main() -> int:
     parser.add_argument("--baseline", default="d819fc9c", help="a commit")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    try:
-        packages = find_packages()
-    except MissingPackagesError as error:
-        say(f"skipped: {error}")
+    if (packages := find_packages_or_skip()) is None:
         return 0
     sources, results = {options.baseline: export(options.baseline), CURRENT: ROOT}, []
     with built_estate(build_zone, packages, LOGS / "bench_release", PlainEstate) as estate:

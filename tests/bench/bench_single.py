@@ -67,6 +67,14 @@ def say(text: object) -> None:
     sys.stdout.flush()
 
 
+def find_packages_or_skip() -> Packages | None:
+    try:
+        return find_packages()
+    except MissingPackagesError as error:
+        say(f"skipped: {error}")
+        return None
+
+
 def run_for_memory(administrator: Administrator, argv: list[str]) -> float:
     """Run a command to its end; returns the peak resident memory of its process in MB."""
     say(f"onebaton {argv[1]}")
@@ -160,10 +168,7 @@ def main() -> int:
     parser.add_argument("--machines", type=int, nargs="+", default=[10_000, 100_000])
     parser.add_argument("--size", type=int, choices=(1, 3), default=1, help="Of the new zone.")
     options = parser.parse_args()
-    try:
-        packages = find_packages()
-    except MissingPackagesError as error:
-        say(f"skipped: {error}")
+    if (packages := find_packages_or_skip()) is None:
         return 0
     results = [
         measure(packages, machines, size=options.size, in_place=machines == min(options.machines))
