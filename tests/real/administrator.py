@@ -69,8 +69,7 @@ class Administrator:
         with self.edit() as settings:
             image = settings["image"]
             image["repository"] = self.packages.repository(image["version"])
-            # A bake starts oned once, on the image's own configuration.
-            image["scripts"] = [str(SCRIPTS / "disable_marketplaces.sh")]
+            image["scripts"] = [str(SCRIPTS / name) for name in estate.image_scripts]
             settings["network"]["generations"] = {name: estate.addresses(name) for name in "ab"}
             settings["verify"] = {"template": CANARY}
             settings["backup"] = {"repository": "backups", "password": {"file": password.name}}

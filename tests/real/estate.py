@@ -29,6 +29,8 @@ class Estate(Lab):
     write_rates_hz = (17.0, 3.0)
     has_fireedge = True
     hypervisor_names = ("kvm1",)
+    #: For new nodes. A bake starts oned once, on the image's own configuration.
+    image_scripts: tuple[str, ...] = ("disable_marketplaces.sh",)
 
     @property
     def vip(self) -> str:

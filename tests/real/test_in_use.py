@@ -30,8 +30,9 @@ pytestmark = pytest.mark.timeout(3600)
 
 #: How long after a command the cloud has to be at rest.
 SETTLE_S = 120.0
-#: By how much each of the drivers' commands is slowed down while users work.
-DELAY_S = 2.0
+#: By how much each of the drivers' commands is slowed down while users work. That also leaves the
+#: processors to the front-ends.
+DELAY_S = 10.0
 #: They fail with an error if their command had no effect; an image does in any case.
 FAILING = ("attach", "snapshot")
 #: The monitoring may end these first, once their domain is gone.

@@ -19,6 +19,7 @@ from tests.real.images import CEPH_HYPERVISOR, STORAGE
 from tests.real.packages import Packages
 
 USER, PASSWORD = "tenant", "only-for-tests"
+FITTING = "fit_drivers_to_shared_processors.sh"
 #: The id of libvirt's secret for Ceph.
 SECRET = "0b0e1c5a-0000-4000-8000-00000000ceb4"
 #: The names of the datastores, and their ids. The default ones, 0 to 2, are there too.
@@ -59,6 +60,7 @@ class CephEstate(Estate):
     hypervisor_names = ("kvm1", "kvm2")
     has_fireedge = False
     write_rates_hz = (4.0, 1.0)
+    image_scripts = (*Estate.image_scripts, FITTING)
 
     @property
     def storage(self) -> str:
@@ -78,6 +80,7 @@ def build_site(estate: CephEstate, packages: Packages) -> None:
     disable_hairpin(f"onebaton-{estate.name}")
     for address in servers:
         estate.run_script(address, "use_ldap_and_ceph.sh", LDAP=storage)
+        estate.run_script(address, FITTING)
     configure_zone(estate)
     estate.copy(servers[0], storage, "/var/lib/one/.ssh")
     estate.copy(storage, servers[0], "/srv/guest")
