@@ -49,11 +49,15 @@ configure_agents() {
 
 # restart_agent SECONDS ID DRIVER HOST
 # OpenNebula's script ends only an agent that was started for the host's present name. The pause makes
-# the new agent's first report later than this second.
+# the new agent's first report later than this second. A user's operation can end an agent during its
+# start, which the script does not notice (docs/opennebula.md, "Hypervisors"); it is then started again.
 restart_agent() {
-  local agent="^[^ ]*ruby [^ ]*/monitord-client[.]rb $3 $2 "
-  as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$4" \
-    "pkill -KILL -f ${agent@Q}; sleep 1; $(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")" \
+  local agent="^[^ ]*ruby [^ ]*/monitord-client[.]rb $3 $2 " start
+  start=$(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")
+  as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$4" "settings=\$(cat); for _ in 1 2 3; do
+      pkill -KILL -f ${agent@Q}; sleep 1; printf '%s\\n' \"\$settings\" | $start || exit
+      if pgrep -f ${agent@Q} >/dev/null; then break; fi
+    done" \
     <<< "<MONITOR_CONFIGURATION>$agent_settings<HOST_ID>$2</HOST_ID></MONITOR_CONFIGURATION>"
 }
 
