@@ -1,13 +1,15 @@
 """The write downtime of this checkout, as a ratio to that of an earlier commit of onebaton.
 
-It needs real packages (``ONEBATON_REPO``). Both take turns on one zone of three servers with a
-hypervisor: first cut-overs that are rolled back, then switchovers. Fails if a write is lost, or a
-ratio of medians exceeds the limit.
+It needs real packages (``ONEBATON_REPO``). Both work on one zone of three servers with a
+hypervisor. A round is a cut-over and a switchover, and the next one begins with a rollback. The
+earlier commit runs all its rounds first, because it cannot read a later one's state. Fails if a
+write is lost, or a ratio of medians exceeds the limit.
 
     python -m tests.bench.bench_release --baseline d819fc9c --rounds 3
 """
 
 import argparse
+import os
 import statistics
 import subprocess
 import sys
@@ -17,8 +19,7 @@ from pathlib import Path
 from tests.bench.bench_single import find_packages_or_skip, say
 from tests.e2e.conftest import wait_whole
 from tests.e2e.lab import ROOT
-from tests.e2e.running import run
-from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
+from tests.real.administrator import Administrator
 from tests.real.cloud import Cloud
 from tests.real.estate import HAND_BUILT, Estate
 from tests.real.hand_built import build_zone
@@ -44,10 +45,14 @@ def export(commit: str) -> Path:
     return directory
 
 
-def measure(zone: Zone, administrator: Administrator, source: Path, *words: str) -> float:
-    argv = ["env", f"PYTHONPATH={source / 'cli'}", *zone.estate.command(*words)]
-    with zone.under_writes(words[0]):
-        administrator.record(argv, run(argv, timeout_s=COMMAND_TIMEOUT_S), status=0)
+def use(source: Path) -> None:
+    """Later commands run this source."""
+    os.environ["PYTHONPATH"] = str(source / "cli")
+
+
+def measure(zone: Zone, administrator: Administrator, command: str) -> float:
+    with zone.under_writes(command):
+        administrator.onebaton(command)
     wait_whole(zone.estate, "a", timeout_s=300)
     zone.require_writes(zone.estate.addresses("a"))
     return zone.figures[-1].downtime_s
@@ -56,17 +61,15 @@ def measure(zone: Zone, administrator: Administrator, source: Path, *words: str)
 def take_turns(
     zone: Zone, administrator: Administrator, sources: dict[str, Path], rounds: int
 ) -> Iterator[tuple[tuple[str, str], float]]:
-    turns = [name for number in range(rounds) for name in [*sources][:: (-1) ** number]]
-    for number, name in enumerate(turns):
+    for number, name in enumerate(name for name in sources for _ in range(rounds)):
+        use(sources[name])
         if number:
             administrator.onebaton("rollback", "--yes")
             wait_whole(zone.estate, HAND_BUILT, timeout_s=300)
             zone.writes.clear()
         administrator.onebaton("rollout", "--until", "held")
-        yield ("cut-over", name), measure(zone, administrator, sources[name], "rollout")
-    administrator.onebaton("finalize", "--yes")
-    for name in turns:
-        yield ("switchover", name), measure(zone, administrator, sources[name], "switchover")
+        yield ("cut-over", name), measure(zone, administrator, "rollout")
+        yield ("switchover", name), measure(zone, administrator, "switchover")
 
 
 def main() -> int:
@@ -80,6 +83,7 @@ def main() -> int:
     with built_estate(build_zone, packages, LOGS / "bench_release", PlainEstate) as estate:
         administrator = Administrator(estate, packages, LOGS / "bench_release" / "commands.log")
         Cloud(estate).set_up()
+        use(sources[options.baseline])
         administrator.adopt("--version", LATEST)
         administrator.accept_proposals()
         with administrator.edit() as settings:
