@@ -164,6 +164,26 @@ def test_running_operations_are_waited_for_until_the_deadline():
     assert (hosts.hosts[0].packages, hosts.hosts[0].state) == (NEW, "on")
 
 
+def test_drivers_alone_wait_only_for_operations_that_were_running():
+    def read_vm(_leader, vm):
+        # The operations of the two VMs overlap, so the host is never idle.
+        elapsed = tool.cluster.clock.now() - start
+        return replace(hosts.vms[vm], is_busy=(elapsed + 8 * vm) % 16 < 12)
+
+    tool, hosts = make(1)
+    tool.roll()
+    host, start = hosts.hosts[0], tool.cluster.clock.now()
+    host.drivers = host.agent = OLD
+    hosts.read_vm = read_vm
+    tool.upgrade_hosts()
+    assert (host.drivers, host.state) == (NEW, "on")
+
+    host.drivers = host.agent = OLD
+    hosts.read_vm = lambda _leader, vm: replace(hosts.vms[vm], is_busy=True)
+    assert "for running operations" in failure(tool.upgrade_hosts)
+    assert host.drivers == OLD
+
+
 @pytest.mark.parametrize("moment", [None, "after enable kvm0"])
 def test_an_unreachable_host_is_listed_and_caught_up(moment):
     def switch_off():

@@ -97,11 +97,21 @@ class Maintenance:
             self.pool.remove_canaries(self.ctx, self.leader)
 
     def _wait_for_operations(self) -> None:
-        self._wait(
-            "running operations",
-            self._select(),
-            lambda works: self._find_vms(works, lambda vm: vm.is_busy),
-        )
+        """A busy host may never be idle, and new drivers alone do not need that."""
+        earlier = {vm.id for vm in self.pool.list_vms(self.leader) if vm.is_busy}
+
+        def is_still_busy(vm: Vm) -> bool:
+            if not vm.is_busy:
+                earlier.discard(vm.id)
+            return vm.id in earlier
+
+        def find(works: Sequence[Work]) -> dict[int, str]:
+            disturbed = [work for work in works if work.packages or work.drain]
+            others = [work for work in works if not (work.packages or work.drain)]
+            busy = self._find_vms(disturbed, lambda vm: vm.is_busy) if disturbed else {}
+            return busy | (self._find_vms(others, is_still_busy) if others else {})
+
+        self._wait("running operations", self._select(), find)
 
     def _drain(self) -> None:
         if not (works := self._select(lambda work: work.drain)):
