@@ -21,7 +21,6 @@ from onebaton.federation.ports import FederatedNodes, FederationApi
 from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
-from onebaton.model.cutover import CutoverPhase
 from onebaton.model.federation import Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
@@ -392,7 +391,7 @@ class Context(contextlib.ExitStack):
     @cached_property
     def _accepted(self) -> set[str]:
         accepted, record = {*self.options.accepted}, self.notes.cutover.load()
-        if record is not None and record.phase is CutoverPhase.CUTTING:
+        if record is not None and record.is_switching:
             # An interrupted cut-over resumes with the losses that were accepted for it.
             accepted.update(record.accepted)
         return accepted

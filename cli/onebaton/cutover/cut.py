@@ -23,7 +23,6 @@ from onebaton.cutover.method import CutMethod
 from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.cutover import CutoverPhase
 from onebaton.model.world import World
 from onebaton.parallel import in_background, on_each
 from onebaton.rollout.steps.proof import leads
@@ -101,7 +100,7 @@ class Cut:
 
     def _observe_phase(self) -> Phase:
         record = self.ctx.cutover_note.load()
-        if record is None or record.phase is not CutoverPhase.CUTTING:
+        if record is None or not record.is_switching:
             return Phase.OLD_SERVES
         try:
             new = self.new.read_facts()

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from onebaton.errors import DeadlineError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord
 from onebaton.rollout.situation import STANDBY_OUTAGE_S
 from onebaton.rollout.steps.proof import wait_write_through
 from onebaton.rollout.steps.step import StepContext, Timed
@@ -29,7 +29,7 @@ class Downtime:
         with self.timed("first write through the virtual IP"):
             wait_first_write(self.ctx)
         now = self.ctx.clock.now()
-        self.save(replace(self.record, phase=CutoverPhase.SERVED, served_at=now))
+        self.save(self.record.as_served(now))
         self.ctx.reporter.note(f"write downtime: {now - self.record.began_at:.1f} s at most")
 
     def require_time(self) -> float:

@@ -6,13 +6,13 @@ Machines that onebaton did not create are left unchanged.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.rollback import name_servers
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import Node, NodeState, machine_of, node_at
 from onebaton.model.world import Health, World
@@ -31,7 +31,7 @@ def plan_finalize(world: World, size: int) -> Plan:
     last_cutover = world.last_cutover
     if last_cutover is None:
         return Plan()
-    if last_cutover.phase is CutoverPhase.CUTTING:
+    if last_cutover.is_switching:
         raise RefusedError(
             "a cut-over is in progress: it cannot be finalized yet",
             details=[f"to {last_cutover.node}, which has not served yet"],
@@ -40,7 +40,7 @@ def plan_finalize(world: World, size: int) -> Plan:
     old = _old_nodes(world, last_cutover)
     found = [*_not_stopped_and_masked(world, old)]
     steps: list[tuple[Step, str]] = []
-    if last_cutover.phase is CutoverPhase.SERVED:
+    if last_cutover.state is CutoverState.SERVED:
         seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
         found += _incomplete(world, last_cutover, size)
         # The cut-over has copied the images of a single server.
@@ -76,9 +76,9 @@ class Finalize(Step):
         record = ctx.cutover_note.load()
         if record is None:
             raise RefusedError("there was no cut-over")
-        if record.phase is CutoverPhase.CUTTING:
+        if record.is_switching:
             raise RefusedError("the cut-over is not complete: finish it, or roll it back")
-        return record.phase is not CutoverPhase.FINAL
+        return record.state is not CutoverState.FINAL
 
     def apply(self, ctx: StepContext, world: World) -> None:
         old = [machine_of(server, world.nodes) for server in self.servers]
@@ -102,7 +102,7 @@ class Finalize(Step):
                 "the record of the cut-over is gone",
                 resolution="Restore cutover.json under `state` from a copy.",
             )
-        ctx.cutover_note.save(replace(record, phase=CutoverPhase.FINAL))
+        ctx.cutover_note.save(record.as_final())
 
 
 def describe_foreign_machines(world: World) -> tuple[str, ...]:
@@ -183,7 +183,7 @@ def _old_nodes(world: World, last_cutover: CutoverRecord) -> tuple[Node, ...]:
         facts = world.node_facts.get(node.spec.name)
         is_later = facts is not None and facts.schema != last_cutover.schema
         if node.spec.address in places and not (
-            last_cutover.phase is CutoverPhase.FINAL and is_later
+            last_cutover.state is CutoverState.FINAL and is_later
         ):
             there.append(node)
     return tuple(there)

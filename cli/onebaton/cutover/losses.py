@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord, WritesSinceCut
+from onebaton.model.cutover import CutoverRecord, CutoverState, WritesSinceCut
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget, machine_of
 from onebaton.model.world import World
@@ -34,7 +34,7 @@ def lost_writes(world: World, databases: Databases) -> tuple[str, ...]:
     last_cutover = world.last_cutover
     if last_cutover is None or last_cutover.cut_index is None:
         return (NOTHING,)
-    if is_rolling_back(last_cutover) and not _has_new_leader(world, last_cutover):
+    if last_cutover.state is CutoverState.ROLLING_BACK and not _has_new_leader(world, last_cutover):
         return ("the cut-over is already being rolled back: this resumes the rollback",)
     try:
         since = databases.written_since(_new_leader(world, last_cutover), last_cutover.cut_index)
@@ -57,10 +57,6 @@ def _times(since: WritesSinceCut) -> str:
         return ""
     first, last = (datetime.fromtimestamp(at, UTC) for at in (since.first_at, since.last_at))
     return f", from {first:%Y-%m-%d %H:%M:%S} to {last:%Y-%m-%d %H:%M:%S} UTC"
-
-
-def is_rolling_back(last_cutover: CutoverRecord) -> bool:
-    return last_cutover.phase is CutoverPhase.CUTTING and last_cutover.served_at is not None
 
 
 def _has_new_leader(world: World, last_cutover: CutoverRecord) -> bool:
@@ -96,7 +92,7 @@ def changed_machines(world: World, databases: Databases) -> tuple[str, ...]:
     """
     last_cutover = world.last_cutover
     if last_cutover is None or not (
-        last_cutover.phase is CutoverPhase.SERVED or _has_new_leader(world, last_cutover)
+        last_cutover.state is CutoverState.SERVED or _has_new_leader(world, last_cutover)
     ):
         return ()
     leader = next(s for s in last_cutover.zone.servers if s.id == last_cutover.leader_id)

@@ -1,4 +1,4 @@
-"""The phase that a cut-over is in, derived from its stored record and the observed nodes."""
+"""How far a cut-over in the state CUTTING has got, derived from its record and the nodes."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -51,12 +51,12 @@ def has_written(record: CutoverRecord, new: FrontEndFacts) -> bool:
     is_unmigrated = new.schema == record.schema and len(record.zone.servers) > 1
     if new.database is None or record.cut_index is None or is_unmigrated:
         return False
-    may_have_led = record.way == "plain" or is_released(record, new)
+    may_have_led = record.is_offline or is_released(record, new)
     return may_have_led and new.database.last_index > record.cut_index
 
 
 def is_released(record: CutoverRecord, new: FrontEndFacts) -> bool:
-    return new.oned_active if record.way == "plain" else stage_of(new) is PremigrationStage.RELEASED
+    return new.oned_active if record.is_offline else stage_of(new) is PremigrationStage.RELEASED
 
 
 def _find_failure(record: CutoverRecord, facts: CutFacts) -> Phase | None:
@@ -67,7 +67,7 @@ def _find_failure(record: CutoverRecord, facts: CutFacts) -> Phase | None:
         return Phase.BOTH_MAY_LEAD
     if new.oned_masked:
         return Phase.NEW_MASKED
-    if record.way == "plain":
+    if record.is_offline:
         return Phase.COPY_LOST if new.database is None else None
     was_started = stage_of(new) in (PremigrationStage.HELD, PremigrationStage.RELEASED)
     return None if was_started and new.oned_active else Phase.STANDBY_LOST

@@ -8,11 +8,11 @@ merged. It can be resumed after a crash at any point, because the cut-over's rec
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from onebaton.cutover.losses import changed_machines, is_rolling_back, lost_writes, new_machines
+from onebaton.cutover.losses import changed_machines, lost_writes, new_machines
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.errors import DeadlineError, RefusedError, UnavailableError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeState, SshTarget, machine_of, node_at
@@ -47,7 +47,7 @@ def choose_rollback(world: World) -> "RollBack":
             details=["none is recorded, or it was already rolled back"],
             resolution="Check the zone with `onebaton status`.",
         )
-    if last_cutover.phase is CutoverPhase.FINAL:
+    if last_cutover.state is CutoverState.FINAL:
         raise RefusedError(
             "the cut-over is final, and the old generation is discarded: no rollback is possible",
             details=[f"the zone runs on {', '.join(s.name for s in world.zone.servers)}"],
@@ -74,7 +74,7 @@ def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[
         for server in last_cutover.zone.servers
     }
     # A majority of them suffices to finish an interrupted rollback.
-    enough = is_rolling_back(last_cutover) and majority(len(seen_at)) <= sum(
+    enough = last_cutover.state is CutoverState.ROLLING_BACK and majority(len(seen_at)) <= sum(
         map(bool, seen_at.values())
     )
     for server, facts in seen_at.items():
@@ -176,7 +176,7 @@ class RollBack(Step):
 
     def check(self, ctx: StepContext, world: World) -> bool:
         record = ctx.cutover_note.load()
-        if record is not None and record.phase is CutoverPhase.FINAL:
+        if record is not None and record.state is CutoverState.FINAL:
             raise RefusedError("the cut-over is final: the old generation was discarded")
         return record is not None
 
@@ -191,10 +191,9 @@ class RollBack(Step):
             return
         running = self._reachable(ctx, world, record)
         old = OldGeneration.of(ctx, record, world)
-        if not is_rolling_back(record):
+        if record.state is not CutoverState.ROLLING_BACK:
             ctx.role.prepare_rollback(record, old.hosts)
-        served_at = record.served_at or ctx.clock.now()
-        ctx.cutover_note.save(replace(record, phase=CutoverPhase.CUTTING, served_at=served_at))
+        ctx.cutover_note.save(record.as_rolling_back(ctx.clock.now()))
         stop_and_mask_all(ctx, running)
         ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
         old.restore()

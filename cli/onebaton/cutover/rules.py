@@ -24,6 +24,7 @@ from collections.abc import Collection, Iterator
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
 from onebaton.cutover.step import CutOver
+from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec
@@ -243,7 +244,7 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
     last_cutover, image = situation.world.last_cutover, situation.desired.image
     if last_cutover is None:
         return
-    if last_cutover.served_at is not None:
+    if last_cutover.state is CutoverState.ROLLING_BACK:
         yield Finding(
             "rollback-unfinished",
             "the last cut-over is being rolled back",
@@ -277,7 +278,7 @@ def finish_cut(situation: Situation) -> Choice | None:
     last_cutover = situation.world.last_cutover
     if last_cutover is None or not situation.cutting:
         return None
-    way: CutWay = "plain" if last_cutover.way == "plain" else "stand-by"
+    way: CutWay = "plain" if last_cutover.is_offline else "stand-by"
     others = _completed(situation, last_cutover.node)
     return (
         CutOver(last_cutover.node, way, others, situation.desired.size),

@@ -12,7 +12,7 @@ from onebaton.cutover.prepare import future_server
 from onebaton.cutover.single import ImageCopy
 from onebaton.cutover.standby import StandbyCut
 from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server
@@ -112,13 +112,13 @@ class CutOver(Step):
     def check(self, ctx: StepContext, world: World) -> bool:
         """An interrupted cut-over is always needed: it is finished or rolled back."""
         record = ctx.cutover_note.load()
-        if record is not None and record.phase is CutoverPhase.SERVED:
+        if record is not None and record.state is CutoverState.SERVED:
             return False
-        if record is not None and record.phase is CutoverPhase.CUTTING:
-            if record.served_at is not None:
-                raise RefusedError(
-                    "the last cut-over is being rolled back: run `onebaton rollback` to resume"
-                )
+        if record is not None and record.state is CutoverState.ROLLING_BACK:
+            raise RefusedError(
+                "the last cut-over is being rolled back: run `onebaton rollback` to resume"
+            )
+        if record is not None and record.state is CutoverState.CUTTING:
             return True
         self._choose_method(ctx, world).require_ready()
         ctx.role.prepare_list_change(leader_of(world), world.zone)
@@ -149,7 +149,7 @@ class CutOver(Step):
 def record_cutover(world: World, step: CutOver) -> CutoverRecord:
     """The old generation's record. An existing one is updated if an old server leads again."""
     record, leader = world.last_cutover, world.leader
-    if record is not None and record.phase is CutoverPhase.CUTTING:
+    if record is not None and record.is_switching:
         if leader is None or leader.server not in record.zone.servers:
             return record
         return replace(record, zone=world.zone, leader_id=leader.server.id)
@@ -178,4 +178,4 @@ def _served(situation: Situation, step: CutOver) -> CutoverRecord:
     last_cutover, leader = record_cutover(situation.world, step), situation.leader
     if last_cutover.cut_index is None and leader is not None and leader.raft is not None:
         last_cutover = replace(last_cutover, cut_index=leader.raft.log_index)
-    return replace(last_cutover, phase=CutoverPhase.SERVED, served_at=SOME_TIME)
+    return last_cutover.as_served(SOME_TIME)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from onebaton.errors import RefusedError
 from onebaton.federation import findings
 from onebaton.federation.federated import Federated
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.federation import MASTER_ID, Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
@@ -64,14 +64,14 @@ class Slave(Federated):
         self._wait_replicated(endpoint)
 
     def require_reversible(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:
-        if cutover.phase is CutoverPhase.SERVED:
+        if cutover.state is CutoverState.SERVED:
             self._require_resumable(old)
             if not supports_grpc(cutover.version or cutover.schema.local):
                 self._require_called_by_xmlrpc()
 
     def prepare_rollback(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:
         """The old servers must not replay the new lists: with one entry, each would win alone."""
-        if cutover.phase is CutoverPhase.SERVED:
+        if cutover.state is CutoverState.SERVED:
             self.zones.withdraw_servers(self.master, after=self._require_resumable(old))
 
     def resynchronise(self, host: SshTarget, server: Server) -> None:

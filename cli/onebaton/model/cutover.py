@@ -1,8 +1,9 @@
 """The record of a cut-over, and the results of its migrations."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from enum import Enum
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Self
 
 from onebaton.model.facts import LogPosition
 from onebaton.model.image import Schema
@@ -14,12 +15,30 @@ ONEDB_TIMEOUT_S = 4 * 3600.0
 SETTINGS = "system_attributes"
 
 
-class CutoverPhase(Enum):
+class CutoverState(Enum):
+    """The life cycle of a cut-over. A rollback ends it by removing the record.
+
+    ::
+
+        CUTTING ──> SERVED ──> FINAL
+           └──────────┴──> ROLLING_BACK
+    """
+
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
-    CUTTING = "cutting"
+    CUTTING = auto()
     #: The new generation serves; the old one is kept, stopped and masked.
-    SERVED = "served"
+    SERVED = auto()
+    #: The new servers are stopped, or are being stopped; the old ones may have started.
+    ROLLING_BACK = auto()
     #: The old generation is discarded.
+    FINAL = auto()
+
+
+class CutoverPhase(Enum):
+    """How the state is stored. Only :class:`CutoverRecord` interprets it."""
+
+    CUTTING = "cutting"
+    SERVED = "served"
     FINAL = "final"
 
 
@@ -53,6 +72,31 @@ class CutoverRecord:
     @property
     def addresses(self) -> frozenset[str]:
         return frozenset(server.address for server in self.zone.servers)
+
+    @property
+    def state(self) -> CutoverState:
+        if self.phase is CutoverPhase.CUTTING and self.served_at is not None:
+            return CutoverState.ROLLING_BACK
+        return CutoverState[self.phase.name]
+
+    @property
+    def is_switching(self) -> bool:
+        """Whether the zone is between its generations, in either direction."""
+        return self.state in (CutoverState.CUTTING, CutoverState.ROLLING_BACK)
+
+    @property
+    def is_offline(self) -> bool:
+        """Whether its method is the offline migration, and not the held stand-by."""
+        return self.way == "plain"
+
+    def as_served(self, at: float) -> Self:
+        return replace(self, phase=CutoverPhase.SERVED, served_at=at)
+
+    def as_rolling_back(self, now: float) -> Self:
+        return replace(self, phase=CutoverPhase.CUTTING, served_at=self.served_at or now)
+
+    def as_final(self) -> Self:
+        return replace(self, phase=CutoverPhase.FINAL)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import Node, SshTarget
 from onebaton.model.zone import OnedSettings, Quorum, RaftState, RaftStatus, Server, Zone, majority
@@ -133,12 +133,12 @@ class World:
 
     @property
     def cutting(self) -> bool:
-        return self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
+        return self.last_cutover is not None and self.last_cutover.is_switching
 
     @property
     def kept_servers(self) -> tuple[Server, ...]:
         """Servers of the old generation, as long as a cut-over can be rolled back."""
-        if self.last_cutover is None or self.last_cutover.phase is CutoverPhase.FINAL:
+        if self.last_cutover is None or self.last_cutover.state is CutoverState.FINAL:
             return ()
         return self.last_cutover.zone.servers
 

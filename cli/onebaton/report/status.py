@@ -8,7 +8,7 @@ from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.federation import FederatedZone
 from onebaton.model.image import short_name
@@ -225,13 +225,13 @@ _PREMIGRATION_ROLES = {
 
 def _role(node: Node, world: World) -> str:
     last_cutover = world.last_cutover
-    if last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL:
+    if last_cutover is not None and last_cutover.state is not CutoverState.FINAL:
         was_there = node.spec.address in last_cutover.addresses
-        if was_there and last_cutover.phase is CutoverPhase.SERVED:
+        if was_there and last_cutover.state is CutoverState.SERVED:
             return "kept for rollback"
         if was_there:
             return "being cut over"
-        if last_cutover.phase is CutoverPhase.CUTTING and last_cutover.node == node.spec.name:
+        if last_cutover.is_switching and last_cutover.node == node.spec.name:
             return "taking over"
     facts = world.node_facts.get(node.spec.name)
     if facts is not None and facts.oned_active and facts.waiting is not None:

@@ -8,7 +8,7 @@ another one. It has to be finished or aborted before another image is rolled out
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.image import short_name
 from onebaton.model.node import Node, NodeState, machine_of, node_at
@@ -104,7 +104,7 @@ class PendingChanges:
         """Describe what is unfinished and how to resume it; empty if nothing is."""
         goal, last_cutover = self.goal, world.last_cutover
         if last_cutover is not None and world.cutting:
-            if last_cutover.served_at is not None:
+            if last_cutover.state is CutoverState.ROLLING_BACK:
                 return _half_done("the rollback of the last cut-over", "rollback")
             return _half_done(f"a cut-over to {last_cutover.node}", "rollout", "rollback")
         if self.replacement is not None:
@@ -142,7 +142,7 @@ class PendingChanges:
 
 
 def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
-    if last_cutover is None or last_cutover.phase is not CutoverPhase.SERVED:
+    if last_cutover is None or last_cutover.state is not CutoverState.SERVED:
         return ()
     names = ", ".join(server.name for server in last_cutover.zone.servers)
     return (

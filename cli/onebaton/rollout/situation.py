@@ -15,7 +15,7 @@ from typing import Literal
 
 from onebaton.config.schema import Gates, OnedConfig
 from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, LogPosition, PremigrationStage
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, node_at
@@ -205,7 +205,7 @@ def identity(spec: NodeSpec) -> tuple[str, str, str]:
 def served_cutover(world: World) -> CutoverRecord | None:
     """The last cut-over, if its new generation serves and the old one is still kept."""
     record = world.last_cutover
-    return record if record is not None and record.phase is CutoverPhase.SERVED else None
+    return record if record is not None and record.state is CutoverState.SERVED else None
 
 
 def schema_of(world: World) -> Schema | None:

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.config.schema import Stage
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverState
 from onebaton.model.world import Health, Member, World
 from onebaton.plural import plural
 from onebaton.rollout.plan import Plan
@@ -105,7 +105,7 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
             end = len(works) - works[::-1].index(change)
             ahead = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
             return Itinerary(world, plan, stages, ahead)
-    was_cut = last_cutover is not None and last_cutover.phase is not CutoverPhase.FINAL
+    was_cut = last_cutover is not None and last_cutover.state is not CutoverState.FINAL
     if was_cut and last_cutover is not None and last_cutover.image_digest == image_digest:
         return Itinerary(world, plan, CUT, (CUT[-1],) * len(works))
     return Itinerary(world, plan, ROLL, _assign(works, ROLL))

@@ -3,7 +3,7 @@
 from onebaton.backup.backup import latest
 from onebaton.backup.restore import restore_note
 from onebaton.context import Context
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverState
 from onebaton.usecases.change import begin_change
 
 
@@ -30,7 +30,7 @@ def destroy_zone(context: Context) -> str:
 def _has_leftovers(context: Context) -> bool:
     """An earlier run may have been killed after it destroyed the last node."""
     notes, cutover = context.notes, context.notes.cutover.load()
-    is_cutting = cutover is not None and cutover.phase is CutoverPhase.CUTTING
+    is_cutting = cutover is not None and cutover.is_switching
     pending = context.platform.pending([])
     begun = (notes.rollout, notes.replacement, notes.switchover, restore_note(context.store))
     return bool(pending) or is_cutting or any(note.load() for note in begun)
@@ -43,5 +43,5 @@ def _forget_cut_over(context: Context, destroyed: set[str]) -> None:
         return
     # An interrupted run may have destroyed some before.
     ours = destroyed | {str(a) for _, group in context.config.network.generations for a in group}
-    if record.phase is CutoverPhase.FINAL or all(s.address in ours for s in record.zone.servers):
+    if record.state is CutoverState.FINAL or all(s.address in ours for s in record.zone.servers):
         context.notes.cutover.forget()

@@ -7,7 +7,7 @@ from onebaton.config.types import Name, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverState
 from onebaton.model.image import Image, Schema
 from onebaton.platform.module import describe_external_image
 from onebaton.usecases.change import require_no_clone
@@ -104,7 +104,7 @@ def _choose_pruned(context: Context, keep: int) -> Pruning:
         needed[replacement.image_digest] = f"{replacement.name} is being replaced by a node of it"
     if (rollout := notes.rollout.load()) is not None:
         needed[rollout.digest] = "a rollout to it is unfinished"
-    if (cutover := notes.cutover.load()) is not None and cutover.phase is not CutoverPhase.FINAL:
+    if (cutover := notes.cutover.load()) is not None and cutover.state is not CutoverState.FINAL:
         needed[cutover.image_digest] = "the cut-over to it is not final"
     return plan_pruning(
         [image for image in context.catalogue.list() if image.platform == context.platform.kind],

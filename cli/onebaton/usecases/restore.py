@@ -9,7 +9,6 @@ from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UnavailableError, UsageError
-from onebaton.model.cutover import CutoverPhase
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
@@ -86,7 +85,7 @@ def _require_silence(context: Context) -> None:
     except UnavailableError:
         return
     cutover = context.notes.cutover.load()
-    is_cutting = cutover is not None and cutover.phase is CutoverPhase.CUTTING
+    is_cutting = cutover is not None and cutover.is_switching
     if is_cutting and not any(member.raft for member in world.members):
         return  # the servers are only known from the record of that cut-over
     raise RefusedError(

@@ -6,11 +6,12 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
-from onebaton.cutover.losses import changed_machines, is_rolling_back, lost_writes
+from onebaton.cutover.losses import changed_machines, lost_writes
 from onebaton.cutover.rollback import RollBack, choose_rollback, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
+from onebaton.model.cutover import CutoverState
 from onebaton.model.world import World
 from onebaton.operations.record import RecoveryRecord
 from onebaton.rollout.plan import Plan
@@ -76,7 +77,7 @@ def _assess(context: Context) -> tuple[RollBack, tuple[str, ...]]:
     """The step that rolls back, and what would be lost, a sentence each."""
     world = observe(context, for_rollback=True)
     step = choose_rollback(world)
-    if (record := world.last_cutover) is not None and not is_rolling_back(record):
+    if (record := world.last_cutover) is not None and record.state is not CutoverState.ROLLING_BACK:
         context.role.require_reversible(record, [host_of(world, old) for old in step.servers])
     machines = changed_machines(world, context.databases)
     lost = (*lost_writes(world, context.databases), *machines)

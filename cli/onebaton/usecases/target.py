@@ -10,7 +10,7 @@ from onebaton.config.packages import WEB_PACKAGES
 from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.rollout.situation import CutoverOptions, DesiredState
 
@@ -135,7 +135,7 @@ def _find_unfinished(context: Context) -> tuple[str, str]:
         node.spec.image_digest == rollout.digest for node in context.platform.nodes()
     ):
         return rollout.digest, "the rollout to it is unfinished"
-    if cutover is not None and cutover.phase is not CutoverPhase.FINAL:
+    if cutover is not None and cutover.state is not CutoverState.FINAL:
         return cutover.image_digest, "the cut-over to it is not final"
     return "", ""
 

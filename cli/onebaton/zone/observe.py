@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, Unknown
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of, node_at
 from onebaton.model.world import Health, Member, World
@@ -161,7 +161,7 @@ class Observer:
     def _kept(self, nodes: Sequence[Node]) -> list[SshTarget]:
         """Machines that onebaton did not create, but that a rollback may use again."""
         last_cutover = self.last_cutover
-        if last_cutover is None or last_cutover.phase is CutoverPhase.FINAL:
+        if last_cutover is None or last_cutover.state is CutoverState.FINAL:
             return []
         ours = {node.spec.address for node in nodes}
         return [machine_of(s, nodes) for s in last_cutover.zone.servers if s.address not in ours]
@@ -177,7 +177,7 @@ class Observer:
         """
         problems: list[str] = []
         refusal: RefusedError | None = None
-        cutting = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.CUTTING
+        cutting = self.last_cutover is not None and self.last_cutover.is_switching
         first, *others = dict.fromkeys(self.endpoints)
         for endpoints in ([first], [] if cutting else others):
             answers = self._call_each({e: partial(self._read_zone, e) for e in endpoints})
@@ -194,7 +194,7 @@ class Observer:
                     problems.append(answer.message)
         if refusal is not None:
             raise refusal
-        served = self.last_cutover is not None and self.last_cutover.phase is CutoverPhase.SERVED
+        served = self.last_cutover is not None and self.last_cutover.state is CutoverState.SERVED
         if self.last_cutover is not None and (cutting or (served and self.for_rollback)):
             return self.last_cutover.zone, ""
         new_leader = self.last_cutover.node if self.last_cutover is not None and served else None
