@@ -22,6 +22,7 @@ from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.federation import Peer
+from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
@@ -115,6 +116,10 @@ class Context(contextlib.ExitStack):
             config = load(own, version=given.version)
         withhold_secret_env(*dict(secrets_in(config)).values())
         return config
+
+    @cached_property
+    def accepted(self) -> AcceptedLosses:
+        return AcceptedLosses.parse(self.options.accepted)
 
     def read_secret(self, source: SecretSource, key: str) -> Secret:
         return resolve(source, key=key, reporter=self.reporter, aws=self.config.secrets)
@@ -243,7 +248,7 @@ class Context(contextlib.ExitStack):
         from onebaton.cloud import compare, probe
 
         return compare.SshCloud(
-            probe.Probe(self.ssh, self.config), self.open_api(60.0), self.options.accepted
+            probe.Probe(self.ssh, self.config), self.open_api(60.0), self.accepted.items
         )
 
     @cached_property
@@ -293,7 +298,7 @@ class Context(contextlib.ExitStack):
             self.federated_nodes,
             own=Peer(zone.id, zone.name, self.vip_endpoint),
             master=self.vip_endpoint if is_master else zone.master_endpoint,
-            accepted=self.options.accepted,
+            unchecked=self.accepted.zones,
             clock=self.clock,
             reporter=self.reporter,
             timeout_s=self.config.timeouts.election_s,
@@ -389,16 +394,16 @@ class Context(contextlib.ExitStack):
         return Repairer(self._new_nodes, execute, self.reporter.progress)
 
     @cached_property
-    def _accepted(self) -> set[str]:
-        accepted, record = {*self.options.accepted}, self.notes.cutover.load()
+    def _accepted_tables(self) -> set[str]:
+        accepted, record = {*self.accepted.tables}, self.notes.cutover.load()
         if record is not None and record.is_switching:
             # An interrupted cut-over resumes with the losses that were accepted for it.
-            accepted.update(record.accepted)
+            accepted.update(AcceptedLosses.parse(record.accepted).tables)
         return accepted
 
     @cached_property
     def copies(self) -> SshCopies:
-        return SshCopies(self._new_nodes, self.reporter, self._accepted)
+        return SshCopies(self._new_nodes, self.reporter, self._accepted_tables)
 
     @cached_property
     def standby(self) -> StandBy:
@@ -414,7 +419,7 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def databases(self) -> Databases:
-        return SshDatabases(self._new_nodes, self._accepted)
+        return SshDatabases(self._new_nodes, self._accepted_tables)
 
     # The operator's own systems
 

@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from onebaton.cutover import rules as cutover
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
-from onebaton.model.cutover import is_table
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
@@ -195,10 +194,9 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
     found = cut.rehearsal
     if found is None or situation.cutting:
         return
-    for table in sorted(found.losses.keys() & cut.accepted):
+    for table in sorted(found.losses.keys() & cut.accepted.tables):
         yield f"rows of {table} are lost, as accepted: {found.losses[table]} in the rehearsal"
-    tables = filter(is_table, cut.accepted)
-    for table in sorted(set(tables) - found.losses.keys()):
+    for table in sorted(cut.accepted.tables - found.losses.keys()):
         yield f"{table} was accepted to lose rows and lost none in the rehearsal"
     if cut.way == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"

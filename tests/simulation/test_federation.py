@@ -25,6 +25,7 @@ from tests.simulation.playing_federation import play_federated
 from onebaton.cloud.checks import CloudError
 from onebaton.errors import DeadlineError, StepFailedError, ZoneRefusal
 from onebaton.model.finding import BlockedError
+from onebaton.model.losses import AcceptedLosses
 from onebaton.views import TableRow
 
 ROLL, CUT = desired(3), cutover.goal_of()
@@ -45,7 +46,7 @@ def blockers(run) -> list[str]:
 
 
 def accepting(goal):
-    return replace(goal, cut=replace(goal.cut, accepted=frozenset({"zone:other"})))
+    return replace(goal, cut=replace(goal.cut, accepted=AcceptedLosses.parse({"zone:other"})))
 
 
 @pytest.mark.parametrize("seed", [*range(30), 1232, 1572, 4813, 6596])

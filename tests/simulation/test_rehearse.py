@@ -17,6 +17,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.image import Schema
+from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import NodeState, SshTarget
 from onebaton.rollout.situation import CutoverOptions, DesiredState
 from onebaton.rollout.steps.step import Stopwatch
@@ -38,7 +39,7 @@ class Stage:
         ctx = Tool(self.cluster, self.goal).ctx
         again = "onebaton rehearse --version 7.0.2"
         rehearsal = Rehearsal(ctx, self.migrations, self.goal, again, Stopwatch(ctx))
-        return rehearsal.run(accepted=accepted, keep=keep)
+        return rehearsal.run(accepted=AcceptedLosses.parse(accepted).tables, keep=keep)
 
     def standing(self) -> tuple[object, ...]:
         """What a rehearsal must leave as it was."""

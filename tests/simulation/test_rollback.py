@@ -19,6 +19,7 @@ from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.losses import AcceptedLosses
 
 
 def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:
@@ -79,7 +80,7 @@ def test_a_new_leader_that_nobody_reaches_is_not_joined_by_the_old_ones() -> Non
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     cluster.machines["z-b1"].reachable = False
-    accepting = replace(goal, cut=replace(goal.cut, accepted=frozenset({"vm_pool"})))
+    accepting = replace(goal, cut=replace(goal.cut, accepted=AcceptedLosses.parse({"vm_pool"})))
     with pytest.raises(OnebatonError, match="cannot be reached and may serve"):
         Tool(cluster, accepting).rollback()
     assert not {"z-a1", "z-a2", "z-a3"} & cluster.raft.oneds.keys()

@@ -8,6 +8,7 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.cutover.finalize import plan_finalize
 from onebaton.cutover.rollback import plan_rollback
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.losses import AcceptedLosses
 from onebaton.planner import PlanView, describe_roll, describe_step, plan_roll
 from onebaton.rollout.plan import Plan
 
@@ -103,7 +104,7 @@ def test_a_cut_over_shows_why_it_is_an_offline_migration_and_what_is_lost():
         forecast_s=None,
         migrators=(),
     )
-    cut = replace(goal.cut, accepted=frozenset({"document_pool", "hook_log"}))
+    cut = replace(goal.cut, accepted=AcceptedLosses.parse({"document_pool", "hook_log"}))
     view = view_of(zone(replace(goal, cut=cut)))
     assert view.strategy == "cut-over, the plain way"
     assert view.reason.endswith(

@@ -172,7 +172,7 @@ def fill(
     files = read_files(source.restic.read_to_memory(source.backup.files))
     carried = files[CARRIED_FILE].content if CARRIED_FILE in files else b""
     own = FrontEndFiles(files[SECRETS_FILE].content, files[CONFIGURATION_FILE].content, carried)
-    frontends.write_files(own, host, accepted=ctx.accepted)
+    frontends.write_files(own, host, accepted=ctx.accepted.items)
     endpoint, version = ctx.endpoint(host.address), source.backup.version
     server = Server(FIRST_ID, spec.name, endpoint, grpc_endpoint(endpoint, version))
     ctx.configure(host, FIRST_ID, (server,))

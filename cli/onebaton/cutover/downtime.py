@@ -18,7 +18,7 @@ class Downtime:
     limit_s: float
 
     def begin(self) -> None:
-        now, accepted = self.ctx.clock.now(), tuple(sorted(self.ctx.accepted))
+        now, accepted = self.ctx.clock.now(), self.ctx.accepted.words
         self.save(replace(self.record, began_at=now, cut_index=None, accepted=accepted))
 
     def save(self, record: CutoverRecord) -> None:

@@ -19,7 +19,7 @@ from dataclasses import asdict, dataclass, replace
 
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun, is_table
+from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
 from onebaton.model.image import Image
 from onebaton.model.node import NodeSpec, NodeState, SshTarget
 from onebaton.model.world import Member
@@ -480,9 +480,8 @@ def compare(
 def unused_acceptances(tables: Iterable[TableRow], accepted: Collection[str]) -> tuple[str, ...]:
     """Name the accepted tables that lose no rows: the name may be mistyped."""
     lost = {table.name for table in tables if table.accepted}
-    named = {*filter(is_table, accepted)}
     return tuple(
-        f"{name} was accepted to lose rows and loses none" for name in sorted(named - lost)
+        f"{name} was accepted to lose rows and loses none" for name in sorted({*accepted} - lost)
     )
 
 

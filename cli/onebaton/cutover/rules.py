@@ -144,7 +144,7 @@ def losses_accepted(situation: Situation) -> Iterator[Finding]:
     """Each table that loses rows was accepted by name, as a migrator may drop rows silently."""
     cut = situation.desired.cut
     if cut.rehearsal is not None:
-        yield from refuse_losses(cut.rehearsal, cut.accepted)
+        yield from refuse_losses(cut.rehearsal, cut.accepted.tables)
 
 
 def shared_tables_kept(situation: Situation) -> Iterator[Finding]:

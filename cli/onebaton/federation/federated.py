@@ -41,7 +41,7 @@ class Federated(Role, ABC):
 
     :param own: this zone, at its virtual IP.
     :param master: the master's endpoint.
-    :param accepted: values of ``--accept-loss``.
+    :param unchecked: names of the zones whose loss is accepted.
     :param timeout_s: for a slave to catch up.
     """
 
@@ -49,7 +49,7 @@ class Federated(Role, ABC):
     nodes: FederatedNodes
     own: Peer
     master: str
-    accepted: Collection[str]
+    unchecked: Collection[str]
     clock: Clock
     reporter: Reporter
     timeout_s: float
@@ -123,7 +123,7 @@ class Federated(Role, ABC):
         self._refuse(
             findings.calls_own_address(peer, evidence, self.own.endpoint)
             for peer, slave in self._links().items()
-            if peer.item not in self.accepted and not passes(slave)
+            if peer.name not in self.unchecked and not passes(slave)
         )
 
     def announce(self) -> None:
@@ -150,12 +150,12 @@ class Federated(Role, ABC):
                         self.zones.rewrite(self.master, row)
             return differing and self._differing_rows(slave)
 
-        names = [peer.name for peer in self._links() if peer.item not in self.accepted]
+        names = [peer.name for peer in self._links() if peer.name not in self.unchecked]
         return [*self._check_links(check)], f"in sync with {', '.join(names)}" if names else ""
 
     def _check_links(self, check: Callable[[str], Collection[RowKey]]) -> Iterator[Finding]:
         for peer, slave in self._links().items():
-            if peer.item in self.accepted:
+            if peer.name in self.unchecked:
                 self.reporter.warn(f"replication with zone {peer.name} is unchecked, as accepted")
                 continue
             try:

@@ -72,7 +72,7 @@ class Master(Federated):
                     if peer.id != self.own.id:
                         indexes[peer] = self.zones.last_record(peer.endpoint)
                 except NO_SERVICE as error:
-                    if peer.item not in self.accepted:
+                    if peer.name not in self.unchecked:
                         yield findings.unreachable(peer, error.message)
 
         self._refuse(read())

@@ -45,7 +45,7 @@ def removed_drivers(case: DoctorInputs) -> Iterator[Finding]:
         else:
             yield warning("the hypervisors and drivers were not checked", survey.reason, remedy)
     elif survey.users:
-        accepted = (*desired.cut.accepted, *case.dropped)
+        accepted = (*desired.cut.accepted.items, *case.dropped)
         yield from _judge_drivers(survey, target, running=running or "0", accepted=accepted)
 
 

@@ -341,7 +341,7 @@ def own_configuration(case: DoctorInputs) -> Iterator[Finding]:
             "it is unknown whether changed files fit the new image", changes.reason, remedy
         )
         return
-    accepted = case.situation.desired.cut.accepted
+    accepted = case.situation.desired.cut.accepted.items
     for change in changes:
         if change.blocks(accepted):
             yield blocker(
@@ -357,7 +357,7 @@ def own_configuration(case: DoctorInputs) -> Iterator[Finding]:
 def inventory(case: DoctorInputs) -> Iterator[Finding]:
     """Everything that was added to the machines is in the inventory."""
     foreign = {member.host.name for member in case.members if member.node is None}
-    accepted = case.situation.desired.cut.accepted
+    accepted = case.situation.desired.cut.accepted.items
     for added in case.checkup.undecided:
         # On its own nodes onebaton only warns: their operator knows that they are replaced.
         blocks = added.is_lost and not foreign.isdisjoint(added.servers)

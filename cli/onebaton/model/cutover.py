@@ -139,8 +139,3 @@ class WritesSinceCut:
     last_at: float | None
     objects: Mapping[str, int]
     purged: bool = False
-
-
-def is_table(accepted: str) -> bool:
-    """Whether a value of ``--accept-loss`` names a table, and not a file or another item."""
-    return not accepted.startswith("/") and ":" not in accepted

@@ -19,7 +19,7 @@ def check_zones(situation: Situation, zones: Zones) -> Iterator[Finding]:
     # A slave depends on no other slave.
     others = [z for z in zones if z.id != own_id and (is_master or z.id == MASTER_ID)]
     for zone in (*(z for z in zones if z.id == own_id), *others):
-        if zone.problem and zone.peer.item not in accepted:
+        if zone.problem and zone.peer.name not in accepted.zones:
             explain = findings.out_of_sync if zone.role else findings.unreachable
             yield explain(zone.peer, zone.problem)
     if situation.world.is_solo_without_vip:

@@ -18,6 +18,7 @@ from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, LogPosition, PremigrationStage
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.model.node import Node, NodeSpec, NodeState, node_at
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server, xmlrpc_endpoint
@@ -57,7 +58,6 @@ class CutoverOptions:
     :param max_outage_s: a cut-over with a longer estimated downtime is refused.
     :param rehearsal: the newest one of this image.
     :param rehearsal_age_s: seconds since it began.
-    :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
     """
 
     way: Literal["auto", "stand-by", "plain"] = "auto"
@@ -65,7 +65,7 @@ class CutoverOptions:
     rehearsal_max_age_s: float = 7 * 86400.0
     rehearsal: RehearsalView | None = None
     rehearsal_age_s: float = 0.0
-    accepted: frozenset[str] = frozenset()
+    accepted: AcceptedLosses = NO_LOSSES
     deadline_factor: float = 1.0
 
 

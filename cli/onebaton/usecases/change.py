@@ -338,7 +338,7 @@ def make_step_context(context: Context) -> StepContext:
         role=context.role,
         cutover_note=context.notes.cutover,
         database=config.database.name,
-        accepted=frozenset(context.options.accepted),
+        accepted=context.accepted,
         max_outage_s=config.rollout.max_outage_s,
         tracks_changes=config.rollout.track_changes,
         deadline_factor=config.deadline_factor,

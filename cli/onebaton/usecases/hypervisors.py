@@ -127,7 +127,7 @@ def _check_zone(context: Context, world: World, request: HostRequest) -> Iterato
             "Finish it (`onebaton rollout`), or abort it (`onebaton abort`).",
         )
     # The new packages lack what these drivers need on a host.
-    accepted = (*context.options.accepted, *context.config.fates.dropped)
+    accepted = (*context.accepted.items, *context.config.fates.dropped)
     survey = context.cloud.survey(leader, log_in=False)
     yield from find_removed_drivers(survey, release, running=running, accepted=accepted)
 

@@ -35,7 +35,7 @@ def require_nothing_added(
         found
         for found in find_undecided(context, desired, world)
         if found.item not in known and not old.isdisjoint(found.servers)
-        if not is_accepted(found.item, context.options.accepted)
+        if not is_accepted(found.item, context.accepted.items)
     ]
     if added:
         raise RefusedError(

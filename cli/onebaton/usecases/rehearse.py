@@ -46,7 +46,7 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
         ctx, retry = make_step_context(context), change.resume_command
         _require_storable(context, retry)
         rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry, Stopwatch(ctx))
-        return _save(context, rehearsal.run(accepted=context.options.accepted, keep=keep))
+        return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
 
 
 def _require_storable(context: Context, retry: str) -> None:

@@ -81,7 +81,7 @@ def _assess(context: Context) -> tuple[RollBack, tuple[str, ...]]:
         context.role.require_reversible(record, [host_of(world, old) for old in step.servers])
     machines = changed_machines(world, context.databases)
     lost = (*lost_writes(world, context.databases), *machines)
-    if machines and "vm_pool" not in context.options.accepted:
+    if machines and not context.accepted.allows_stale_objects:
         raise RefusedError(
             "the old generation is out of date about virtual machines: one could run twice",
             details=lost,

@@ -81,7 +81,7 @@ class Target:
                 rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,
                 rehearsal=rehearsal,
                 rehearsal_age_s=context.clock.now() - rehearsal.began_at if rehearsal else 0.0,
-                accepted=frozenset(context.options.accepted),
+                accepted=context.accepted,
             ),
             revoked=self.revoked.get(image.digest, ""),
             role=config.zone.role,

@@ -10,6 +10,7 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.errors import Status
 from onebaton.health.check import Diagnosis
 from onebaton.model.finding import BlockedError, Finding, Verdict
+from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import Preview, RecordedChange, StateIdentity
 from onebaton.model.world import World
 from onebaton.planner import plan_roll
@@ -90,7 +91,7 @@ def planned(size: int = 3, strategy: Strategy = "surge", **changes: object) -> t
 def planned_cut(*losses: TableRow) -> tuple[Lab, Artefact]:
     """A zone of 6.10.0, and the plan to cut it over to 7.0.2."""
     goal = next_release(3, "surge", *losses)
-    accepted = frozenset(table.name for table in losses)
+    accepted = AcceptedLosses.parse(table.name for table in losses)
     goal = replace(goal, cut=replace(goal.cut, accepted=accepted))
     lab = zone(goal)
     world = lab.observe()

@@ -171,7 +171,7 @@ class Tool:
             run_hook=staging.hooks.run,
             **(self.hosts.ports if self.hosts else {}),
         )
-        options = Options(accepted=tuple(cut.accepted), until=staging.until)
+        options = Options(accepted=cut.accepted.words, until=staging.until)
         return simulated_context(options, self.reporter, lambda _question, _word: None)
 
     def _configure(self) -> ClusterConfig:

@@ -10,6 +10,7 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.cutover.rules import duration
 from onebaton.errors import RefusedError
 from onebaton.model.image import Schema
+from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.planner import plan_roll
 
 
@@ -24,7 +25,7 @@ def only_reason(lab: Lab) -> str:
     return reason
 
 
-def lab_of(*losses, way="auto", accepted=frozenset(), max_outage_s=900.0, **rehearsal) -> Lab:
+def lab_of(*losses, way="auto", accepted=NO_LOSSES, max_outage_s=900.0, **rehearsal) -> Lab:
     goal = next_release(3, "surge", *losses, way=way, **rehearsal)
     return zone(replace(goal, cut=replace(goal.cut, accepted=accepted, max_outage_s=max_outage_s)))
 
@@ -67,9 +68,9 @@ def test_losses_are_accepted_table_by_table():
     ]
     assert "2099 → 0 in the rehearsal" in found[0]
     assert found[0].endswith("--accept-loss document_pool.")
-    one = lab_of(*losses, accepted=frozenset({"document_pool"}))
+    one = lab_of(*losses, accepted=AcceptedLosses.parse({"document_pool"}))
     assert "hook_log" in only_reason(one)
-    assert passes(lab_of(*losses, accepted=frozenset({"document_pool", "hook_log"})))
+    assert passes(lab_of(*losses, accepted=AcceptedLosses.parse({"document_pool", "hook_log"})))
 
 
 def test_the_stand_by_is_asked_for_and_not_proven():

@@ -16,6 +16,7 @@ from onebaton.health.evidence import abridge
 from onebaton.health.hypervisor_checks import list_remaining_work
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Verdict
+from onebaton.model.losses import AcceptedLosses
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
 from onebaton.rollout.situation import CutoverOptions, Situation
 
@@ -35,7 +36,7 @@ def judge(
 ) -> list[Diagnosis]:
     world = zone(desired(3)).observe()
     members = (replace(m, facts=replace(m.facts, package_version=running)) for m in world.members)
-    goal = desired(3, of=image(target), cut=CutoverOptions(accepted=frozenset(accepted)))
+    goal = desired(3, of=image(target), cut=CutoverOptions(accepted=AcceptedLosses.parse(accepted)))
     situation = Situation(goal, replace(world, members=tuple(members)))
     checkup = Checkup(2.0, {}, {}, None, survey=survey)
     return [*check.diagnose(DoctorInputs(situation, checkup, VIP.address, HOOK, dropped=dropped))]

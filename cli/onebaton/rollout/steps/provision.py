@@ -112,7 +112,7 @@ class Seed(Step):
         ctx.reporter.progress(f"copying secrets, files and configuration from {source.name}")
         ctx.frontends.copy_secrets(source, targets)
         ctx.frontends.apply_inventory(inventory_sources(world, targets), targets)
-        ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted)
+        ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted.items)
         ctx.frontends.seed(source, targets, timeout_s=ctx.seed_s(source))
 
     def verify(self, ctx: StepContext, world: World) -> None:

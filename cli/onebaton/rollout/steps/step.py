@@ -17,6 +17,7 @@ from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation.role import Role
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.facts import FrontEndFacts, LogPosition
+from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget, machine_of
 from onebaton.model.secret import Secret
 from onebaton.model.world import Health, Member, World
@@ -68,7 +69,6 @@ class StepContext:
     :param credentials: returns user and password for a new zone.
     :param steered_timeout_ms: election timeout of the server that is to lead next.
     :param database: name of the zone's database, for messages.
-    :param accepted: tables that may lose rows, and configuration files whose changes may be lost.
     :param max_outage_s: a cut-over that takes longer is rolled back, if it still can be.
     :param deadline_factor: multiplies fixed deadlines; ``timeouts`` include it already.
     :param require_lock: raises LockedError if another run took the lock of this one.
@@ -96,7 +96,7 @@ class StepContext:
     role: Role
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
-    accepted: frozenset[str] = frozenset()
+    accepted: AcceptedLosses = NO_LOSSES
     max_outage_s: float = 900.0
     tracks_changes: bool = False
     deadline_factor: float = 1.0

@@ -1,0 +1,42 @@
+"""The values of ``--accept-loss``, by what they stand for."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Self
+
+#: In a rollback this value names no table. It allows a database that is behind the hypervisors.
+STALE_OBJECTS = "vm_pool"
+
+
+@dataclass(frozen=True, slots=True)
+class AcceptedLosses:
+    """Parsed once; plans and records store ``words``, the values as they were typed.
+
+    :param tables: a migration may drop rows of these.
+    :param zones: names of federated zones whose replication is not checked.
+    :param items: paths, and drivers, checks and items of the inventory as ``KIND:NAME``; each may
+        be a pattern.
+    :param allows_stale_objects: a rollback may discard changes of VMs, images and leases.
+    """
+
+    words: tuple[str, ...] = ()
+    tables: frozenset[str] = frozenset()
+    zones: frozenset[str] = frozenset()
+    items: frozenset[str] = frozenset()
+    allows_stale_objects: bool = False
+
+    @classmethod
+    def parse(cls, values: Iterable[str]) -> Self:
+        words = frozenset(values)
+        tables = frozenset(word for word in words if not word.startswith("/") and ":" not in word)
+        zones = {word for word in words if word.startswith("zone:")}
+        return cls(
+            words=tuple(sorted(words)),
+            tables=tables,
+            zones=frozenset(word.removeprefix("zone:") for word in zones),
+            items=words - tables - zones | {word for word in tables if "*" in word},
+            allows_stale_objects=STALE_OBJECTS in words,
+        )
+
+
+NO_LOSSES = AcceptedLosses()
