@@ -6,10 +6,10 @@ from tests.fakes.desired import desired, lost, next_release
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.finalize import plan_finalize
-from onebaton.cutover.rollback import plan_rollback
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.losses import AcceptedLosses
 from onebaton.planner import PlanView, describe_roll, describe_step, plan_roll
+from onebaton.rollback.plan import plan_rollback
 from onebaton.rollout.plan import Plan
 
 

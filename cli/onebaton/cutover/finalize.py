@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from onebaton.cutover.new_leader import stop_and_mask_all
-from onebaton.cutover.rollback import name_servers
+from onebaton.cutover.old_generation import name_servers
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState

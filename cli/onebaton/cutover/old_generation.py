@@ -174,3 +174,7 @@ def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, 
         with suppress(UnavailableError):
             statuses[server] = ctx.api.raft_status(server.endpoint)
     return statuses
+
+
+def name_servers(servers: Sequence[Server]) -> str:
+    return ", ".join(f"{server.name} (server {server.id})" for server in servers)

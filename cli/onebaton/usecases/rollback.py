@@ -6,14 +6,14 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
-from onebaton.cutover.losses import changed_machines, lost_writes
-from onebaton.cutover.rollback import RollBack, choose_rollback, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverState
 from onebaton.model.world import World
 from onebaton.operations.record import RecoveryRecord
+from onebaton.rollback.losses import changed_machines, lost_writes
+from onebaton.rollback.plan import RollBack, choose_rollback, plan_rollback
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import host_of, leader_of

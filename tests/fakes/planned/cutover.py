@@ -12,11 +12,11 @@ from tests.fakes.desired import STEERED_MS
 from tests.fakes.planned.machine import Machine
 
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.rollback import RollBack
 from onebaton.cutover.step import CutOver
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.zone import Server, Zone
+from onebaton.rollback.plan import RollBack
 
 if TYPE_CHECKING:
     from tests.fakes.planned.zone import Lab

@@ -25,13 +25,13 @@ from tests.fakes.planned.machine import Machine
 
 from onebaton.cutover.finalize import Finalize
 from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.rollback import RollBack
 from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
+from onebaton.rollback.plan import RollBack
 from onebaton.rollout.bootstrap import BootstrapFirstServer
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.hand_over import HandOver

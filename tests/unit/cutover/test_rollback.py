@@ -8,13 +8,13 @@ from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
 
 from onebaton.cutover.finalize import describe_foreign_machines
-from onebaton.cutover.losses import NOTHING, changed_machines, lost_writes
-from onebaton.cutover.rollback import choose_rollback
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase, WritesSinceCut
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import VirtualMachine
+from onebaton.rollback.losses import NOTHING, changed_machines, lost_writes
+from onebaton.rollback.plan import choose_rollback
 
 SOME = WritesSinceCut(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
 

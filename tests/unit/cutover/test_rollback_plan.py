@@ -7,12 +7,12 @@ from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.finalize import Finalize, plan_finalize
-from onebaton.cutover.rollback import RollBack, plan_rollback
 from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
+from onebaton.rollback.plan import RollBack, plan_rollback
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 

@@ -10,13 +10,13 @@ from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.cutover.finalize import plan_finalize
-from onebaton.cutover.rollback import plan_rollback
 from onebaton.cutover.step import CutOver
 from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
+from onebaton.rollback.plan import plan_rollback
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Retire

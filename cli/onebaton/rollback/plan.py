@@ -5,12 +5,11 @@ before the old ones start: two leading generations would both acknowledge writes
 merged. It can be resumed after a crash at any point, because the cut-over's record is deleted last.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
-from onebaton.cutover.losses import changed_machines, lost_writes, new_machines
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
-from onebaton.cutover.old_generation import OldGeneration
+from onebaton.cutover.old_generation import OldGeneration, name_servers
 from onebaton.errors import DeadlineError, RefusedError, UnavailableError
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts
@@ -19,6 +18,7 @@ from onebaton.model.node import NodeState, SshTarget, machine_of, node_at
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server, majority
 from onebaton.parallel import on_each
+from onebaton.rollback.losses import changed_machines, lost_writes, new_machines
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import Step, StepContext, host_named
@@ -233,7 +233,3 @@ class RollBack(Step):
                 "opennebula.service there: it would depose the old leader"
             )
         return tuple(host for host in new if host not in lost)
-
-
-def name_servers(servers: Sequence[Server]) -> str:
-    return ", ".join(f"{server.name} (server {server.id})" for server in servers)
