@@ -1,0 +1,101 @@
+"""The inverse steps between two releases, applied from the newest to the oldest. No I/O."""
+
+import importlib
+import pkgutil
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from onebaton.model.zone import version_key
+from onebaton.node import object_xml
+from onebaton.rollback.downgrade import releases
+from onebaton.rollback.downgrade.step import (
+    Declared,
+    Downgrade,
+    Feature,
+    NewDatabase,
+    Setting,
+    Subject,
+)
+from onebaton.rollback.rows import Pair, Ref, Row
+
+#: The newest first.
+STEPS: Sequence[Downgrade] = sorted(
+    (
+        importlib.import_module(f"{releases.__name__}.{module.name}").STEP
+        for module in pkgutil.iter_modules(releases.__path__)
+    ),
+    key=lambda step: version_key(step.newer),
+    reverse=True,
+)
+#: Each generation has its own servers.
+_SERVERS = Declared(("zone_pool",), "SERVER_POOL.*|STATE", "")
+#: For each object, by the release of the step that has found them.
+Annotations = Mapping[tuple[str, Ref], Sequence[str]]
+
+
+@dataclass(frozen=True)
+class Chain:
+    """From the schema ``newer`` to the schema ``older``, which ``old_version`` will serve."""
+
+    older: str
+    newer: str
+    old_version: str
+
+    @cached_property
+    def steps(self) -> Sequence[Downgrade]:
+        older, newer = version_key(self.older), version_key(self.newer)
+        return [step for step in STEPS if older < version_key(step.newer) <= newer]
+
+    @property
+    def is_complete(self) -> bool:
+        begins, ends = [s.newer for s in self.steps], [s.older for s in self.steps]
+        return [self.newer, *ends] == [*begins, self.older]
+
+    @cached_property
+    def features(self) -> Sequence[Feature]:
+        """Those that the old release lacks. A patch release adds some without a migrator."""
+        return [one for step in STEPS for one in step.features if self._is_new(one.since)]
+
+    @property
+    def settings(self) -> Sequence[Setting]:
+        return [one for step in STEPS for one in step.settings if self._is_new(one.since)]
+
+    def _is_new(self, since: str) -> bool:
+        key = version_key(since)
+        return version_key(self.old_version) < key and key[:2] <= version_key(self.newer)[:2]
+
+    def drops(self, row: Row) -> bool:
+        return any(step.drops(row) for step in self.steps)
+
+    def annotate(self, database: NewDatabase) -> Annotations:
+        return {
+            (step.newer, ref): found
+            for step in self.steps
+            for ref, found in step.annotate(database).items()
+        }
+
+    def convert(self, pair: Pair, database: NewDatabase, annotations: Annotations) -> Row | None:
+        """The row that the old database is to have; ValueError if it cannot be converted."""
+        if pair.new is None:
+            return pair.old if self.drops(pair.row) else None
+        row = pair.new.copy()
+        if row.table == "zone_pool" and pair.old is not None:
+            bodies = (one.values["body"] or b"" for one in (row, pair.old))
+            row.values["body"] = object_xml.with_local_state(*bodies)
+        ref = (row.table, int(row.values.get("oid") or -1))
+        for step in self.steps:
+            for tables, convert in step.conversions:
+                if row.table in tables:
+                    convert(
+                        Subject(row, pair.old, database, annotations.get((step.newer, ref), ()))
+                    )
+        return row
+
+    def explain(self, table: str, path: str) -> Declared | None:
+        """Why a row may differ at this path after it was converted and migrated again."""
+        declared = (_SERVERS, *(one for step in self.steps for one in step.declared))
+        return next(
+            (d for d in declared if table in d.tables and re.fullmatch(d.paths, path)), None
+        )

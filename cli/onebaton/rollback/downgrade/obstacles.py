@@ -1,0 +1,65 @@
+"""Names what the old release cannot hold or run, with the remedy for each object. No I/O."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from onebaton.lists import grouped
+from onebaton.model.finding import Finding
+from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.downgrade.step import Feature, Setting
+from onebaton.rollback.rows import Row, select
+from onebaton.zone.api import DONE
+
+#: Where the objects of each table name a driver, and its directory below ``remotes/``.
+_DRIVERS = {
+    "datastore_pool": {"TM_MAD": "tm", "DS_MAD": "datastore"},
+    "network_pool": {"VN_MAD": "vnm", "AR_POOL/AR/IPAM_MAD": "ipam"},
+    "host_pool": {"VM_MAD": "vmm"},
+    "user_pool": {"AUTH_DRIVER": "auth"},
+    "marketplace_pool": {"MARKET_MAD": "market"},
+    "hook_pool": {"TEMPLATE/COMMAND": "hooks"},
+}
+DRIVER_DIRECTORIES = sorted({place for named in _DRIVERS.values() for place in named.values()})
+_REMEDIES = {
+    "datastore_pool": "Move its images and VMs to another datastore, and delete it.",
+    "user_pool": "Give the user another driver (`oneuser chauth`), or delete the user.",
+    "hook_pool": "Copy the script to the old servers, or delete the hook (`onehook delete`).",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacles:
+    """``missing`` are the drivers and hooks that the old servers lack, below ``remotes/``."""
+
+    chain: Chain
+    missing: Collection[str]
+
+    @property
+    def markers(self) -> dict[str, list[str]]:
+        """For each table that can have any, texts of which such a row contains one."""
+        features = self.chain.features
+        markers = grouped((t, m) for one in features for t in one.tables for m in one.markers)
+        return markers | {table: [""] for table in _DRIVERS}
+
+    def find(self, row: Row) -> Iterator[Finding]:
+        """Raises ValueError if the row is damaged."""
+        if row.table == "vm_pool" and row.text("state") == str(DONE):
+            return
+        for feature in self.chain.features:
+            if row.table in feature.tables and select(row.xml, feature.xpath):
+                yield self.describe(str(row), feature)
+        for path, directory in _DRIVERS.get(row.table, {}).items():
+            named = {f"{directory}/{element.text}" for element in row.xml.iterfind(path)}
+            for driver in sorted(named.intersection(self.missing)):
+                yield Finding(
+                    "missing-driver",
+                    f"{row} uses {driver}",
+                    "the old servers do not have it in /var/lib/one/remotes",
+                    _REMEDIES.get(row.table, "Give it another driver, or delete it."),
+                    subjects=(str(row),),
+                )
+
+    def describe(self, subject: str, feature: Feature | Setting) -> Finding:
+        evidence = f"that needs {feature.since}, and the old servers run {self.chain.old_version}"
+        what = f"{subject} {feature.what}"
+        return Finding(feature.id, what, evidence, feature.remedy, subjects=(subject,))

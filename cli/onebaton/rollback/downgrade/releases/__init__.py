@@ -1,0 +1,1 @@
+"""One file for each migrator, with its inverse as ``STEP``. ``chain.py`` finds them all."""

@@ -1,0 +1,170 @@
+"""Rows of a newer release are converted for an older one."""
+
+import json
+
+import pytest
+from tests.fakes.rows import Rows, row
+
+from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.rows import Pair, Row, list_differences
+
+TO_6_10 = Chain("6.10.0", "7.4.0", "6.10.0")
+
+
+def convert(new: Row | None, old: Row | None = None, *others: Row, chain: Chain = TO_6_10):
+    return chain.convert(Pair("", old, new), Rows(*others), chain.annotate(Rows(*others)))
+
+
+def service(*roles: dict, **more: object) -> Row:
+    body = json.dumps({"roles": [{"name": "web", **role} for role in roles], **more})
+    return row("document_pool", f"<TEMPLATE><BODY><![CDATA[{body}]]></BODY></TEMPLATE>", type=100)
+
+
+def read_service(document: Row) -> dict:
+    return json.loads(document.xml.findtext("TEMPLATE/BODY"))
+
+
+def user(labels: object, oid: int = 7, gid: int = 1) -> Row:
+    text = labels if isinstance(labels, str) else json.dumps(json.dumps(labels))
+    return row("user_pool", f"<TEMPLATE><LABELS>{text}</LABELS></TEMPLATE>", oid, gid=gid)
+
+
+@pytest.mark.parametrize(
+    ("older", "newer", "steps"),
+    [
+        ("6.10.0", "7.4.0", 3),
+        ("7.0.0", "7.4.0", 2),
+        ("7.2.0", "7.4.0", 1),
+        ("6.10.0", "7.0.0", 1),
+        ("7.4.0", "7.4.0", 0),
+    ],
+)
+def test_known_releases_form_a_chain(older, newer, steps):
+    chain = Chain(older, newer, older)
+    assert (chain.is_complete, len(chain.steps)) == (True, steps)
+
+
+@pytest.mark.parametrize(
+    ("older", "newer"),
+    [("6.8.0", "7.4.0"), ("7.2.0", "7.6.0"), ("7.1.80", "7.4.0"), ("7.4.0", "7.4.1")],
+)
+def test_an_unknown_pair_is_not_guessed(older, newer):
+    assert not Chain(older, newer, older).is_complete
+
+
+@pytest.mark.parametrize(
+    ("table", "new", "old"),
+    [
+        (
+            "history",
+            "<PLAN_ID>1</PLAN_ID><ACTION_ID>2</ACTION_ID><ACTION>60</ACTION>",
+            "<ACTION>60</ACTION>",
+        ),
+        ("history", "<ACTION>61</ACTION>", "<ACTION>0</ACTION>"),
+        ("image_pool", "<MODTIME>5</MODTIME><P><![CDATA[<é>]]></P>", "<P><![CDATA[<é>]]></P>"),
+        (
+            "network_pool",
+            "<TEMPLATE_ID>3</TEMPLATE_ID><TEMPLATE/>",
+            "<TEMPLATE><TEMPLATE_ID><![CDATA[3]]></TEMPLATE_ID></TEMPLATE>",
+        ),
+        (
+            "user_quotas",
+            "<VM_QUOTA><VM><VMS>4</VMS><PCI_DEV>-1</PCI_DEV><RUNNING_PCI_NIC_USED/></VM>"
+            "<VM><CLUSTER_IDS>0</CLUSTER_IDS></VM></VM_QUOTA>",
+            "<VM_QUOTA><VM><VMS>4</VMS></VM></VM_QUOTA>",
+        ),
+        ("vm_pool", "<EMPTY></EMPTY> <T>\r</T>", "<EMPTY></EMPTY> <T>\r</T>"),
+    ],
+)
+def test_only_what_is_new_is_changed(table, new, old):
+    assert convert(row(table, new)) == row(table, old)
+
+
+def test_a_shorter_chain_keeps_what_its_release_knows():
+    history = row("history", "<PLAN_ID>1</PLAN_ID><ACTION>61</ACTION>")
+    assert convert(history, chain=Chain("7.2.0", "7.4.0", "7.2.0")) == history
+
+
+def test_latin1_stays_latin1():
+    image = Row("image_pool", {"oid": b"1", "body": b"<R><N>\xe9</N><MODTIME/></R>"})
+    assert convert(image).values["body"] == b"<R><N>\xe9</N></R>"
+
+
+def test_only_a_document_that_the_migrator_dropped_returns():
+    foreign = row("document_pool", "", type=400)
+    assert (convert(None, foreign), convert(None, service())) == (foreign, None)
+
+
+def test_a_role_that_was_not_edited_keeps_its_definition_and_takes_the_new_state():
+    text = 'NIC = [\n NETWORK_ID = "$net",\n MODEL = "virtio" ]\nSCRIPT = "one\ntwo"\n'
+    definition = {"vm_template": 3, "vm_template_contents": text, "custom_attrs_values": {"A": "1"}}
+    contents = {"NIC": [{"NETWORK_ID": "$net", "MODEL": "virtio"}], "SCRIPT": "one"}
+    state = {"cardinality": 2, "nodes": [{"deploy_id": 9}]}
+    new = service(
+        {"type": "vm", "template_id": 3, "template_contents": contents, **state},
+        user_inputs={"A": "M|text"},
+    )
+    assert read_service(convert(new, service(definition))) == read_service(
+        service(definition | state, custom_attrs={"A": "M|text"})
+    )
+
+
+def test_a_new_role_keeps_the_context_of_its_vm_template():
+    contents = {
+        "CONTEXT": {"A": "$A"},
+        "A": 'say "hi"',
+        "NIC": [{"NETWORK_ID": 1}, {"NETWORK_ID": 2}],
+    }
+    template = row(
+        "template_pool", "<TEMPLATE><CONTEXT><NETWORK>YES</NETWORK></CONTEXT></TEMPLATE>"
+    )
+    converted = convert(service({"template_id": 7, "template_contents": contents}), None, template)
+    assert read_service(converted)["roles"][0]["vm_template_contents"].splitlines() == [
+        'CONTEXT = [ NETWORK = "YES", A = "$A" ]',
+        r'A = "say \"hi\""',
+        'NIC = [ NETWORK_ID = "1" ]',
+        'NIC = [ NETWORK_ID = "2" ]',
+    ]
+
+
+@pytest.mark.parametrize("body", ["<OPEN>secret", "<TEMPLATE><BODY>[secret</BODY></TEMPLATE>"])
+def test_a_damaged_row_is_an_error_that_does_not_quote_it(body):
+    with pytest.raises(ValueError, match=r"^its body is not [\w ]+$"):
+        convert(row("document_pool", body, type=100))
+
+
+def test_a_users_labels_keep_their_spelling():
+    converted = convert(user({"$my_web": {}, "$new": {"$sub": {}}}), user("my web,unused"))
+    assert converted.xml.findtext("TEMPLATE/LABELS") == "my web,unused,new,new/sub"
+
+
+def test_an_object_gets_the_labels_of_its_owner_and_of_administrators():
+    def labelling(label: str, oid: int, gid: int) -> Row:
+        return user({f"${label}": {"virtual-network": ["7"]}}, oid, gid)
+
+    users = labelling("own", 2, 1), labelling("stranger", 3, 1), labelling("admin", 4, 0)
+    network = row("network_pool", "<TEMPLATE><LABELS>old</LABELS></TEMPLATE>", uid=2, gid=1)
+    assert convert(network, None, *users).xml.findtext("TEMPLATE/LABELS") == "old,own,admin"
+
+
+def test_formatting_is_no_difference_but_a_value_in_another_element_is():
+    disks = row("vm_pool", "<D><A>1</A><B/></D><D><B/></D>")
+    assert not list_differences(
+        disks, row("vm_pool", "\n <D><B></B><A><![CDATA[1]]></A></D><D><B/></D>")
+    )
+    assert list_differences(disks, row("vm_pool", "<D><B/></D><D><A>1</A><B/></D>")) == [
+        "D/A",
+        "D#1/A",
+    ]
+
+
+def test_only_declared_differences_pass_the_round_trip():
+    assert TO_6_10.explain("image_pool", "MODTIME")
+    for table, path in (
+        ("image_pool", "SOURCE"),
+        ("image_pool", ""),
+        ("user_quotas", "VM_QUOTA/VM/VMS"),
+        ("user_pool", "PASSWORD"),
+        ("document_pool", "TEMPLATE/BODY/roles/cardinality"),
+    ):
+        assert TO_6_10.explain(table, path) is None
