@@ -14,6 +14,7 @@ ACCEPT ?=
 PLAN ?=
 MARKDOWN ?=
 YES ?=
+CHECK =
 UNTIL ?=
 AS ?=
 PYTHON ?= python3
@@ -82,8 +83,8 @@ rollout: needs-operator ## Upgrade the zone to the image (VERSION=… CONFIG=…
 continue: needs-operator ## Approve the pending stage and resume the rollout (AS=name)
 	@$(ONEBATON) continue $(args) $(losses) $(until) $(if $(AS),--as $(AS))
 
-rollback: needs-operator ## Roll back the last cut-over (YES=1 skips the prompt)
-	@$(ONEBATON) rollback --config $(CONFIG) $(if $(YES),--yes)
+rollback: needs-operator ## Roll back the last cut-over (YES=1 skips the prompt, CHECK=1 only checks)
+	@$(ONEBATON) rollback --config $(CONFIG) $(if $(YES),--yes) $(if $(CHECK),--check)
 
 finalize: needs-operator ## Destroy the old generation that a cut-over kept (YES=1 skips the prompt)
 	@$(ONEBATON) finalize --config $(CONFIG) $(if $(YES),--yes)

@@ -30,6 +30,7 @@ from onebaton.model.zone import xmlrpc_endpoint
 from onebaton.node.cutover.auto_restart import SshAutoRestart
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.databases import SshDatabases
+from onebaton.node.cutover.dumps import SshDumps
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.repair import Repairer
 from onebaton.node.cutover.single import SshSingleFrontEnd
@@ -50,6 +51,7 @@ from onebaton.platform.factory import make_platform
 from onebaton.ports import (
     AutoRestart,
     Databases,
+    Dumps,
     Hypervisors,
     Platform,
     Reporter,
@@ -73,6 +75,7 @@ if TYPE_CHECKING:
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
     from onebaton.operations.ports import Operations
+    from onebaton.rollback.ports import Reversal
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
 #: a word to type instead of "y". Raises an error unless the answer is yes.
@@ -420,6 +423,17 @@ class Context(contextlib.ExitStack):
     @cached_property
     def databases(self) -> Databases:
         return SshDatabases(self._new_nodes, self._accepted_tables)
+
+    @cached_property
+    def dumps(self) -> Dumps:
+        return SshDumps(self._new_nodes, self.reporter)
+
+    @cached_property
+    def reversal(self) -> "Reversal":
+        from onebaton.rollback.databases import adapter, machines
+
+        is_clone = self.config.clone is not None
+        return adapter.SshReversal(machines.Machines(self._new_nodes, self.reporter, is_clone))
 
     # The operator's own systems
 

@@ -24,7 +24,6 @@ from onebaton.model.zone import (
     Server,
     Transients,
     Vip,
-    VirtualMachine,
     Zone,
 )
 
@@ -632,5 +631,13 @@ class Databases(Protocol):
 
     def written_since(self, host: SshTarget, index: int) -> WritesSinceCut: ...
 
-    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
-        """All virtual machines by id, except for those in the state DONE."""
+
+class Dumps(Protocol):
+    """Dumps of databases that were rolled back, on the zone's servers."""
+
+    def keep_dump(self, source: SshTarget, targets: Sequence[SshTarget], name: str) -> str:
+        """Store a dump of the source's database on each target; returns its path there."""
+
+    def copy_dumps(self, source: SshTarget, targets: Sequence[SshTarget]) -> None: ...
+
+    def remove_dumps(self, host: SshTarget) -> None: ...

@@ -234,3 +234,23 @@ class RehearsalView:
         if self.measured_s is not None and way == self.way:
             return self.measured_s
         return self.forecast_ahead_s if way == "stand-by" else self.forecast_s
+
+
+@dataclass(frozen=True, slots=True)
+class ObstacleRow:
+    """``id`` names its kind, and is stable across versions."""
+
+    id: str
+    what: str
+    evidence: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackView:
+    """The answer of ``rollback --check``."""
+
+    zone_name: str
+    to_version: str
+    keeps_writes: bool
+    obstacles: tuple[ObstacleRow, ...]

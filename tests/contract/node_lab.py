@@ -67,8 +67,12 @@ class NodeLab(ABC):
         """Add a row to ``template_pool``, as a client."""
 
     @abstractmethod
-    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
-        """Create a virtual machine in the state HOLD or DONE; returns its id."""
+    def create_vm(self, leader: SshTarget, name: str) -> int:
+        """Create a virtual machine in the state HOLD; returns its id."""
+
+    @abstractmethod
+    def list_vms(self, host: SshTarget) -> list[str]:
+        """The names of the virtual machines in its database."""
 
     @abstractmethod
     def corrupt_rows(self, host: SshTarget) -> None:
@@ -205,8 +209,11 @@ class SimulatedLab(NodeLab):
     def write(self, leader: SshTarget) -> None:
         self._insert(leader, TRAFFIC, "written")
 
-    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
-        return self._insert(leader, "vm_pool", f"{name} {'DONE' if is_done else 'HOLD'} ")
+    def create_vm(self, leader: SshTarget, name: str) -> int:
+        return self._insert(leader, "vm_pool", name)
+
+    def list_vms(self, host: SshTarget) -> list[str]:
+        return sorted(self._cluster.database_of(host.name).tables["vm_pool"].values())
 
     def corrupt_rows(self, host: SshTarget) -> None:
         tables = self._cluster.database_of(host.name).tables
@@ -285,8 +292,8 @@ class ContainerLab(NodeLab):
         assert answer[0], answer
         return int(str(answer[1]))
 
-    def _sql(self, host: SshTarget, statement: str) -> None:
-        self._lab.sh(host, f'mariadb opennebula -e "{statement}"')
+    def _sql(self, host: SshTarget, statement: str) -> str:
+        return self._lab.sh(host, f'mariadb -N opennebula -e "{statement}"')
 
     @contextmanager
     def _fault(self, host: SshTarget, begin: str, end: str) -> Iterator[None]:
@@ -302,11 +309,11 @@ class ContainerLab(NodeLab):
     def write(self, leader: SshTarget) -> None:
         self._call(leader, "one.template.allocate", f'NAME="t{self.clock.monotonic()}"')
 
-    def create_vm(self, leader: SshTarget, name: str, *, is_done: bool = False) -> int:
-        number = self._call(leader, "one.vm.allocate", f'NAME="{name}"\nCPU=1\nMEMORY=64', True)
-        if is_done:
-            self._call(leader, "one.vm.action", "terminate", number)
-        return number
+    def create_vm(self, leader: SshTarget, name: str) -> int:
+        return self._call(leader, "one.vm.allocate", f'NAME="{name}"\nCPU=1\nMEMORY=64', True)
+
+    def list_vms(self, host: SshTarget) -> list[str]:
+        return sorted(self._sql(host, "SELECT name FROM vm_pool").split())
 
     def corrupt_rows(self, host: SshTarget) -> None:
         self._sql(host, "UPDATE template_pool SET body = CONCAT(body, ' ')")

@@ -28,7 +28,7 @@ from onebaton.errors import (
 from onebaton.model.cutover import Batch, WritesSinceCut
 from onebaton.model.facts import PremigratedCopy, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import RaftState, Server, Vip, VirtualMachine
+from onebaton.model.zone import RaftState, Server, Vip
 from onebaton.ports import AutoRestart, Copies, Databases, SingleFrontEnd, StandBy
 
 pytestmark = pytest.mark.contract
@@ -76,7 +76,6 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "list_alone": lambda port, host: port.list_alone(host, server=ANY),
     "upgrade": lambda port, host: port.upgrade(host, timeout_s=TIMEOUT_S),
     "written_since": lambda port, host: port.written_since(host, 0),
-    "machines": lambda port, host: port.machines(host),
     "mark_complete": lambda port, host: port.mark_complete(host),
     "settle": lambda port, host: port.settle(host),
     "discard": lambda port, host: port.discard(host),
@@ -206,14 +205,6 @@ def test_a_bare_machine_has_nothing_to_undo(lab, port, new):
 # The zone's own database
 
 
-def test_virtual_machines_are_listed_unless_they_are_done(lab, port, old):
-    lab.bootstrap(old)
-    assert port.machines(old) == {}
-    number = lab.create_vm(old, "web")
-    lab.create_vm(old, "ended", is_done=True)
-    assert port.machines(old) == {number: VirtualMachine("web", "HOLD", "")}
-
-
 def test_writes_since_an_index_are_counted_by_table(lab, port, old):
     index = lab.frontends.log_position(old).last_index
     assert port.written_since(old, index) == WritesSinceCut(0, None, None, {})
@@ -258,7 +249,7 @@ def test_a_new_seed_is_migrated(lab, port, old, new):
     facts = lab.frontends.facts(new)
     assert (facts.schema, facts.ahead) == (SCHEMAS[VERSION], None)
     assert facts.database == lab.frontends.log_position(old)
-    assert port.machines(new) == port.machines(old)
+    assert lab.list_vms(new) == lab.list_vms(old) != []
 
 
 def test_a_migrated_table_with_fewer_rows_than_the_source_is_an_error(lab, port, old, new):
@@ -451,7 +442,7 @@ def test_a_held_server_keeps_its_server_list_through_a_batch(lab, port, old, new
     lab.create_vm(old, "later")
     lab.write(old)
     assert follow(lab).rows[TABLE] == 1
-    assert port.machines(new) == port.machines(old)
+    assert lab.list_vms(new) == lab.list_vms(old) != []
     assert lab.frontends.stored_zone(new).servers == servers
     assert not hold(lab)
 

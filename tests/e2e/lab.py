@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree as ET
+from xml.parsers.expat import ExpatError
 
 from tests.e2e.containers import run_in, running_containers
 from tests.e2e.running import wait_until
@@ -280,7 +281,7 @@ class Lab:
         """What the server at an address says of itself; ``None`` if it does not answer."""
         try:
             said = self.call(self.endpoint(address), "one.zone.raftstatus", timeout_s=5.0)
-        except (OSError, AssertionError, xmlrpc.client.Error):
+        except (OSError, AssertionError, xmlrpc.client.Error, ExpatError):
             return None
         return {child.tag: int(child.text) for child in ET.fromstring(said)}
 

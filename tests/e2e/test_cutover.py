@@ -199,43 +199,31 @@ def test_a_migrator_that_numbers_rows_is_found_out_and_the_plain_way_is_taken(cu
     assert any("the cut (offline migration)" in note for note in notes)
 
 
-def test_it_is_taken_back_and_what_is_lost_is_listed(cut: Lab):
-    created = [
-        cut.call(cut.vip, "one.template.allocate", f'NAME="after-the-cut-{number}"')
-        for number in range(3)
-    ]
-    before = {
-        address: cut.sh(address, "mariadb -N opennebula -e 'SELECT MAX(log_index) FROM logdb'")
-        for address in cut.addresses("a")
-    }
+def test_discarding_the_writes_lists_what_would_be_lost(cut: Lab):
+    cut.call(cut.vip, "one.template.allocate", 'NAME="after-the-cut"')
     # Clients have made machines since the cut, of which the old generation knows nothing.
-    asked = run(cut.command("rollback", "--yes"))
+    asked = run(cut.command("rollback", "--discard-writes", "--yes"))
     asked.show("rollback, changed machines not accepted")
     assert asked.status == REFUSED
     assert "was created since the cut" in asked.err
-    asked = run(cut.command("rollback", *MACHINES_TOO))
+    asked = run(cut.command("rollback", "--discard-writes", *MACHINES_TOO))
     asked.show("rollback, nobody there to ask")
     assert asked.status == 2
-    assert "template_pool" in asked.err
+    assert "after-the-cut" in asked.err
 
-    with Watch(cut) as watch:
-        outcome = run(cut.command("rollback", "--yes", *MACHINES_TOO))
+
+def test_it_is_rolled_back_under_writes_of_every_pool_and_nothing_is_lost(cut: Lab):
+    assert json.loads(run(cut.command("rollback", "--check", "--json")).out)["keeps_writes"]
+    with clients(cut) as used:
+        time.sleep(2)
+        outcome = run(cut.command("rollback", "--yes"))
     outcome.show("rollback")
     assert outcome.status == 0, outcome.err
-    assert "template_pool" in outcome.out
-    wait_whole(cut, "a")
-    assert watch.holders == []
-    assert watch.leaders_at_a_time() == []
+    prove(cut, used, "a", OLD)
     assert set(cut.servers().values()) == {cut.endpoint(a) for a in cut.addresses("a")}
     assert cut.call(cut.vip, "one.system.version") == OLD
-    for address in cut.addresses("a"):
-        log = cut.sh(address, "mariadb -N opennebula -e 'SELECT MAX(log_index) FROM logdb'")
-        assert int(log) >= int(before[address])
-    templates = cut.call(cut.vip, "one.templatepool.info", -2, -1, -1)
-    assert "after-the-cut" not in templates
-    assert len(created) == 3
-    for address in cut.addresses("b"):
-        assert unit(cut, address) == ["inactive", "masked"]
+    assert "after-the-cut" in cut.call(cut.vip, "one.templatepool.info", -2, -1, -1)
+    assert "foreign-0" in cut.documents(cut.vip, DOCUMENT_TYPE).values()
     assert "there is no cut-over" in refused(cut, "rollback", "--yes").err
 
 

@@ -30,7 +30,7 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
 from onebaton.node.configuration import IMAGE_ARCHIVE
 from onebaton.node.facts import facts_script
-from onebaton.node.hypervisors import find_misplaced_vms
+from onebaton.node.stale_database import find_misplaced_vms
 from onebaton.process import ProgramError
 
 pytestmark = pytest.mark.integration

@@ -18,7 +18,7 @@ from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import Server, VirtualMachine
+from onebaton.model.zone import Server
 from onebaton.node import object_xml, raft_log
 from onebaton.node.cutover.change_log import USED
 from onebaton.node.cutover.copies import SshCopies
@@ -408,22 +408,6 @@ def test_warm_sums_are_those_of_the_source(road):
     assert here[0] == there[0]
     assert here[1] == there[1]
     assert len(here[1]) > 30
-
-
-def test_machines_are_told_with_their_state_and_last_host(road):
-    before = road.ahead.machines(road.source)
-    road.write(
-        *(_vm(9001 + number, state) for number, state in enumerate((3, 8, 6, 1))),
-        *(_history(9001, seq) for seq in (0, 1, 2)),
-        _history(9002, 0),
-        _history(9003, 0),
-    )
-    now = road.ahead.machines(road.source)
-    assert {number: now[number] for number in now.keys() - before.keys()} == {
-        9001: VirtualMachine("vm-9001", "ACTIVE", "host-2"),
-        9002: VirtualMachine("vm-9002", "POWEROFF", "host-0"),
-        9004: VirtualMachine("vm-9004", "PENDING", ""),
-    }
 
 
 def test_a_released_node_is_not_begun_anew(road):

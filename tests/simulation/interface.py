@@ -39,7 +39,7 @@ from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import Entry
 from onebaton.state.lock import Owner
-from onebaton.views import BackupRow, RehearsalView, ReportView
+from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
 
 ROOT = Path(__file__).parents[2]
 #: What onebaton only writes.
@@ -48,6 +48,7 @@ OUTPUTS = {
     "json:plan": PlanView,
     "json:doctor": DoctorView,
     "json:drift": DriftView,
+    "json:rollback-check": RollbackView,
     "json:images-list": ImageRow,
     "json:images-show": ImageView,
     "json:rebake": PackageRow,

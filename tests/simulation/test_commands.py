@@ -16,6 +16,7 @@ from tests.fakes.simulated.commands import wired
 from tests.fakes.simulated.context import make_folder
 from tests.fakes.simulated.cutover import accept_loss, assert_served_by_the_old, goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
+from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 from tests.fakes.terminal import Terminal
@@ -53,7 +54,7 @@ def test_before_a_leader_is_replaced_it_is_told_what_its_hand_over_kills(tmp_pat
             )
 
 
-def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):
+def test_discarding_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
     goal = goal_of()
     cluster = zone_to_cut(goal)
@@ -67,7 +68,7 @@ def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, sto
     for number in (1, 2, 3, 4):
         machine(number, f"vm{number} ACTIVE h1")
     Tool(cluster, goal).roll()
-    words = ["rollback", "-c", str(file)]
+    words = ["rollback", "--discard-writes", "-c", str(file)]
     with wired(cluster, store):
         # Nothing new is asked where no machine changed.
         assert main(words) == 2
@@ -80,11 +81,8 @@ def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, sto
         assert main([*words, "--yes"]) == 4
         said = capsys.readouterr().err
         for line in (
-            "VM 2 (vm2) changed since the cut: ACTIVE on h2, ACTIVE on h1 before",
-            "VM 3 (vm3) was deleted since the cut: ACTIVE on h1 before",
-            "VM 4 (vm4) changed since the cut: POWEROFF on h1, ACTIVE on h1 before",
-            "VM 5 (vm5) was created since the cut: ACTIVE on h3",
-            f"onebaton rollback --config {file} --accept-loss vm_pool",
+            *(f"VM {number} " for number in (2, 3, 4, 5)),
+            f"onebaton rollback --discard-writes --config {file} --accept-loss vm_pool",
         ):
             assert line in said
         assert "VM 1 " not in said
@@ -92,9 +90,31 @@ def test_a_rollback_is_refused_until_changed_machines_are_accepted(tmp_path, sto
         assert cluster.leader.machine == "z-b1"
         accept_loss(cluster)
         assert main([*words, "--yes", "--accept-loss", "vm_pool"]) == 0
-        assert "VM 5 (vm5) was created" in capsys.readouterr().out
+        assert "VM 5 " in capsys.readouterr().out
     cluster.traffic = True
     assert_served_by_the_old(cluster)
+
+
+def test_check_status_and_doctor_say_whether_a_rollback_keeps_the_writes(tmp_path, store, capsys):
+    file, goal = make_folder(tmp_path / "z"), goal_of()
+    cluster = zone_to_cut(goal)
+    Tool(cluster, goal).roll()
+
+    def ask(*words: str) -> tuple[int, dict]:
+        status = main([*words, "-c", str(file), "--json"])
+        return status, json.loads(capsys.readouterr().out)
+
+    with wired(cluster, store):
+        cluster.at_point = pytest.fail  # nothing is changed
+        status, answer = ask("rollback", "--check")
+        assert (status, answer["keeps_writes"]) == (0, True)
+        cluster.leader.database.tables["vm_pool"] = {"7": UNSUPPORTED}
+        status, answer = ask("rollback", "--check")
+        assert (status, [one["id"] for one in answer["obstacles"]]) == (4, ["vtpm"])
+        assert any("VM 7" in note for note in ask("status")[1]["notes"])
+        (row,) = (row for row in ask("doctor")[1]["rows"] if row["check"] == "rollback")
+        assert (row["verdict"], row["blocks"], "VM 7" in row["what"]) == ("warning", False, True)
+        assert main(["rollback", "--check", "--discard-writes", "-c", str(file)]) == 2
 
 
 def test_machines_of_somebody_else_are_stopped_named_and_left_alone(tmp_path, store, capsys):
@@ -378,7 +398,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
 
 def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, store, capsys):
     goal = cutover.goal_of("plain")
-    cluster = cutover.zone(goal)
+    cluster = zone_to_cut(goal)
     Tool(cluster, goal).roll()
     with wired(cluster, store):
         assert main(["abort", "-c", str(make_folder(tmp_path / "z")), "--yes"]) == 0

@@ -141,8 +141,9 @@ def test_the_record_of_a_cut_over(zone: Commands) -> None:
     for name in ("began_at", "cut_index", "served_at"):
         written["prior"][name] = saved["prior"][name]
     written["prior"]["zone"]["name"] = goal.zone
+    assert saved["prior"].pop("rollback") is None
     assert saved == written
-    # Versions before did not write what was accepted.
+    # Versions before did not write what was accepted, nor the progress of a rollback.
     del written["prior"]["accepted"]
     store.content["cutover.json"] = json.dumps(written).encode()
     assert notes_in(store).cutover.load() == record

@@ -186,7 +186,15 @@ def test_a_cut_that_is_rolled_back_recovers_what_it_interrupted():
     tool.cluster.cloud.assert_settled()
 
 
-def test_after_a_rollback_no_request_is_repeated():
+def test_after_a_rollback_that_keeps_the_writes_operations_are_recovered():
+    tool = make_tool("cut-over")
+    tool.roll()
+    tool.cluster.cloud.begin("terminate-hard", 600.0)
+    tool.rollback()
+    tool.cluster.cloud.assert_settled()
+
+
+def test_after_discarded_writes_no_request_is_repeated():
     tool = make_tool("cut-over")
     cloud = tool.cluster.cloud
     tool.cluster.traffic = False
@@ -194,7 +202,7 @@ def test_after_a_rollback_no_request_is_repeated():
     cloud.begin("terminate-hard", 600.0)
     cloud.begin("snapshot", 600.0)
     with pytest.raises(StrandedError, match=r"VM 0 \(terminate-hard\)") as error:
-        tool.rollback()
+        tool.rollback(discard=True)
     assert "may have been served already" in error.value.details[0]
     assert [request.kind for request in cloud.list_stranded()] == ["terminate-hard"]
 

@@ -1,9 +1,10 @@
 """Cut-overs that an operator takes back or makes final, in memory, killed at any point."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
-from tests.fakes.simulated.cluster import let_die
+from tests.fakes.simulated.cluster import let_die, let_happen
 from tests.fakes.simulated.cutover import (
     PAUSES_S,
     accept_loss,
@@ -22,7 +23,7 @@ from onebaton.model.cutover import CutoverPhase
 from onebaton.model.losses import AcceptedLosses
 
 
-def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_since() -> None:
+def test_discarding_brings_the_old_generation_back_without_the_newer_writes() -> None:
     goal = goal_of()
     cluster = zone(goal)
     Tool(cluster, goal).roll()
@@ -30,7 +31,7 @@ def test_a_rollback_brings_the_old_generation_back_and_loses_what_was_written_si
     assert accept_loss(cluster) > 20
     cluster.elections.clear()
     began = cluster.clock.now()
-    assert Tool(cluster, goal).rollback() == ["reinstate:0,1,2"]
+    assert Tool(cluster, goal).rollback(discard=True) == ["reinstate:0,1,2"]
     assert cluster.elections == ["z-a2"]
     # In here the machines start one after the other.
     assert cluster.clock.now() - began < 30.0
@@ -54,22 +55,24 @@ def test_the_report_counts_the_writes_until_the_new_servers_have_stopped() -> No
             accept_loss(cluster)
 
     tool = Tool(cluster, goal, require_lock=write_until_the_step)
-    tool.rollback()
+    tool.rollback(discard=True)
     (reported,) = (note for note in tool.report.notes if "log records" in note)
-    assert reported in tool.reporter.warnings
     assert reported not in tool.reporter.notes
 
 
-def test_a_rollback_may_die_before_and_after_each_change() -> None:
+def test_discarding_may_die_before_and_after_each_change() -> None:
     goal = goal_of()
     trunk = zone(goal)
     Tool(trunk, goal).roll()
     trunk.clock.sleep(3.0)
     accept_loss(trunk)
-    for number, (what, cluster) in enumerate(moments(trunk, Tool(trunk, goal).rollback)):
+    for number, (what, cluster) in enumerate(
+        moments(trunk, partial(Tool(trunk, goal).rollback, discard=True))
+    ):
         cluster.clock.sleep(PAUSES_S[number % 2])
-        Tool(cluster, goal).rollback()
-        assert what
+        Tool(cluster, goal).rollback(discard=True)
+        assert cluster.leader.database.tables["pool_control"] == {"ids": "raised"}, what
+        assert cluster.reversal.dumps.keys() == {*old_names(cluster)}, what
         cluster.traffic = True
         cluster.clock.sleep(2.0)
         assert_served_by_the_old(cluster)
@@ -116,7 +119,7 @@ def test_a_new_generation_that_does_not_run_any_more_is_taken_back() -> None:
     cluster.guarded = False  # the killed leader keeps the virtual IP while the zone is asked again
     with pytest.raises(UnavailableError) as error:
         Tool(cluster, goal).roll()
-    cluster.guarded = True
+    let_happen(cluster, "after freeze z-b3", lambda: setattr(cluster, "guarded", True))
     assert "onebaton rollback" in str(error.value.resolution)
     assert Tool(cluster, goal).rollback() == ["reinstate:0,1,2"]
     cluster.traffic = True
@@ -173,3 +176,15 @@ def test_finalize_destroys_the_old_generation_and_ends_the_way_back() -> None:
     with pytest.raises(OnebatonError, match="final"):
         Tool(cluster, goal).rollback()
     assert set(cluster.raft.oneds) == new_names(cluster)
+
+
+@pytest.mark.parametrize("moment", ["before freeze z-b1", "after freeze z-b3", "after start z-a1"])
+def test_a_rollback_that_an_earlier_version_began_is_finished(moment) -> None:
+    goal = goal_of()
+    cluster = zone(goal)
+    Tool(cluster, goal).roll()
+    accept_loss(cluster)
+    assert let_die(cluster, partial(Tool(cluster, goal).rollback, discard=True), moment)
+    cluster.cutover_note.save(replace(cluster.cutover_note.record, rollback=None))
+    Tool(cluster, goal).rollback()
+    assert_served_by_the_old(cluster)

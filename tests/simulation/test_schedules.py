@@ -13,6 +13,7 @@ from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.faults import StormyCluster
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.simulation.playing import play
+from tests.simulation.playing_rollback import play_rollback
 from tests.simulation.schedules import drawn
 
 from onebaton.errors import OnebatonError, StepFailedError
@@ -162,3 +163,8 @@ def test_a_new_server_and_its_source_that_is_cut_off_elect_nobody(monkeypatch) -
     cluster.clock.sleep(30.0)
     Tool(cluster, goal).roll()
     assert_rolled(cluster, goal)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_a_rollback_ends_on_the_old_generation_with_every_write(seed):
+    assert play_rollback(drawn(seed)).end == "rolled back"

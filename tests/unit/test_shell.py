@@ -15,6 +15,7 @@ from onebaton.cutover.new_leader import LEAD_S
 from onebaton.node import mariadb
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.service import OnedService
+from onebaton.rollback.databases.machines import Machines
 
 PACKAGE = Path(shell.__file__).parent
 SCRIPTS = sorted(str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.sh"))
@@ -61,6 +62,15 @@ def test_a_wrapper_knows_the_parameters_that_its_callers_leave_out(functions, bu
     assert found
     for _, name, given in found:
         assert build(name, **dict.fromkeys(given, 1)).startswith(f"# {name}\n")
+
+
+def test_a_rollback_knows_the_parameters_that_its_callers_leave_out():
+    machines = Machines(NewNodes(None, DatabaseConfig(), "10.0.0.100", 2633, 22), None)
+    found = calls("self.script", "machines.script", "self.machines.script")
+    own = [call for call in found if call[0].startswith("rollback/")]
+    assert own
+    for _, name, given in own:
+        assert machines.script(name, **dict.fromkeys(given, 1)).startswith(f"# {name}\n")
 
 
 @pytest.mark.parametrize("name", SCRIPTS)

@@ -17,9 +17,9 @@ from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node import raft_log
 from onebaton.node.configuration import read_files
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
-from onebaton.node.hypervisors import find_misplaced_vms
 from onebaton.node.mariadb import NodeDatabase, derive_name
 from onebaton.node.seed_pipes import Dump, SeedByPipes
+from onebaton.node.stale_database import LOST_IDS, find_misplaced_vms
 from onebaton.parallel import on_each
 from onebaton.ports import Store
 from onebaton.rollout.steps.step import StepContext
@@ -27,9 +27,6 @@ from onebaton.state.store import Note
 
 #: ``SERVER_ID`` of a zone's first server.
 FIRST_ID = 0
-#: Ids that a restored zone skips. OpenNebula forgets objects created after the backup, but they
-#: still exist, and their disks and bridges are named after their ids.
-LOST_IDS = 10_000
 SKIP_IDS_SQL = (
     f"UPDATE pool_control SET last_oid = last_oid + {LOST_IDS} WHERE tablename IN "  # noqa: S608 - a constant
     "('vm_pool', 'image_pool', 'network_pool', 'datastore_pool')"

@@ -6,6 +6,7 @@ from typer import Argument, Option
 
 from onebaton import usecases
 from onebaton.commands.framework import Answer, Call, command, new_app
+from onebaton.errors import UsageError
 
 app = new_app()
 
@@ -33,14 +34,34 @@ def rehearse(
 
 
 @command(app, "rollback")
-def rollback(call: Call) -> Answer:
-    """Roll back the last cut-over: the old generation serves again.
+def rollback(
+    call: Call,
+    *,
+    check: Annotated[
+        bool, Option("--check", help="Only say whether the writes can be kept; status 4 if not.")
+    ] = False,
+    discard_writes: Annotated[
+        bool,
+        Option(
+            "--discard-writes",
+            help="Return to the database of the cut, e.g. if the new one is damaged.",
+        ),
+    ] = False,
+) -> Answer:
+    """Roll back the last cut-over: the old generation serves again, with all writes since the cut.
 
-    The writes since the cut are listed, and lost. If virtual machines were created, moved or
-    deleted since, it is refused until that is accepted (`--accept-loss vm_pool`): one could run
-    twice. After ^C or a kill, run it again to resume.
+    It is refused for objects that the old release cannot hold or run. Writes are discarded with
+    --discard-writes, in a federation, and between releases without a conversion. If VMs,
+    images or leases have changed, that needs `--accept-loss vm_pool`, which also turns a refusal
+    for such objects into discarding. After ^C or a kill, run it again to resume.
     """
-    return Answer(usecases.rollback.roll_back(call.obj))
+    if check and discard_writes:
+        raise UsageError(
+            "--check cannot be combined with --discard-writes", resolution="Leave one out."
+        )
+    if check:
+        return Answer(*usecases.rollback_check.check_rollback(call.obj))
+    return Answer(usecases.rollback.roll_back(call.obj, discard=discard_writes))
 
 
 @command(app, "finalize")
@@ -50,4 +71,4 @@ def finalize(call: Call) -> Answer:
     There is no rollback afterwards. If the cloud has not passed its checks since the cut-over, it
     is verified first.
     """
-    return Answer(usecases.rollback.finalize(call.obj))
+    return Answer(usecases.finalize.finalize(call.obj))

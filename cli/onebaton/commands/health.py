@@ -1,6 +1,5 @@
 """``status``, ``doctor``, ``drift``, ``verify``, ``fsck``, ``report``, ``logs`` and ``support``."""
 
-from functools import partial
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -31,7 +30,7 @@ def status(
     ] = False,
 ) -> Answer:
     """Show the zone, its servers and their nodes."""
-    read = partial(usecases.status.read_status, call.obj)
+    read = usecases.status.open_status(call.obj)
     return Answer(read if watch else read(), is_endless=watch)
 
 

@@ -121,7 +121,7 @@ class Cut:
             details=["each generation may hold writes that the other lacks"],
             resolution="Stop and mask opennebula.service on the old servers now, remove the "
             "virtual IP there, and check what they wrote. Then run the same command again to keep "
-            "the new generation, or `onebaton rollback` to keep the old one.",
+            "the new generation, or `onebaton rollback --discard-writes` to keep the old one.",
         )
 
     def _give_up(self, error: OnebatonError) -> NoReturn:

@@ -1,7 +1,7 @@
 """The write downtime of a cut: its stored record, its limit, and the duration of its parts."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 
 from onebaton.errors import DeadlineError
@@ -45,12 +45,16 @@ class Downtime:
             )
         return limit_s - passed_s
 
-    @contextmanager
-    def timed(self, part: str) -> Iterator[None]:
-        begin = self.ctx.clock.monotonic()
-        self.ctx.reporter.progress(f"cutting over: {part}")
-        yield
-        self.ctx.emit(Timed(part, self.ctx.clock.monotonic() - begin))
+    def timed(self, part: str) -> AbstractContextManager[None]:
+        return timed(self.ctx, "cutting over", part)
+
+
+@contextmanager
+def timed(ctx: StepContext, doing: str, part: str) -> Iterator[None]:
+    begin = ctx.clock.monotonic()
+    ctx.reporter.progress(f"{doing}: {part}")
+    yield
+    ctx.emit(Timed(part, ctx.clock.monotonic() - begin))
 
 
 def wait_first_write(ctx: StepContext) -> None:

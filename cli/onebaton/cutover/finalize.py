@@ -93,7 +93,9 @@ class Finalize(Step):
                 "masked there"
             )
         new = [member.host for member in world.members if member.host not in old]
-        for host, answer in on_each(new, ctx.copies.settle).items():
+        reached = [host for host in (*new, *old) if host.name not in silent]
+        cleaned = (on_each(new, ctx.copies.settle), on_each(reached, ctx.dumps.remove_dumps))
+        for host, answer in (item for answers in cleaned for item in answers.items()):
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")
         record = ctx.cutover_note.load()

@@ -114,8 +114,8 @@ class NewLeader:
     def stop_unless_served(self, *, never_released: bool) -> None:
         """Stop the new server; raise if it leads, has led, or is unreachable and may have led."""
         remedy = (
-            "Run the same command again to resume, or 'onebaton rollback' to discard its writes "
-            "and restore the old generation."
+            "Run the same command again to resume, or 'onebaton rollback' to "
+            "restore the old generation."
         )
         try:
             if not never_released and (self.is_leading() or self._has_written()):

@@ -1,25 +1,23 @@
 """The old servers in a cut-over: stopping them, and restoring them in a rollback."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Self
 
-from onebaton.cutover.downtime import Downtime, wait_first_write
+from onebaton.cutover.downtime import Downtime
+from onebaton.cutover.restart import start_servers, wait_until_serving
 from onebaton.cutover.single import remove_change_log, route_vips_back
-from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.errors import StepFailedError
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.model.zone import RaftStatus, Server, majority
+from onebaton.model.zone import Server
 from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import StepContext, host_of
-from onebaton.waiting import Pending
 
 OldServers = Mapping[Server, SshTarget]
-POLL_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,18 +92,11 @@ class OldGeneration:
                 )
 
     def restore(self) -> None:
-        """Start the old generation on its unchanged databases, and wait until it serves."""
+        """Start the old generation, and wait until it serves."""
         ctx, old = self.ctx, self.servers
-        started = _start(ctx, old)
+        started = start_servers(ctx, old, "old")
         route_vips_back(ctx, old)
-        _end_warm_up(ctx, list(started), self.leader.id)
-        leader = ctx.wait_for(
-            "the old generation to elect a leader",
-            lambda: _find_leader(ctx, list(old)),
-            timeout_s=ctx.timeouts.election_s,
-            interval_s=POLL_S,
-        )
-        wait_first_write(ctx)
+        leader = wait_until_serving(ctx, [*old], [*started], self.leader.id)
         on_each(list(started.values()), ctx.auto_restart.cancel_auto_restart)
         remove_change_log(ctx, old)
         if leader in started:
@@ -114,66 +105,6 @@ class OldGeneration:
             # Its machine could not be reached to stop or start it: it has never stopped.
             ctx.reporter.warn(f"{old[leader].name} leads, and its machine cannot be inspected")
         ctx.role.announce()
-
-
-def _start(ctx: StepContext, old: OldServers) -> OldServers:
-    answers = on_each(
-        list(old.values()),
-        lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
-    )
-    problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
-    started = {server: host for server, host in old.items() if host not in problems}
-    if len(started) < majority(len(old)):
-        raise StepFailedError(
-            f"the old generation cannot be restored: {len(started)} of {len(old)} of its servers "
-            "run, and the zone is down",
-            details=[f"{host.name}: {message}" for host, message in problems.items()],
-            resolution="Their databases are untouched. Start opennebula.service on these "
-            "machines (systemctl unmask opennebula && systemctl start opennebula), or run the same "
-            "command again.",
-        )
-    for host, message in problems.items():
-        ctx.reporter.warn(f"{host.name} could not be started: {message}")
-    return started
-
-
-def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
-    """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
-
-    It becomes a candidate one election timeout later, before the others (docs/opennebula.md,
-    "Elections").
-    """
-    statuses = _raft_statuses(ctx, started)
-    if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
-        return
-    newest = max(
-        statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
-    )
-    highest = max(status.term for status in statuses.values())
-    try:
-        ctx.api.heartbeat(newest.endpoint, highest + 1)
-    except OnebatonError as error:
-        ctx.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
-
-
-def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
-    seen = _raft_statuses(ctx, servers)
-    leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
-    if len(leaders) == 1:
-        return leaders[0]
-    states = (
-        f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
-        for server in servers
-    )
-    return Pending(", ".join(states))
-
-
-def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
-    statuses = {}
-    for server in servers:
-        with suppress(UnavailableError):
-            statuses[server] = ctx.api.raft_status(server.endpoint)
-    return statuses
 
 
 def name_servers(servers: Sequence[Server]) -> str:

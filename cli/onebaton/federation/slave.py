@@ -66,7 +66,7 @@ class Slave(Federated):
     def require_reversible(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:
         if cutover.state is CutoverState.SERVED:
             self._require_resumable(old)
-            if not supports_grpc(cutover.version or cutover.schema.local):
+            if not supports_grpc(cutover.old_release):
                 self._require_called_by_xmlrpc()
 
     def prepare_rollback(self, cutover: CutoverRecord, old: Sequence[SshTarget]) -> None:

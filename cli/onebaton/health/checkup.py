@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
 from onebaton.model.facts import ConfigChange, Examination, Undecided, Unknown
+from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.survey import CloudSurvey
@@ -40,6 +41,7 @@ class Checkup:
     :param transients: ``None`` if the zone did not list them.
     :param references: to the front-ends, in their configuration and in the pools.
     :param stranded: the operations that a former leader has left.
+    :param rollback_obstacles: why a rollback cannot keep the writes; ``None`` without a cut-over.
     """
 
     window_s: float
@@ -51,6 +53,7 @@ class Checkup:
     survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
     references: tuple[Reference, ...] | Unknown = ()
     stranded: tuple[str, ...] | Unknown = ()
+    rollback_obstacles: tuple[Finding, ...] | Unknown | None = None
 
     @property
     def carried(self) -> tuple[str, ...]:

@@ -364,6 +364,18 @@ def stranded(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("none was found")
 
 
+@check("rollback", because="the old release cannot hold all that the new one can", blocks=False)
+def rollback_keeps_writes(case: DoctorInputs) -> Iterator[Finding]:
+    """A rollback can keep the writes since the cut."""
+    found = case.checkup.rollback_obstacles
+    if isinstance(found, Unknown):
+        yield from unknown([ZONE], found.reason)
+        return
+    for one in found or ():
+        yield warning(f"a rollback cannot keep the writes: {one.what}", one.evidence, one.remedy)
+    yield seen("no old generation is kept" if found is None else "no obstacle was found")
+
+
 def _settings_unseen(case: DoctorInputs) -> Iterator[Finding]:
     if case.situation.world.settings is None:
         yield from unknown([ZONE], "one.system.config of the leader gave no answer")

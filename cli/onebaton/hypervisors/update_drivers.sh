@@ -12,6 +12,8 @@ update() {
   local output since
   if ! output=$(copy_drivers "$timeout_s" "$3" 2>&1); then
     output="its drivers were not copied: ${output:-rsync timed out}"
+  elif ! output=$(remove_newer_rules "$timeout_s" "$3" 2>&1); then
+    output="a newer release's firewall rules were not removed: ${output:-it timed out}"
   elif since=$(date +%s) && output=$(restart_agent "$timeout_s" "$@" 2>&1); then
     printf 'restarted\t%s\t%s\n' "$1" "$since"
     return

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from enum import Enum, auto
 from typing import Self
 
@@ -21,7 +22,7 @@ class CutoverState(Enum):
     ::
 
         CUTTING ──> SERVED ──> FINAL
-           └──────────┴──> ROLLING_BACK
+           └──────────┴──> ROLLING_BACK, and back if that fails before an old server starts
     """
 
     #: The old servers are stopped, or are being stopped; no client writes to the new ones yet.
@@ -42,6 +43,38 @@ class CutoverPhase(Enum):
     FINAL = "final"
 
 
+class RollbackMethod(Enum):
+    KEEP = "keep-writes"
+    DISCARD = "discard-writes"
+    #: The new generation has never served, so the old one only has to start.
+    RESTART = "restart"
+
+
+class RollbackStage(Enum):
+    #: The new servers stop, and the old databases are changed. No old server has started.
+    STOPPING = "stopping"
+    #: The old databases are complete, and their servers may have started.
+    STARTING = "starting"
+    #: The old generation serves, and the new database is dumped.
+    CLEANING = "cleaning"
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackProgress:
+    """How far a rollback has got.
+
+    :param was_served: the cut-over's state before it was SERVED, and not CUTTING.
+    :param notes: for its report.
+    :param is_dumped: the new databases hold nothing that is not kept elsewhere.
+    """
+
+    method: RollbackMethod
+    was_served: bool
+    stage: RollbackStage = RollbackStage.STOPPING
+    notes: tuple[str, ...] = ()
+    is_dumped: bool = False
+
+
 @dataclass(frozen=True, slots=True)
 class CutoverRecord:
     """The old generation of a cut-over, as it was when it served.
@@ -53,7 +86,8 @@ class CutoverRecord:
     :param began_at: when the stop of the old servers began.
     :param cut_index: last record of the old zone's log; ``None`` until it is known.
     :param served_at: when the new generation accepted its first write.
-    :param accepted: tables that may lose rows.
+    :param accepted: the values of ``--accept-loss``.
+    :param rollback: of one that is being undone, it stays until the old databases are put back.
     """
 
     zone: Zone
@@ -68,6 +102,15 @@ class CutoverRecord:
     cut_index: int | None = None
     served_at: float | None = None
     accepted: tuple[str, ...] = ()
+    rollback: RollbackProgress | None = None
+
+    @property
+    def id(self) -> str:
+        return f"{datetime.fromtimestamp(self.began_at, UTC):%Y%m%dT%H%M%S}"
+
+    @property
+    def old_release(self) -> str:
+        return self.version or self.schema.local
 
     @property
     def addresses(self) -> frozenset[str]:
@@ -92,11 +135,17 @@ class CutoverRecord:
     def as_served(self, at: float) -> Self:
         return replace(self, phase=CutoverPhase.SERVED, served_at=at)
 
-    def as_rolling_back(self, now: float) -> Self:
-        return replace(self, phase=CutoverPhase.CUTTING, served_at=self.served_at or now)
+    def as_rolling_back(self, now: float, progress: RollbackProgress) -> Self:
+        served_at = self.served_at or now
+        return replace(self, phase=CutoverPhase.CUTTING, served_at=served_at, rollback=progress)
+
+    def as_before_rollback(self) -> Self:
+        if self.rollback is None or self.rollback.was_served:
+            return replace(self, phase=CutoverPhase.SERVED)
+        return replace(self, served_at=None)
 
     def as_final(self) -> Self:
-        return replace(self, phase=CutoverPhase.FINAL)
+        return replace(self, phase=CutoverPhase.FINAL, rollback=None)
 
 
 @dataclass(frozen=True, slots=True)

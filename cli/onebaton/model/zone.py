@@ -149,15 +149,6 @@ class Hypervisor:
     drivers: str
 
 
-@dataclass(frozen=True, slots=True)
-class VirtualMachine:
-    """A virtual machine in one of the zone's databases; ``host`` is where it was last, or empty."""
-
-    name: str
-    state: str
-    host: str
-
-
 def majority(voters: int) -> int:
     return voters // 2 + 1
 

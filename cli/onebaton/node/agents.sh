@@ -36,6 +36,20 @@ copy_drivers() {
     --rsh "ssh ${ssh_options[*]}" -- /var/lib/one/remotes/ "$place:$drivers/" </dev/null
 }
 
+# remove_newer_rules SECONDS HOST
+# Later releases lead the chain INPUT into a VM's security group too. This machine's drivers may not
+# know that rule, and then fail to clean up after the VM (docs/opennebula.md, "Back to an older release").
+remove_newer_rules() {
+  local driver=/var/lib/one/remotes/vnm/security_groups_iptables.rb
+  if [ ! -e $driver ] || grep -q -e '-D INPUT' $driver; then return 0; fi
+  as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$2" sh -e <<'REMOTE'
+for tool in iptables ip6tables; do
+  sudo -n $tool -w 5 -S INPUT | sed -n -E '/--physdev-in .* -j one-[0-9]+-[0-9]+-o$/ s/^-A/-D/p' |
+    xargs -r -L 1 sudo -n $tool -w 5
+done
+REMOTE
+}
+
 # configure_agents ADDRESS: agents that are restarted afterwards report to this address.
 configure_agents() {
   local key

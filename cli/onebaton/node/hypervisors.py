@@ -5,12 +5,10 @@ a host, so after a rollout most hosts still have the previous release's (docs/op
 "Hypervisors").
 """
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Hypervisor
 from onebaton.node.facts import parse_or_raise
@@ -20,8 +18,6 @@ from onebaton.ports import Hypervisors
 QUERY_TIMEOUT_S = 30.0
 #: For the answer of one hypervisor, and of all.
 ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S = 15, 600.0
-#: LCM_STATE of an active virtual machine that runs.
-RUNNING = "3"
 
 
 def find_outdated(output: str, *, every: bool = False) -> tuple[Hypervisor, ...]:
@@ -50,6 +46,7 @@ class SshHypervisors(Hypervisors):
         script = shell.script(
             "node/sync_hypervisors.sh",
             ids=",".join(str(host.id) for host in chosen),
+            hosts="".join(f"{host.id}\tany\t{host.name}\n" for host in chosen),
             port=self.port,
             timeout_s=f"{timeout_s:.0f}",
         )
@@ -67,59 +64,3 @@ class SshHypervisors(Hypervisors):
         )
         rows = (line.partition("\t") for line in done.stdout.splitlines())
         return {int(number): reason for number, _, reason in rows if number.isdecimal()}
-
-
-def find_misplaced_vms(ssh: Ssh, frontend: SshTarget, database: str) -> tuple[str, ...]:
-    """Describe the VMs that libvirt runs elsewhere than the database expects, and any errors."""
-    answer_s = f"{ANSWER_TIMEOUT_S * ssh.deadline_factor:.0f}"
-    script = shell.script("node/running_machines.sh", database=database, patience_s=answer_s)
-    what = "comparing virtual machines with the hypervisors"
-    try:
-        done = ssh.run(frontend, script, timeout_s=ANSWERS_TIMEOUT_S, what=what)
-        return parse_or_raise(frontend.name, lambda: tuple(compare_placements(done.stdout)))
-    except OnebatonError as error:
-        return (f"where virtual machines run is not known: {error.message}",)
-
-
-@dataclass(frozen=True, slots=True)
-class Placement:
-    """A virtual machine in the database; ``host`` is empty if it should not run."""
-
-    name: str
-    host: str
-    runs: bool
-
-
-def compare_placements(output: str) -> Iterator[str]:
-    known: dict[str, Placement] = {}
-    found: defaultdict[str, set[str]] = defaultdict(set)
-    asked: set[str] = set()
-    silent: set[str] = set()
-    for line in output.splitlines():
-        match line.split("\t"):
-            case ["known", number, domain, host, state]:
-                machine = Placement(f"virtual machine {number}", host, state == RUNNING)
-                known[domain or f"one-{number}"] = machine
-            case ["runs", domain, host]:
-                found[domain].add(host)
-            case ["asked", host]:
-                asked.add(host)
-            case ["silent", host]:
-                silent.add(host)
-    for host in sorted(silent):
-        yield f"{host} does not answer: its virtual machines are unknown"
-    unasked = {vm.host for vm in known.values() if vm.runs} - asked - silent
-    for host in sorted(unasked):
-        yield f"{host} was not queried: only KVM hypervisors that are not offline are"
-    for domain, machine in known.items():
-        elsewhere = " and ".join(sorted(found[domain] - {machine.host}))
-        if elsewhere:
-            where = f"on {machine.host}" if machine.host else "nowhere"
-            yield f"{machine.name} runs on {elsewhere}; OpenNebula expects it {where}"
-        elif machine.runs and machine.host in asked and machine.host not in found[domain]:
-            yield f"{machine.name} does not run on {machine.host}, where OpenNebula expects it"
-    for domain in sorted(found.keys() - known.keys()):
-        # OpenNebula names its virtual machines one-ID.
-        if domain.startswith("one-"):
-            hosts = " and ".join(sorted(found[domain]))
-            yield f"{domain} runs on {hosts}, a virtual machine that OpenNebula does not know"

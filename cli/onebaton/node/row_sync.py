@@ -7,8 +7,9 @@ first round reads all rows of the tables that it covers.
 """
 # ruff: noqa: S608 - names are the servers' own, of tables and columns; values are numbers or hex
 
+import hashlib
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -67,15 +68,30 @@ class MariaDbReader:
         rows = self.query(f"SELECT {self._entry(table)} FROM `{table.name}` WHERE {chosen}")
         return (entry for (entry,) in rows)
 
+    def list_columns(self, name: str) -> list[str]:
+        return [column[0] for column in self.query(f"SHOW COLUMNS FROM `{name}`")]
+
+    def list_keys(self, table: Table, condition: str = "1") -> list[str]:
+        key, chosen = (
+            ", ".join(map(self._hex, table.key)),
+            f"({condition}) AND {_replicated(table)}",
+        )
+        rows = self.query(f"SELECT {key} FROM `{table.name}` WHERE {chosen}")
+        return [",".join(row).lower() for row in rows]
+
     def literals(self, table: Table, keys: Sequence[str]) -> Iterator[str]:
         """The values of each row with one of these keys, for a statement."""
+        for row in self.values(table, keys):
+            yield ", ".join("NULL" if value is None else f"UNHEX('{value.hex()}')" for value in row)
+
+    def values(self, table: Table, keys: Sequence[str]) -> Iterator[list[bytes | None]]:
         fields = ", ".join(
             f"CASE WHEN `{name}` IS NULL THEN '{_NULL}' ELSE {self._hex(name)} END"
             for name in table.names
         )
         rows = self.query(f"SELECT {fields} FROM `{table.name}` WHERE {self.choose(table, keys)}")
         for row in rows:
-            yield ", ".join("NULL" if text == _NULL else _unhex(text) for text in row)
+            yield [None if text == _NULL else bytes.fromhex(text) for text in row]
 
     def choose(self, table: Table, keys: Sequence[str]) -> str:
         """The condition for rows with these keys; for all rows of a table without a key."""
@@ -143,6 +159,9 @@ class SqliteReader(MariaDbReader):
             rest = f"AND rowid > {int(rows[-1][0])}"
             yield from (entry for _, entry in rows)
 
+    def list_columns(self, name: str) -> list[str]:
+        return [column[1] for column in self.query(f"PRAGMA table_info(`{name}`)")]
+
     def _tables_sql(self) -> str:
         return "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite%'"
 
@@ -155,6 +174,13 @@ class SqliteReader(MariaDbReader):
     def _entry(self, table: Table) -> str:
         key = " || ',' || ".join(map(self._hex, table.key)) or "''"
         return f"{key} || ':' || ROW_DIGEST({identifiers(table.names)})"
+
+
+def compute_digest(values: Iterable[bytes | None]) -> str:
+    """The digest in the entry of a row with these values."""
+    md5 = partial(hashlib.md5, usedforsecurity=False)
+    parts = (_NULL if value is None else md5(value).hexdigest() for value in values)
+    return md5("".join(parts).encode()).hexdigest()[:16]
 
 
 def open_reader(client: Client) -> MariaDbReader:
@@ -220,7 +246,7 @@ def _sync_table(
     """Compare all rows, or those ``among`` these keys; returns the keys of the transferred ones."""
 
     def read(side: MariaDbReader) -> Counter[str]:
-        parts = [None] if among is None else _in_chunks([*among])
+        parts = [None] if among is None else in_chunks([*among])
         return Counter(entry for part in parts for entry in side.entries(table, part))
 
     with in_background(partial(read, copy)) as reading:
@@ -228,7 +254,7 @@ def _sync_table(
         total = surplus.total()
         surplus.subtract(reading.result())
     keys = [*dict.fromkeys(entry.partition(":")[0] for entry, count in surplus.items() if count)]
-    chunks = _in_chunks(keys)
+    chunks = in_chunks(keys)
     for chunk in chunks:
         # REPLACE, because a unique value may have moved here from a row of a later chunk.
         into = f"REPLACE INTO `{table.name}` ({identifiers(table.names)}) VALUES"
@@ -257,7 +283,7 @@ def _sync_table(
     return {*keys}
 
 
-def _in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
+def in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
     return [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
 
 

@@ -148,9 +148,10 @@ class SeedByPipes(seed.Seeding):
         load: str,
         *,
         timeout_s: float,
+        doing: str = "seeding",
     ) -> None:
         deadline = time.monotonic() + timeout_s
-        what = f"seeding {', '.join(host.name for host in targets)} from {source}"
+        what = f"{doing} {', '.join(host.name for host in targets)} from {source}"
 
         def progress(total: int) -> None:
             if time.monotonic() > deadline:

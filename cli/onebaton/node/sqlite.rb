@@ -2,10 +2,11 @@
 # front-end with SQLite can run it. Arguments: the file, and one of these modes:
 #
 #   query  run the statements on standard input, and print rows as `mariadb --batch` does
+#   write  the same, for statements that change a database whose oned is stopped
 #   dump   print the whole database as statements for MariaDB
 #   check  read every row, and print each value that MariaDB cannot store unchanged and distinct
 #   copy   copy the database to the file that standard input names
-#   track, untrack  add or remove the change log of row_sync.py; no other mode writes
+#   track, untrack  add or remove the change log of row_sync.py
 #
 # A reader blocks oned's writes, and oned gives up after 2.5 s. So nothing is printed while a
 # statement runs, and tables are read in pages. A dump is therefore no snapshot: a comparison
@@ -69,6 +70,11 @@ def query(db)
     text = ''.b
   end
   run(db, text)
+end
+
+def write(db)
+  db.execute('PRAGMA query_only = OFF')
+  query(db)
 end
 
 def definitions(db, type)

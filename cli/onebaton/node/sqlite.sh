@@ -4,11 +4,11 @@
 source sql.sh
 source read_conf.sh
 
-sqlite_file=/var/lib/one/one.db
+sqlite_file=${sqlite_file:-/var/lib/one/one.db}
 # A new node's oned.conf names SQLite too, but there is no file.
 uses_sqlite() {
   local settings
-  [ -s $sqlite_file ] || return 1
+  [ -s "$sqlite_file" ] || return 1
   settings=$(section /etc/one/oned.conf DB)
   [[ ! ${settings,,} =~ backend\ ?=\ ?\"?(mysql|postgresql) ]]
 }
@@ -20,7 +20,7 @@ sqlite() {
 source sqlite.rb
 RUBY
   (cd / && runuser -u oneadmin -- env GEM_PATH=/usr/share/one/gems: \
-    timeout --foreground "${2:-0}" ruby -e "$program" -- $sqlite_file "$1")
+    timeout --foreground "${2:-0}" ruby -e "$program" -- "$sqlite_file" "$1")
 }
 
 if uses_sqlite; then

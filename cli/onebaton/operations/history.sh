@@ -16,4 +16,6 @@ else
   started=$(systemctl show -p ExecMainStartTimestampMonotonic --value opennebula.service)
   read -r uptime _ < /proc/uptime
   printf 'tenure\t%s\n' $(($(date +%s) - ${uptime%.*} + started / 1000000))
+  # What was running when a rollback stopped the new generation.
+  cat /run/onebaton-interrupted 2>/dev/null || true
 fi

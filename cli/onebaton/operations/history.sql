@@ -2,13 +2,13 @@
 -- records gave to the VMs and images that match :objects, and to any shortly before the term.
 --
 -- A record is base64(zlib(SQL)). UNCOMPRESS needs the size of its buffer in front: 4 MiB. A body
--- follows an unescaped quote, which no name or attribute can imitate.
+-- follows an unescaped quote, which no name or attribute can imitate. A rollback writes by REPLACE.
 SELECT COALESCE(MIN(log_index), 1 << 62) INTO @first FROM logdb WHERE term >= :term;
 SELECT 'tenure', COALESCE(MAX(NULLIF(timestamp, 0)), UNIX_TIMESTAMP()) FROM logdb WHERE log_index = @first;
 SELECT COALESCE(MAX(log_index), 0) INTO @last FROM logdb WHERE log_index < @first;
 SELECT 'before', @last;
 
-SELECT 'record', term, timestamp, statement LIKE 'INSERT%',
+SELECT 'record', term, timestamp, statement NOT LIKE 'UPDATE%',
   REGEXP_SUBSTR(statement, '(?<=[ ,]''<)(VM|IMAGE)><ID>[0-9]+'),
   REGEXP_SUBSTR(statement, '(?<=<STATE>)[0-9]+'),
   REGEXP_SUBSTR(statement, '(?<=<LCM_STATE>)[0-9]+')
@@ -21,6 +21,6 @@ FROM (
 ) AS records
 WHERE statement REGEXP IF(
   log_index < @first AND log_index + :recent > @last,
-  '^(UPDATE|INSERT INTO) (vm|image)_pool ',
-  CONCAT('(?s)^(UPDATE|INSERT INTO) (vm|image)_pool .*?[ ,]''<(', :objects, ')</ID>'))
+  '^(UPDATE|INSERT INTO|REPLACE INTO) (vm|image)_pool ',
+  CONCAT('(?s)^(UPDATE|INSERT INTO|REPLACE INTO) (vm|image)_pool .*?[ ,]''<(', :objects, ')</ID>'))
 ORDER BY log_index;

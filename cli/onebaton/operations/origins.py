@@ -2,7 +2,7 @@
 
 An operation began with the record of Raft's log that put its object into the present state. If
 that record has the leader's term, the operation is the leader's own. Without a log, the time in the
-object is compared with the start of ``oned``.
+object is compared with the start of ``oned``, unless a rollback has recorded the operation.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -60,12 +60,14 @@ class History:
     def origin_of(self, operation: Operation) -> Origin:
         if operation.key in self.marks:
             return Origin.CURRENT
-        if self.term is None:
-            return self.origin_at(operation.began_at, is_exact=operation.is_dated)
         records, state = self.records.get((operation.kind, operation.id), ()), operation.state
         # A VM that is created from a locked image changes that image's state, not its operation.
         state = state.partition("_")[0] if operation.kind == "image" else state
         same = [*takewhile(lambda record: record.state == state, reversed(records))]
+        if self.term is None:
+            if same and operation.began_at < self.led_since:
+                return self._former(same[-1].at)
+            return self.origin_at(operation.began_at, is_exact=operation.is_dated)
         if records and not same:
             return Origin.CURRENT
         return self._origin_in(same[-1] if same else None)

@@ -46,7 +46,7 @@ class CutReport:
         last_cutover, size = served_cutover(self._world), len(self._world.members)
         if last_cutover is None or last_cutover.served_at is None:
             return ()
-        way = "held stand-by" if last_cutover.way == "stand-by" else "offline migration"
+        way = "offline migration" if last_cutover.is_offline else "held stand-by"
         seconds = last_cutover.served_at - last_cutover.began_at
         notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
         notes += [f"in the cut: {line}" for line in self._parts]

@@ -30,7 +30,7 @@ from onebaton.plural import plural
 from onebaton.report.kept import KeptRow, headline
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
-from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView
+from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView, RollbackView
 
 Shown = (
     StatusView
@@ -39,6 +39,7 @@ Shown = (
     | ReportView
     | DoctorView
     | DriftView
+    | RollbackView
     | RehearsalView
     | ImageView
     | CloneView
@@ -163,7 +164,7 @@ def _draw(
         before = part
 
 
-def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911 - one a view
+def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - one a view
     match what:
         case StatusView():
             return _status(what)
@@ -175,6 +176,8 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911 - one a vie
             return _report(what, verbose=verbose)
         case DoctorView():
             return _doctor(what, verbose=verbose)
+        case RollbackView():
+            return _rollback(what)
         case DriftView():
             return _drift(what)
         case RehearsalView():
@@ -387,6 +390,15 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
                 evidence="; ".join(dict.fromkeys(row.evidence for row in rows)),
                 blocks=any(row.blocks for row in rows),
             )
+
+
+def _rollback(view: RollbackView) -> Parts:
+    for row in view.obstacles:
+        yield f"{row.what}: {row.evidence}"
+        yield f"→ {row.remedy}"
+    verb, colour = ("can", "green") if view.keeps_writes else ("cannot", "red")
+    answer = f"a rollback to {view.to_version} {verb} keep the writes since the cut"
+    yield Line(f"zone {view.zone_name}: {answer}", f"bold {colour}")
 
 
 def _drift(view: DriftView) -> Parts:

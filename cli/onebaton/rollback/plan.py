@@ -1,36 +1,26 @@
-"""Roll a cut-over back.
+"""Plans a rollback, which is possible until the cut-over is final. No I/O."""
 
-That is possible until the cut-over is final. The new servers are stopped permanently
-before the old ones start: two leading generations would both acknowledge writes, which could not be
-merged. It can be resumed after a crash at any point, because the cut-over's record is deleted last.
-"""
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field, replace
-
-from onebaton.cutover.new_leader import forget, stop_and_mask_all
-from onebaton.cutover.old_generation import OldGeneration, name_servers
-from onebaton.errors import DeadlineError, RefusedError, UnavailableError
+from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.finding import Finding, refuse_if_any
-from onebaton.model.node import NodeState, SshTarget, machine_of, node_at
+from onebaton.model.node import NodeState, machine_of, node_at
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server, majority
-from onebaton.parallel import on_each
-from onebaton.rollback.losses import changed_machines, lost_writes, new_machines
+from onebaton.rollback.methods import Method
+from onebaton.rollback.sides import new_machines
+from onebaton.rollback.step import RollBack
+from onebaton.rollback.undo import ReturnToNew
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.steps.proof import wait_one_vip_holder
-from onebaton.rollout.steps.step import Step, StepContext, host_named
-from onebaton.waiting import Pending
-
-#: Errors of an unreachable machine.
-UNREACHABLE = (UnavailableError, DeadlineError)
 
 
-def plan_rollback(world: World, on_loss: Callable[[str], object] = str) -> Plan:
-    """Plan to restore the old generation; writes since the cut are lost."""
-    step = replace(choose_rollback(world), on_loss=on_loss)
+def plan_rollback(
+    world: World, method: Method | None = None, on_end: Callable[[Sequence[str]], object] = str
+) -> Plan:
+    step = replace(choose_rollback(world), method=method or Method(), on_end=on_end)
     why = (
         "the cut-over is rolled back: its servers stop, then the old ones start on their databases"
     )
@@ -38,7 +28,14 @@ def plan_rollback(world: World, on_loss: Callable[[str], object] = str) -> Plan:
     return Plan((Transition(step, why, world.quorum, during=back, after=back),))
 
 
-def choose_rollback(world: World) -> "RollBack":
+def plan_return(world: World, step: ReturnToNew) -> Plan:
+    if world.last_cutover is None or world.last_cutover.rollback is None:
+        return Plan()
+    why, now = "an interrupted rollback begins again, while the new generation serves", world.quorum
+    return Plan((Transition(step, why, now, now, now),))
+
+
+def require_possible(world: World) -> CutoverRecord:
     """Refuse without an open cut-over, if an old server changed, or if a leader is unstoppable."""
     last_cutover = world.last_cutover
     if last_cutover is None:
@@ -55,6 +52,11 @@ def choose_rollback(world: World) -> "RollBack":
         )
     found = [*_changed_old_servers(world, last_cutover), *_unstoppable(world, last_cutover)]
     refuse_if_any(world.zone.name, found, again="onebaton rollback")
+    return last_cutover
+
+
+def choose_rollback(world: World) -> RollBack:
+    last_cutover = require_possible(world)
     gone = {node.spec.name for node in world.nodes if node.state is NodeState.VANISHED}
     stop = tuple(sorted(new_machines(world, last_cutover).keys() - gone))
     return RollBack(stop, last_cutover.zone.servers)
@@ -153,83 +155,3 @@ def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]
                 f"{node.spec.address}; it may serve, now or when it is switched on",
                 f"Recover {name}, or remove its machine if it is lost.",
             )
-
-
-@dataclass(frozen=True, slots=True)
-class RollBack(Step):
-    """Stop the new machines ``stop`` permanently and restart the old ones, losing newer writes.
-
-    :param on_loss: gets each sentence about what was lost in the end.
-    """
-
-    restarts_zone = True
-    stop: tuple[str, ...]
-    servers: tuple[Server, ...]
-    on_loss: Callable[[str], object] = field(default=str, compare=False, repr=False)
-
-    @property
-    def id(self) -> str:
-        return "reinstate:" + ",".join(str(server.id) for server in self.servers)
-
-    def __str__(self) -> str:
-        return f"restore the old generation: {name_servers(self.servers)}"
-
-    def check(self, ctx: StepContext, world: World) -> bool:
-        record = ctx.cutover_note.load()
-        if record is not None and record.state is CutoverState.FINAL:
-            raise RefusedError("the cut-over is final: the old generation was discarded")
-        return record is not None
-
-    def apply(self, ctx: StepContext, world: World) -> None:
-        """Stop the new servers, start the old ones, and forget the cut-over.
-
-        The record is changed first, so that a run that resumes this one observes the old
-        generation.
-        """
-        record = ctx.cutover_note.load()
-        if record is None:
-            return
-        running = self._reachable(ctx, world, record)
-        old = OldGeneration.of(ctx, record, world)
-        if record.state is not CutoverState.ROLLING_BACK:
-            ctx.role.prepare_rollback(record, old.hosts)
-        ctx.cutover_note.save(record.as_rolling_back(ctx.clock.now()))
-        stop_and_mask_all(ctx, running)
-        ctx.reporter.note(f"stopped and masked: {', '.join(h.name for h in running)}")
-        old.restore()
-        # Clients kept writing after the operator saw the list of losses, so it is shown again.
-        for line in (*lost_writes(world, ctx.databases), *changed_machines(world, ctx.databases)):
-            ctx.reporter.warn(line)
-            self.on_loss(line)
-        forget(ctx, running)
-
-    def verify(self, ctx: StepContext, world: World) -> None:
-        leader = ctx.wait_for(
-            "the old generation to lead",
-            lambda: ctx.observe().leader or Pending("no server leads"),
-            timeout_s=ctx.timeouts.election_s,
-        )
-        wait_one_vip_holder(ctx, leader.host)
-
-    def _reachable(
-        self, ctx: StepContext, world: World, record: CutoverRecord
-    ) -> tuple[SshTarget, ...]:
-        """The reachable new machines; RefusedError if the others might keep serving."""
-        new = tuple(host_named(world, name) for name in self.stop)
-        leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
-        answers = on_each(new, ctx.frontends.facts)
-        lost = [host for host, answer in answers.items() if isinstance(answer, UNREACHABLE)]
-        if any(host.name in leading for host in lost) or len(lost) >= majority(len(new)):
-            names = ", ".join(host.name for host in lost)
-            raise RefusedError(
-                f"{names} cannot be reached and may serve the new zone: nothing was changed",
-                details=["the writes of two generations that lead at once could not be merged"],
-                resolution=f"Recover {names}, or remove its machine on the platform if it is "
-                "lost; then run the same command.",
-            )
-        for host in lost:
-            ctx.reporter.warn(
-                f"{host.name} cannot be reached; when it comes back, stop and mask "
-                "opennebula.service there: it would depose the old leader"
-            )
-        return tuple(host for host in new if host not in lost)

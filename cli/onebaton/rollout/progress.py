@@ -146,8 +146,8 @@ def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
         return ()
     names = ", ".join(server.name for server in last_cutover.zone.servers)
     return (
-        f"the old generation ({names}) is kept: `onebaton rollback` brings it back without what "
-        "was written since, `onebaton finalize` gives it up",
+        f"the old generation ({names}) is kept: `onebaton rollback` brings it back, "
+        "`onebaton finalize` gives it up",
     )
 
 

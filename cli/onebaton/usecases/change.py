@@ -335,6 +335,7 @@ def make_step_context(context: Context) -> StepContext:
         single=context.single,
         auto_restart=context.auto_restart,
         databases=context.databases,
+        dumps=context.dumps,
         role=context.role,
         cutover_note=context.notes.cutover,
         database=config.database.name,

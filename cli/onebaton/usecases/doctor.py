@@ -20,6 +20,7 @@ from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe, survey_cloud, survey_zones
+from onebaton.usecases.rollback_check import look_for_obstacles
 from onebaton.usecases.target import Target
 
 
@@ -33,6 +34,7 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
     if context.config.upgrades_hosts and can_reach_hosts(world):
         upgrade = observe_hosts(context, world, "doctor", desired.image.version)
         inputs = replace(inputs, host_findings=tuple(upgrade.run_preflight(world)))
+    checkup = replace(checkup, rollback_obstacles=look_for_obstacles(context, world))
     rows = diagnose(replace(inputs, checkup=checkup, under_way=context.notes.read_pending()))
     is_blocked = any(row.blocks for row in rows)
     return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)

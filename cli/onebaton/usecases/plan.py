@@ -231,7 +231,7 @@ def _comment(options: Options, artefact: Artefact) -> str:
         ways_back += ["before the hand-over, `onebaton abort` returns to the old generation"]
     else:
         ways_back += [
-            "`onebaton rollback` restores the old generation, and first lists what would be lost",
+            "`onebaton rollback` restores the old generation; `--check` says if writes are kept",
             "`onebaton finalize` destroys it",
         ]
     return plan_comment(artefact, command=options.command_line("rollout"), ways_back=ways_back)

@@ -13,6 +13,7 @@ from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
 from onebaton.node.configuration import read_files
+from onebaton.node.stale_database import LOST_IDS
 from onebaton.operations.record import RecoveryRecord
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision
@@ -163,7 +164,7 @@ def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> 
     warning = "stop a virtual machine there before you start it here: two on one disk destroy it"
     return (
         f"it has every write that was acknowledged before {at} UTC (log index {backup.log_index})",
-        f"the next {restore.LOST_IDS} ids of virtual machines, images, networks and datastores are "
+        f"the next {LOST_IDS} ids of virtual machines, images, networks and datastores are "
         "skipped: lost ones may still be in use",
         *((*strays, warning) if strays else ["no virtual machine was found on another host"]),
         *(

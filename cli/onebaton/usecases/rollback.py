@@ -1,139 +1,168 @@
-"""``rollback`` and ``finalize``: what becomes of the old generation after a cut-over."""
+"""``rollback``: the old generation of a cut-over serves again."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
-from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
 from onebaton.errors import RefusedError
-from onebaton.hypervisors.model import Machine
 from onebaton.hypervisors.record import Records
-from onebaton.model.cutover import CutoverState
+from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.world import World
+from onebaton.node.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
-from onebaton.rollback.losses import changed_machines, lost_writes
-from onebaton.rollback.plan import RollBack, choose_rollback, plan_rollback
+from onebaton.rollback import losses, refusals
+from onebaton.rollback.methods import (
+    DiscardWrites,
+    KeepWrites,
+    Method,
+    is_undecided,
+)
+from onebaton.rollback.plan import choose_rollback, plan_return, plan_rollback, require_possible
+from onebaton.rollback.sides import find_sides, may_have_served, old_machines
+from onebaton.rollback.undo import ReturnToNew, is_to_be_undone
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.step import host_of, leader_of
 from onebaton.usecases.change import Change, begin_change
-from onebaton.usecases.host_run import HostRun, observe_hosts, require_window
+from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
+from onebaton.usecases.rollback_check import find_obstacles
 from onebaton.views import ReportView
 
+_observe = partial(observe, for_rollback=True)
+_EFFECTS = {
+    RollbackMethod.KEEP: ", with all writes since the cut",
+    RollbackMethod.DISCARD: ", without the writes since the cut",
+    RollbackMethod.RESTART: "",
+}
 
-def roll_back(context: Context) -> ReportView:
-    lost_in_the_end: list[str] = []
 
-    def decide(world: World) -> Plan:
-        # The last step forgets the cut-over: after it nothing is left to do.
-        if world.last_cutover is None:
-            return Plan()
-        return plan_rollback(world, lost_in_the_end.append)
-
+def roll_back(context: Context, *, discard: bool = False) -> ReportView:
+    command = "rollback" + " --discard-writes" * discard
     context.platform.check()
     if Records(context.store).is_rolling_back and context.notes.cutover.load() is None:
-        with begin_change(context, "rollback") as change:
+        with begin_change(context, command) as change:
             notes = _restore_drivers(change, ())
             title = f"zone {context.config.zone.name} is back on its old servers"
             return change.report(title, notes=notes, nothing=notes)
-    step, lost = _assess(context)
-    for line in lost:
-        context.reporter.note(line)
+    world = _observe(context)
+    if is_to_be_undone(world, discard=discard):
+        _return_to_new(context, world, command)
+        world = _observe(context)
+    record, step = require_possible(world), choose_rollback(world)
+    _require_reversible(context, world, record)
+    method = _choose_method(context, world, record, command, discard=discard)
     stopped, started = ", ".join(step.stop), ", ".join(server.name for server in step.servers)
-    context.confirm(f"stop {stopped or 'no node'} and bring {started} back", "")
-    with begin_change(context, "rollback") as change:
-        _assess(context)
-        record = context.notes.cutover.load()
+    context.confirm(
+        f"stop {stopped or 'no node'} and bring {started} back{_EFFECTS[method.kind]}", ""
+    )
+    with begin_change(context, command) as change:
+        _require_unchanged(context, record)
+        _require_reversible(context, world, record)
+        return _carry_out(change, record, method)
+
+
+def _carry_out(change: Change, record: CutoverRecord, method: Method) -> ReportView:
+    context, notes = change.context, list[str]()
+
+    def decide(world: World) -> Plan:
+        # The last step forgets the cut-over: after it nothing is left to do.
+        return plan_rollback(world, method, finish) if world.last_cutover else Plan()
+
+    def finish(reported: Sequence[str]) -> None:
+        notes.extend(reported)
+        if method.kind is not RollbackMethod.KEEP:
+            context.notes.recovery.save(RecoveryRecord(is_stale=True))
         if context.config.upgrades_hosts:
-            # The last step forgets the cut-over, and the drivers come after it.
             hosts = Records(context.store)
             hosts.is_rolling_back = True
             hosts.save()
-        context.notes.recovery.save(RecoveryRecord(is_stale=True))
+
+    with change.reporting_failure(notes=notes):
         # Every server of both generations stops or starts: only the virtual IP is probed.
-        change.take_steps(decide, observer=partial(observe, for_rollback=True), probed="vip")
-        context.notes.forget_changes()
-        if context.config.upgrades_hosts:
-            drivers = _restore_drivers(change, lost_in_the_end)
-        else:
-            _, drivers = change.follow_up_drivers(every=True)
-        change.verify_federation((*lost_in_the_end, *drivers))
-        version = (record and record.version) or "its old servers"
-        title = f"zone {context.config.zone.name} is back on {version}"
-        return change.report(title, notes=(*lost_in_the_end, *drivers))
+        change.take_steps(decide, observer=_observe, probed="vip")
+    context.notes.forget_changes()
+    if context.config.upgrades_hosts:
+        notes += _restore_drivers(change, notes)
+    else:
+        notes += change.follow_up_drivers(every=True)[1]
+    change.verify_federation(notes)
+    title = f"zone {context.config.zone.name} is back on {record.version or 'its old servers'}"
+    return change.report(title, notes=notes)
 
 
-def _restore_drivers(change: Change, lost: Sequence[str]) -> Sequence[str]:
+def _return_to_new(context: Context, world: World, command: str) -> None:
+    step = ReturnToNew(context.reversal)
+    context.confirm(f"{step}, before the interrupted rollback begins again", "")
+    with begin_change(context, command) as change:
+        _require_unchanged(context, world.last_cutover)
+        change.take_steps(partial(plan_return, step=step), observer=_observe, probed="vip")
+
+
+def _choose_method(
+    context: Context, world: World, record: CutoverRecord, command: str, *, discard: bool
+) -> Method:
+    """Refuses unless every loss is accepted, and shows the losses."""
+    reasons: Sequence[str] = ()
+    if record.rollback is not None:
+        kind = record.rollback.method
+        context.reporter.note(
+            "the cut-over is already being rolled back: this resumes the rollback"
+        )
+    elif not may_have_served(world, record) or _has_old_started(world, record):
+        kind = RollbackMethod.RESTART
+    # Earlier versions of onebaton had no other method, and recorded none.
+    elif discard or record.state is CutoverState.ROLLING_BACK:
+        kind = RollbackMethod.DISCARD
+    else:
+        reasons = _explain_discarding(context, world, record)
+        kind = RollbackMethod.DISCARD if reasons else RollbackMethod.KEEP
+    if kind is not RollbackMethod.DISCARD:
+        return KeepWrites(context.reversal) if kind is RollbackMethod.KEEP else Method()
+    again = context.options.command_line(command)
+    if is_undecided(world, record):
+        sides = find_sides(world, record)
+        lost = (*reasons, *losses.lost_writes(sides, context.databases))
+        with context.reversal.compare(sides) as comparison:
+            found = losses.compare(comparison, sides)
+        losses.require_accepted(found, context.accepted, again, lost)
+        for line in (*lost, *losses.describe_differences(found)):
+            context.reporter.note(line)
+    return DiscardWrites(context.reversal, again)
+
+
+def _explain_discarding(context: Context, world: World, record: CutoverRecord) -> Sequence[str]:
+    """Empty if the writes can be kept. A lost connection is an error, and never a reason."""
+    try:
+        obstacles = find_obstacles(context, world, record)
+    except ClientEndedError:
+        raise
+    except SqlError as error:
+        obstacles = (refusals.unreadable(error.summary),)
+    if not refusals.is_general(obstacles) and not context.accepted.allows_stale_objects:
+        refusals.refuse_obstacles(obstacles)
+    return [f"the writes cannot be kept: {one.what} ({one.evidence})" for one in obstacles]
+
+
+def _has_old_started(world: World, record: CutoverRecord) -> bool:
+    """By themselves, or in a rollback of an earlier onebaton. Their databases are in use then."""
+    return record.is_switching and any(f.oned_active for f in old_machines(world, record).values())
+
+
+def _require_reversible(context: Context, world: World, record: CutoverRecord) -> None:
+    if record.state is not CutoverState.ROLLING_BACK:
+        context.role.require_reversible(record, find_sides(world, record).old)
+
+
+def _require_unchanged(context: Context, record: CutoverRecord | None) -> None:
+    if context.notes.cutover.load() != record:
+        raise RefusedError(
+            "another run has changed the cut-over meanwhile",
+            resolution="Run the same command again.",
+        )
+
+
+def _restore_drivers(change: Change, earlier: Sequence[str]) -> Sequence[str]:
     """The hosts keep their new packages, with which the old drivers run. Returns notes."""
     run = HostRun(change)
-    run.upgrade(None, notes=lost)
-    run.require_no_failure((*lost, *run.notes))
+    run.upgrade(None, notes=earlier)
+    run.require_no_failure((*earlier, *run.notes))
     return run.notes
-
-
-def _assess(context: Context) -> tuple[RollBack, tuple[str, ...]]:
-    """The step that rolls back, and what would be lost, a sentence each."""
-    world = observe(context, for_rollback=True)
-    step = choose_rollback(world)
-    if (record := world.last_cutover) is not None and record.state is not CutoverState.ROLLING_BACK:
-        context.role.require_reversible(record, [host_of(world, old) for old in step.servers])
-    machines = changed_machines(world, context.databases)
-    lost = (*lost_writes(world, context.databases), *machines)
-    if machines and not context.accepted.allows_stale_objects:
-        raise RefusedError(
-            "the old generation is out of date about virtual machines: one could run twice",
-            details=lost,
-            resolution="Keep this list, and correct these machines after the rollback. To roll "
-            f"back: {context.options.command_line('rollback')} --accept-loss vm_pool",
-        )
-    return step, lost
-
-
-def finalize(context: Context) -> ReportView:
-    def decide(world: World) -> Plan:
-        return plan_finalize(world, context.config.zone.size)
-
-    context.platform.check()
-    world, zone = observe(context), context.config.zone.name
-    steps, hosts = decide(world).steps, _check_old_front_ends(context, world)
-    if steps:
-        for line in describe_foreign_machines(world):
-            context.reporter.note(line)
-        nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
-        context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
-    with begin_change(context, "finalize") as change:
-        world = observe(context)
-        if not decide(world).steps and not hosts:
-            why = (
-                "the last cut-over is final already"
-                if world.last_cutover
-                else "there was no cut-over"
-            )
-            return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
-        change.verify_cloud()
-        change.take_steps(decide)
-        notes = describe_foreign_machines(world)
-        if hosts:
-            run = HostRun(change)
-            run.upgrade(leader_of(world).version, hosts, notes=notes)
-            notes += tuple(run.notes)
-            run.require_no_failure(notes)
-        return change.report(f"zone {zone}: the last cut-over is final", notes=notes)
-
-
-def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
-    """Run the pre-flight of the hypervisors that have waited for this; returns their ids."""
-    if not context.config.upgrades_hosts or world.last_cutover is None:
-        return frozenset()
-    upgrade = observe_hosts(context, world, "finalize", leader_of(world).version)
-    machines = upgrade.fleet.machines.items()
-    old = frozenset(n for n, m in machines if isinstance(m, Machine) and m.software.is_front_end)
-    upgrade.goal = replace(upgrade.goal, only=old, defers_front_ends=False)
-    upgrade.check(world)
-    waves = upgrade.plan(world)
-    for wave in waves:
-        require_window(context, wave, upgrade.again)
-        context.reporter.note(f"afterwards: {wave}")
-    return old if waves else frozenset()

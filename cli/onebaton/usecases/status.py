@@ -1,6 +1,8 @@
 """``status``: the zone, its servers and their nodes."""
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from onebaton.backup.backup import latest
 from onebaton.clone.clone import find_clones, noted
@@ -9,10 +11,16 @@ from onebaton.hypervisors.record import Records
 from onebaton.model.facts import Unknown
 from onebaton.report.status import StatusView, status_view
 from onebaton.usecases.observation import observe_once, read_alert, survey_zones
+from onebaton.usecases.rollback_check import RollbackNotes
 from onebaton.usecases.target import read_revoked
 
 
-def read_status(context: Context) -> StatusView:
+def open_status(context: Context) -> Callable[[], StatusView]:
+    """A function that reads the status each time that it is called."""
+    return partial(_read_status, context, RollbackNotes(context))
+
+
+def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
     world, pending = observe_once(context), context.notes.read_pending()
     progress = context.notes.stages.load() if pending.goal is not None else None
     view = status_view(
@@ -27,7 +35,9 @@ def read_status(context: Context) -> StatusView:
         backup=latest(context.store).load(),
     )
     hosts = filter(None, (read_alert(context, world), *Records(context.store).describe()))
-    view = replace(view, problems=(*view.problems, *hosts))
+    view = replace(
+        view, problems=(*view.problems, *hosts), notes=(*view.notes, *rollback.read(world))
+    )
     if isinstance(zones := survey_zones(context, world), Unknown):
         return replace(view, problems=(*view.problems, f"the zones are unknown: {zones.reason}"))
     problems = (f"zone {zone.name}: {zone.problem}" for zone in zones if zone.problem)

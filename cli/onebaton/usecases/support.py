@@ -24,7 +24,7 @@ from onebaton.usecases.doctor import examine
 from onebaton.usecases.logs import format_lines
 from onebaton.usecases.observation import find_machines
 from onebaton.usecases.plan import show_plan
-from onebaton.usecases.status import read_status
+from onebaton.usecases.status import open_status
 
 #: The archive holds this many of the last runs, and lines of each log.
 RUNS, LOG_LINES = 5, 2000
@@ -41,7 +41,7 @@ def pack_support(context: Context, out: Path | None) -> str:
     parts: dict[str, Callable[[], object]] = {
         "versions.txt": _read_versions,
         "cluster.yaml": lambda: context.options.config.read_text(encoding="utf-8"),
-        "status.json": lambda: read_status(context),
+        "status.json": open_status(context),
         "doctor.json": lambda: examine(context, window_s=6.0),
         "plan.json": lambda: show_plan(context),
         "runs.json": lambda: _read_runs(context),

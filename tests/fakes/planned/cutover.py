@@ -16,7 +16,7 @@ from onebaton.cutover.step import CutOver
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.zone import Server, Zone
-from onebaton.rollback.plan import RollBack
+from onebaton.rollback.step import RollBack
 
 if TYPE_CHECKING:
     from tests.fakes.planned.zone import Lab

@@ -31,7 +31,7 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
-from onebaton.rollback.plan import RollBack
+from onebaton.rollback.step import RollBack
 from onebaton.rollout.bootstrap import BootstrapFirstServer
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.hand_over import HandOver

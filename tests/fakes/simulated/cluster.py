@@ -40,6 +40,7 @@ from tests.fakes.simulated.raft import (
     endpoint,
     refusal,
 )
+from tests.fakes.simulated.reversal import FakeReversal
 from tests.fakes.simulated.standby import FakePriors, FakeStandBy
 from tests.fakes.store import MemoryStore
 
@@ -124,6 +125,7 @@ class SimulatedCluster:
         self._ticks = 0
         self._images = {i.digest: i for i in images}
         self.standby = FakeStandBy(self)
+        self.reversal = FakeReversal(self)
         self.keeper = Keeper(self)
         self.cloud = SimulatedOperations(self)
         self.cutover_note = FakePriors()

@@ -77,6 +77,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
         **dict.fromkeys(CUTOVER_PORTS, cluster.standby),
         **dict.fromkeys(("federation_api", "federated_nodes"), cluster.other_zone),
+        **dict.fromkeys(("reversal", "dumps"), cluster.reversal),
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "operations": cluster.cloud,

@@ -5,7 +5,7 @@ migrator changes every row of some tables; what was not brought over, or was bro
 unmigrated, stays visible in the rows.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -29,7 +29,7 @@ from onebaton.errors import DeadlineError, RefusedError, StepFailedError, Unavai
 from onebaton.model.cutover import Batch, CutoverRecord, OnedbRun, WritesSinceCut
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import RaftStatus, Server, Vip, VirtualMachine
+from onebaton.model.zone import RaftStatus, Server, Vip
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
@@ -393,11 +393,6 @@ class FakeStandBy:
         total = sum(objects.values())
         moment = self._cluster.clock.now() if total else None
         return WritesSinceCut(total, moment, moment, objects, purged=min(database.log) > index + 1)
-
-    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
-        rows = self._own(self._asked(host), host).tables.get("vm_pool", {})
-        found = {int(key): VirtualMachine(*row.split(" ")) for key, row in rows.items() if row}
-        return {number: vm for number, vm in found.items() if vm.state != "DONE"}
 
     def mark_complete(self, host: SshTarget) -> None:
         with self._cluster.change(f"mark complete {host.name}"):

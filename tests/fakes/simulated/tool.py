@@ -104,15 +104,15 @@ class Tool:
     def roll(self) -> list[str]:
         return self._run(usecases.rollout.roll_out)
 
-    def rollback(self) -> list[str]:
-        return self._run(usecases.rollback.roll_back)
+    def rollback(self, *, discard: bool = False) -> list[str]:
+        return self._run(lambda context: usecases.rollback.roll_back(context, discard=discard))
 
     def verify(self) -> None:
         if (failure := usecases.verify.verify_cloud(self._context())[1]) is not None:
             raise failure
 
     def finalize(self) -> list[str]:
-        return self._run(usecases.rollback.finalize)
+        return self._run(usecases.finalize.finalize)
 
     def abort(self) -> list[str]:
         return self._run(usecases.abort.abort_rollout)

@@ -49,6 +49,7 @@ class Patient(SeenZone):
     survey: CloudSurvey | Unknown = ONE_HOST
     host_findings: tuple[Finding, ...] | None = ()
     stranded: tuple[str, ...] | Unknown = ()
+    rollback_obstacles: tuple[Finding, ...] | None = None
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -70,7 +71,12 @@ class Patient(SeenZone):
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
-        checkup = replace(checkup, survey=self.survey, stranded=self.stranded)
+        checkup = replace(
+            checkup,
+            survey=self.survey,
+            stranded=self.stranded,
+            rollback_obstacles=self.rollback_obstacles,
+        )
         situation = Situation(self.lab.desired, self.world)
         return DoctorInputs(
             situation,
@@ -280,6 +286,10 @@ def stranded(p: Patient) -> None:
     p.stranded = ("VM 3 (web) PROLOG",)
 
 
+def with_vtpm(p: Patient) -> None:
+    p.rollback_obstacles = (Finding("vtpm", "VM 3 has a vTPM", "that is new", "Terminate it."),)
+
+
 def no_log(p: Patient) -> None:
     p.stranded = Unknown("z-a1 does not answer")
 
@@ -403,6 +413,7 @@ CASES = [
     ("seeds", hopeless_seed, B, "z-b1", "seed-outdated"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
+    ("rollback", with_vtpm, W, "VM 3 has a vTPM"),
     ("stranded", stranded, W, "VM 3 (web) PROLOG"),
     ("stranded", no_log, U, "z-a1 does not answer"),
     ("transients", too_many, U, "only 5000 were checked"),

@@ -66,3 +66,8 @@ def test_a_start_that_the_monitoring_has_ended_is_found_until_it_is_marked():
 def test_without_raft_the_start_of_oned_decides(age_s, is_dated, origin):
     vm = Operation(kind="VM", id=7, name="", state="X", began_at=NOW - age_s, is_dated=is_dated)
     assert history(term=None).origin_of(vm) is origin
+
+
+def test_without_raft_a_rollback_records_what_it_has_interrupted():
+    assert history((0, PROLOG), term=None).origin_of(VM) is Origin.FORMER
+    assert history((0, BOOT), term=None).origin_of(VM) is Origin.UNKNOWN

@@ -1,18 +1,12 @@
 # shellcheck shell=bash
 # On a single front-end: copy the zone's files on its own disk to a new node, as oneadmin. Reads the
-# node's ssh host keys from stdin, and prints rsync's progress. rsync checks each file that it
-# transfers by a checksum, resumes a partial one, and skips those that have not changed.
+# node's ssh host keys from stdin, and prints rsync's progress.
 : "${new:?}" "${database:?}"
 : "${is_shared:?}"  # yes: several servers will need the images
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
 source ../datastores.sh
-source ask_new_node.sh
-source ../errors.sh
+source image_transfer.sh
 source ../sqlite.sh
-
-# Marks a directory as a copy of this machine's, in which files may be deleted.
-mark=.onebaton-copy
-origin="$(hostname) $(cat /etc/machine-id 2>/dev/null || true)"
 
 # On the new node, for one datastore. Except in the downtime, prints the kibibytes that it has, then
 # those that are free.
@@ -40,14 +34,7 @@ prepare() {
 read_storage "$database"
 mapfile -t directories < <(local_datastores)
 [ ${#directories[@]} != 0 ] || exit 0
-# The copy of a killed run may still be running.
-exec 9> /run/onebaton-images.lock
-flock -w 150 9 || refuse images-busy "an earlier copy of the images is still running" "Wait until it ends."
-host_keys=$(mktemp)
-trap 'rm -f "$host_keys"' EXIT
-sed 's/^/new-node /' > "$host_keys"
-chmod 0644 "$host_keys"
-cd /
+begin_transfer
 
 if [ "$is_last" = no ]; then
   path=$(find_unreadable)
@@ -71,15 +58,6 @@ for directory in "${directories[@]}"; do
     refuse images-too-large "the images need $((needed >> 10)) MiB more on $new, and $((free >> 10)) MiB are free" \
       "Enlarge the storage of $directory there."
 done
-excluded=(--exclude "/$mark" --exclude /lost+found)
-for id in $resident_vms; do excluded+=(--exclude "/$id/"); done
 for directory in "${directories[@]}"; do
-  echo "datastore=${directory##*/}"
-  # Times are compared in nanoseconds: a file may change in the second in which it is copied.
-  # Status 24: a file vanished meanwhile.
-  runuser -u oneadmin -- rsync -rlptHS --protect-args --delete --modify-window=-1 \
-    "${excluded[@]}" --filter 'protect /.*' \
-    --partial-dir=.onebaton-partial --timeout=$((120 * ${DEADLINE_FACTOR:-1})) --no-inc-recursive --info=progress2 \
-    -e "ssh $(ssh_options)" "$directory/" "oneadmin@$address:$directory/" </dev/null ||
-    [ "$?$is_last" = 24no ]
+  transfer "$directory" "oneadmin@$address:$directory" --delete
 done

@@ -2,17 +2,16 @@
 
 import re
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from onebaton.model.cutover import OnedbRun, WritesSinceCut
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import Server, VirtualMachine
+from onebaton.model.zone import Server
 from onebaton.node import raft_log, row_sync
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.premigration import count_rows, require_rows_kept
 from onebaton.node.mariadb import Rows, Session, sql
-from onebaton.zone import api
 
 _CHANGE = re.compile(
     rb"\s*(?:INSERT\s+(?:IGNORE\s+)?INTO|REPLACE\s+INTO|UPDATE|DELETE\s+FROM)\s+`?(\w+)",
@@ -45,7 +44,7 @@ class SshDatabases:
     def written_since(self, host: SshTarget, index: int) -> WritesSinceCut:
         records, times, objects, purged = 0, [], Counter[str](), False
         with self.nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
-            while rows := _records_after(session, index):
+            while rows := read_records_after(session, index):
                 purged = purged or int(rows[0][0]) > index + 1
                 index = int(rows[-1][0])
                 # A slave gets the federated records from its master again.
@@ -62,18 +61,8 @@ class SshDatabases:
             purged,
         )
 
-    def machines(self, host: SshTarget) -> Mapping[int, VirtualMachine]:
-        statement = sql("node/cutover/virtual_machines.sql", done=api.DONE)
-        rows = self.nodes.own(host).rows(
-            statement, what="reading the virtual machines", timeout_s=LONG_TIMEOUT_S
-        )
-        return {
-            int(oid): VirtualMachine(name, api.vm_state_name(int(state)), machine)
-            for oid, name, state, machine in rows
-        }
 
-
-def _records_after(session: Session, index: int) -> Rows:
+def read_records_after(session: Session, index: int) -> Rows:
     statement = sql(
         "node/cutover/records_after.sql",
         index=index,

@@ -14,10 +14,11 @@ from onebaton.model.zone import Vip, xmlrpc_endpoint
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import api_on_node
 from onebaton.node.script_errors import explain_failure
+from onebaton.node.ssh import Ssh
 from onebaton.process import ProgramError
 
 BAR_WIDTH = 20
-#: A line of ``copy_images.sh``, or of rsync: bytes, per cent, speed.
+#: A line of ``image_transfer.sh``, or of rsync: bytes, per cent, speed.
 _DATASTORE = re.compile(r"^datastore=(\S+)", re.MULTILINE)
 _PROGRESS = re.compile(r"([\d,]+) +(\d+)% +(\S+/s)")
 #: Of ``one.datastore.update``: keep the other attributes.
@@ -82,21 +83,43 @@ class SshSingleFrontEnd:
             is_shared="yes" if is_shared else "no",
             is_last="yes" if is_last else "no",
         )
-        progress(what)
-        with nodes.ssh.pipe(source, script, stdin=True, timeout_s=timeout_s) as pipe:
-            # Without local images the script ends before it reads them.
-            with suppress(BrokenPipeError), pipe.stdin:
-                pipe.stdin.write(host_keys.encode())
-            datastore = ""
-            while output := os.read(pipe.stdout.fileno(), 1 << 16).decode("ascii", "replace"):
-                datastore = (datastore, *_DATASTORE.findall(output))[-1]
-                for size, percent, speed in _PROGRESS.findall(output)[-1:]:
-                    done = describe_progress(int(size.replace(",", "")), int(percent))
-                    progress(f"{what}: datastore {datastore} {done}, {speed}")
-            try:
-                pipe.finish(timeout_s=30, what=what)
-            except ProgramError as error:
-                raise explain_failure(error.completed, source, what) from None
+        run_image_copy(
+            nodes.ssh,
+            source,
+            script,
+            host_keys=host_keys,
+            what=what,
+            progress=progress,
+            timeout_s=timeout_s,
+        )
+
+
+def run_image_copy(
+    ssh: Ssh,
+    old: SshTarget,
+    script: str,
+    *,
+    host_keys: str,
+    what: str,
+    progress: Callable[[str], None],
+    timeout_s: float,
+) -> None:
+    """Run a script that uses ``image_transfer.sh``, and show its progress."""
+    progress(what)
+    with ssh.pipe(old, script, stdin=True, timeout_s=timeout_s) as pipe:
+        # Without local images the script ends before it reads them.
+        with suppress(BrokenPipeError), pipe.stdin:
+            pipe.stdin.write(host_keys.encode())
+        datastore = ""
+        while output := os.read(pipe.stdout.fileno(), 1 << 16).decode("ascii", "replace"):
+            datastore = (datastore, *_DATASTORE.findall(output))[-1]
+            for size, percent, speed in _PROGRESS.findall(output)[-1:]:
+                done = describe_progress(int(size.replace(",", "")), int(percent))
+                progress(f"{what}: datastore {datastore} {done}, {speed}")
+        try:
+            pipe.finish(timeout_s=30, what=what)
+        except ProgramError as error:
+            raise explain_failure(error.completed, old, what) from None
 
 
 def describe_progress(size: int, percent: int) -> str:

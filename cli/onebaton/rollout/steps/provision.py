@@ -113,6 +113,7 @@ class Seed(Step):
         ctx.frontends.copy_secrets(source, targets)
         ctx.frontends.apply_inventory(inventory_sources(world, targets), targets)
         ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted.items)
+        ctx.dumps.copy_dumps(source, targets)
         ctx.frontends.seed(source, targets, timeout_s=ctx.seed_s(source))
 
     def verify(self, ctx: StepContext, world: World) -> None:

@@ -27,6 +27,7 @@ from onebaton.ports import (
     Clock,
     Copies,
     Databases,
+    Dumps,
     FrontEnds,
     Platform,
     Reporter,
@@ -93,6 +94,7 @@ class StepContext:
     single: SingleFrontEnd
     auto_restart: AutoRestart
     databases: Databases
+    dumps: Dumps
     role: Role
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"

@@ -10,11 +10,15 @@ from tests.fakes.planned.zone import zone
 from onebaton.cutover.finalize import describe_foreign_machines
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase, WritesSinceCut
+from onebaton.model.image import Schema
+from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.model.zone import VirtualMachine
-from onebaton.rollback.losses import NOTHING, changed_machines, lost_writes
+from onebaton.rollback import losses
+from onebaton.rollback.losses import NOTHING
+from onebaton.rollback.methods import is_undecided
 from onebaton.rollback.plan import choose_rollback
+from onebaton.rollback.sides import find_sides
 
 SOME = WritesSinceCut(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
 
@@ -32,10 +36,10 @@ class Log:
             raise self.answer
         return self.answer
 
-    def machines(self, host: SshTarget) -> dict[int, VirtualMachine]:
-        if isinstance(self.answer, UnavailableError):
-            raise self.answer
-        return {7: VirtualMachine("web", "ACTIVE", host.name)}
+
+def lost_writes(world: World, log: Log) -> tuple[str, ...]:
+    record = replace(world.last_cutover, schema=Schema("6.8.0", "6.8.0"))
+    return losses.lost_writes(find_sides(world, record), log)
 
 
 def test_the_leader_is_asked_what_was_written_since_the_cut():
@@ -61,9 +65,7 @@ def test_before_the_cut_was_known_nothing_can_have_been_written():
 
 def test_a_rollback_that_was_begun_was_decided_on_already():
     begun = replace(PRIOR, phase=CutoverPhase.CUTTING)
-    log = Log()
-    assert "already" in lost_writes(replace(OLD, last_cutover=begun), log)[0]
-    assert log.asked == []
+    assert not is_undecided(replace(OLD, last_cutover=begun), begun)
 
 
 def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
@@ -71,22 +73,19 @@ def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
     assert lines == ("what was written since the cut is unknown: no route",)
 
 
-def test_machines_that_cannot_be_compared_are_reported_as_unknown():
-    log = Log(UnavailableError("no route"))
-    unknown = "which virtual machines changed is unknown: "
-    assert changed_machines(cut_over(), log) == (f"{unknown}no route",)
-    gone = replace(cut_over(), members=(), nodes=OLD.nodes)
-    assert changed_machines(gone, log) == (f"{unknown}z-b1 is gone",)
-    # As long as an old server leads, there is nothing to compare: no database is read.
-    for served_at in (None, 102.5):
-        cutting = replace(PRIOR, phase=CutoverPhase.CUTTING, served_at=served_at)
-        assert changed_machines(replace(OLD, last_cutover=cutting), log) == ()
+def test_objects_that_cannot_be_compared_have_to_be_accepted():
+    found = losses.compare(
+        None, find_sides(replace(cut_over(), members=(), nodes=OLD.nodes), PRIOR)
+    )
+    with pytest.raises(RefusedError):
+        losses.require_accepted(found, NO_LOSSES, "again")
+    losses.require_accepted(found, AcceptedLosses.parse(["vm_pool"]), "again")
 
 
 def test_a_rollback_that_was_killed_before_the_new_servers_stopped_is_decided_on_again():
     world = cut_over(last_cutover=replace(PRIOR, phase=CutoverPhase.CUTTING))
     assert "12 log records" in lost_writes(world, Log())[0]
-    assert changed_machines(world, Log(UnavailableError("no route"))) != ()
+    assert is_undecided(world, world.last_cutover)
 
 
 def test_a_rollback_that_was_begun_needs_a_majority_of_the_old_servers():

@@ -12,7 +12,8 @@ from onebaton.model.cutover import CutoverPhase
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
-from onebaton.rollback.plan import RollBack, plan_rollback
+from onebaton.rollback.plan import plan_rollback
+from onebaton.rollback.step import RollBack
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 

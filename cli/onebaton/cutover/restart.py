@@ -1,0 +1,92 @@
+"""Starts a generation whose servers were all stopped."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from onebaton.cutover.downtime import wait_first_write
+from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import RaftStatus, Server, majority
+from onebaton.parallel import on_each
+from onebaton.rollout.steps.step import StepContext
+from onebaton.waiting import Pending
+
+POLL_S = 0.1
+
+
+def start_servers(
+    ctx: StepContext, servers: Mapping[Server, SshTarget], generation: str
+) -> dict[Server, SshTarget]:
+    """Returns those that run, which are a majority."""
+    answers = on_each(
+        list(servers.values()),
+        lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
+    )
+    problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
+    started = {server: host for server, host in servers.items() if host not in problems}
+    if len(started) < majority(len(servers)):
+        raise StepFailedError(
+            f"the {generation} generation cannot be restored: {len(started)} of {len(servers)} "
+            "of its servers run, and the zone is down",
+            details=[f"{host.name}: {message}" for host, message in problems.items()],
+            resolution="Their databases are complete. Start opennebula.service on these "
+            "machines (systemctl unmask opennebula && systemctl start opennebula), or run the same "
+            "command again.",
+        )
+    for host, message in problems.items():
+        ctx.reporter.warn(f"{host.name} could not be started: {message}")
+    return started
+
+
+def wait_until_serving(
+    ctx: StepContext, servers: Sequence[Server], started: Sequence[Server], leader_id: int
+) -> Server:
+    """Returns the leader; of servers with equal logs, ``leader_id`` is preferred."""
+    _end_warm_up(ctx, started, leader_id)
+    leader = ctx.wait_for(
+        "the started servers to elect a leader",
+        lambda: _find_leader(ctx, servers),
+        timeout_s=ctx.timeouts.election_s,
+        interval_s=POLL_S,
+    )
+    wait_first_write(ctx)
+    return leader
+
+
+def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
+    """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
+
+    It becomes a candidate one election timeout later, before the others (docs/opennebula.md,
+    "Elections").
+    """
+    statuses = _raft_statuses(ctx, started)
+    if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
+        return
+    newest = max(
+        statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
+    )
+    highest = max(status.term for status in statuses.values())
+    try:
+        ctx.api.heartbeat(newest.endpoint, highest + 1)
+    except OnebatonError as error:
+        ctx.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
+
+
+def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
+    seen = _raft_statuses(ctx, servers)
+    leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
+    if len(leaders) == 1:
+        return leaders[0]
+    states = (
+        f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
+        for server in servers
+    )
+    return Pending(", ".join(states))
+
+
+def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
+    statuses = {}
+    for server in servers:
+        with suppress(UnavailableError):
+            statuses[server] = ctx.api.raft_status(server.endpoint)
+    return statuses

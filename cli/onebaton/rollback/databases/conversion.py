@@ -1,0 +1,138 @@
+"""The port ``Conversion``: copies of the old database that get the writes since the cut."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from functools import cached_property, partial
+
+from onebaton import shell
+from onebaton.cutover.single import ROUND_TIMEOUT_S
+from onebaton.lists import name_some
+from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.node import SshTarget
+from onebaton.node.archives import read_archive
+from onebaton.node.cutover.single import run_image_copy
+from onebaton.node.mariadb import sql
+from onebaton.node.tables import Table
+from onebaton.parallel import on_all
+from onebaton.plural import plural
+from onebaton.rollback.databases.converter import Converter
+from onebaton.rollback.databases.machines import Machines
+from onebaton.rollback.databases.old_databases import OldDatabases
+from onebaton.rollback.databases.proof import Proof, call_that_reads
+from onebaton.rollback.databases.reading import Follower
+from onebaton.rollback.downgrade.obstacles import Obstacles
+from onebaton.rollback.model import Sides
+from onebaton.rollback.refusals import refuse_obstacles
+from onebaton.rollback.rows import Row
+
+
+class SshConversion:
+    def __init__(
+        self, machines: Machines, sides: Sides, obstacles: Obstacles, closing: ExitStack
+    ) -> None:
+        self._machines, self._sides, self._closing = machines, sides, closing
+        self._obstacles, self._follower = obstacles, Follower(machines.nodes, closing)
+        #: For each written row that the API can read, that call and the object's name.
+        self._written: dict[tuple[str, str], tuple[str, str]] = {}
+
+    @cached_property
+    def _copies(self) -> OldDatabases:
+        """All are made from the old leader's database: a follower may lack the last records."""
+        machines, old = self._machines, self._sides.old
+        begin = partial(
+            machines.run,
+            script=machines.script("rollback/databases/begin.sh"),
+            what="copying the database",
+        )
+        if on_all(old, begin)[old[0]].strip() != "copied":
+            machines.send(old[0], "own", old, machines.name("converted"))
+        copies = machines.connect(self._sides, "converted", self._closing, may_write=True)
+        copies.drop_unapplied()
+        return copies
+
+    @cached_property
+    def _converter(self) -> Converter:
+        return Converter(
+            self._obstacles, self._copies, self._machines.reporter.progress, self._write
+        )
+
+    def _write(self, table: Table, rows: Mapping[str, Row | None]) -> None:
+        self._copies.write(table, rows)
+        for key, row in rows.items():
+            if row is not None and (call := call_that_reads(row)):
+                self._written[table.name, key] = call, str(row)
+            else:
+                self._written.pop((table.name, key), None)
+
+    def prepare(self) -> Sequence[str]:
+        source, proof = (
+            self._sides.new[0],
+            Proof(self._machines, self._sides, self._obstacles.chain),
+        )
+        emptied = [*self._empty_void_tables()]
+        with self._follower.next_round(source, ONEDB_TIMEOUT_S) as (new, scope):
+            refuse_obstacles(self._converter.convert(new, scope))
+            differing, declared = proof.migrate_again(new)
+        refuse_obstacles(differing)
+        catch_up = partial(self._convert, source, ONEDB_TIMEOUT_S)
+        catch_up()
+        refuse_obstacles(proof.run_fsck(catch_up))
+        calls = dict(self._written.values())
+        refuse_obstacles(proof.read_objects(calls))
+        proved = (
+            "proved before the downtime: the migrator reproduces the new database, the old fsck "
+            f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
+        )
+        return (proved, *emptied, *declared)
+
+    def _empty_void_tables(self) -> Iterator[str]:
+        copies = self._copies
+        for step in self._obstacles.chain.steps:
+            for table in step.emptied.keys() & copies.columns.keys():
+                if rows := copies.reader.query(f"SELECT * FROM {table}"):  # noqa: S608 - a constant
+                    copies.execute([f"DELETE FROM {table}"])  # noqa: S608 - a constant
+                    yield f"{step.emptied[table]}: {name_some([row[0] for row in rows])}"
+
+    def follow(self, source: SshTarget, *, is_last: bool = False, timeout_s: float) -> None:
+        self._convert(source, timeout_s)
+        if len(self._sides.record.zone.servers) == 1:
+            self._copy_images(source, is_last, timeout_s if is_last else ROUND_TIMEOUT_S)
+
+    def _convert(self, source: SshTarget, timeout_s: float) -> None:
+        with self._copies.limit(timeout_s), self._follower.next_round(source, timeout_s) as found:
+            refuse_obstacles(self._converter.convert(*found))
+
+    def _copy_images(self, source: SshTarget, is_last: bool, timeout_s: float) -> None:
+        machines, old = self._machines, self._sides.old[0]
+        script = machines.script(
+            "rollback/databases/copy_images_back.sh",
+            address=source.address,
+            new=source.name,
+            is_last="yes" if is_last else "no",
+        )
+        run_image_copy(
+            machines.nodes.ssh,
+            old,
+            script,
+            host_keys=machines.nodes.run(
+                source, "cat /etc/ssh/ssh_host_*_key.pub", "reading host keys"
+            ),
+            what=f"copying the images back to {old.name}",
+            progress=machines.reporter.progress,
+            timeout_s=timeout_s,
+        )
+
+    def activate(self, source: SshTarget) -> None:
+        machines, nodes, sides = self._machines, self._machines.nodes, self._sides
+        what = f"reading the secrets of {source.name}"
+        secrets = read_archive(nodes.ssh, source, shell.script("node/pack_secrets.sh"), what)
+        listing, what = sql("rollback/databases/interrupted.sql"), "listing running operations"
+        running = () if sides.has_log else nodes.own(source).rows(listing, what=what)
+        script = machines.script(
+            "rollback/databases/activate.sh",
+            cutover=sides.record.id,
+            interrupted="".join("\t".join(row) + "\n" for row in running),
+        )
+        on_all(
+            sides.old, lambda old: nodes.run(old, script, "exchanging the database", stdin=secrets)
+        )

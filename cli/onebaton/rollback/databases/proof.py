@@ -1,0 +1,153 @@
+"""Proves a converted database with OpenNebula's own programs, while the new generation serves."""
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from xml.sax.saxutils import escape
+
+from onebaton import shell
+from onebaton.lists import name_some
+from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
+from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
+from onebaton.node.cutover import onedb_output
+from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
+from onebaton.node.cutover.trial_copy import POOLS, Migrations
+from onebaton.node.row_sync import MariaDbReader
+from onebaton.parallel import on_each
+from onebaton.plural import plural
+from onebaton.rollback.databases.machines import Machines
+from onebaton.rollback.databases.reading import Snapshot, find_differing, read_pairs
+from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.model import Sides
+from onebaton.rollback.rows import Row, list_differences
+
+#: How often ``fsck`` runs while it finds something: a snapshot may fall into an operation.
+FSCK_ROUNDS = 3
+START_S = 120
+NAMED = 5
+#: The call that reads a row of each table, by the id in its first column.
+_INFO = {
+    **{table: call.replace("pool.", ".") for table, (call, _) in POOLS.items() if table != "acl"},
+    "document_pool": "document.info",
+    "history": "vm.info",
+    "user_quotas": "user.info",
+    "group_quotas": "group.info",
+}
+_REPORT = "Delete the object, or roll back with --discard-writes. Please report this as a bug."
+
+
+def call_that_reads(row: Row) -> str | None:
+    """``METHOD ID``; ``None`` if the API has no such call."""
+    if row.table == "schedaction_pool":
+        return f"{row.text('type').lower()}.info {int(row.text('parent_id'))}"
+    return f"{_INFO[row.table]} {int(row.id)}" if row.table in _INFO else None
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    machines: Machines
+    sides: Sides
+    chain: Chain
+
+    def migrate_again(self, new: Snapshot) -> tuple[list[Finding], list[str]]:
+        """Upgrade the converted database, and compare every row with the snapshot that it is from.
+
+        :returns: the undeclared differences, and a sentence for each declared one.
+        """
+        found, effects = [], dict[str, dict[str, None]]()
+        with self._migrated_copy() as migrated:
+            for row, paths in self._compare(migrated, new):
+                reasons = {path: self.chain.explain(row.table, path) for path in paths}
+                for reason in reasons.values():
+                    if reason is not None and reason.effect:
+                        effects.setdefault(reason.effect, {})[str(row)] = None
+                if unexplained := [path or "the whole row" for path in paths if not reasons[path]]:
+                    what = f"{row} differs after it was converted and migrated again"
+                    evidence = name_some(unexplained, NAMED)
+                    found.append(
+                        Finding("round-trip", what, evidence, _REPORT, subjects=(str(row),))
+                    )
+        return found, [f"{effect}: {name_some([*rows], NAMED)}" for effect, rows in effects.items()]
+
+    @contextmanager
+    def _migrated_copy(self) -> Iterator[MariaDbReader]:
+        machines, nodes, host = self.machines, self.machines.nodes, self.sides.prover
+        name, user = machines.name("proof"), nodes.database.user
+        try:
+            machines.send(self.sides.old[0], "converted", [host], name)
+            grant = f"GRANT ALL PRIVILEGES ON `{name}`.* TO '{user}'@'localhost'"
+            nodes.own(host).administer(grant, what="granting access to the proof's database")
+            machines.reporter.progress(f"migrating the converted database again on {host.name}")
+            nodes.upgrade(host, name, way="scratch", timeout_s=ONEDB_TIMEOUT_S)
+            with nodes.open_database(host, name).session(timeout_s=ONEDB_TIMEOUT_S) as session:
+                yield MariaDbReader(session)
+        finally:
+            # On all nodes, because a killed run may have chosen another one.
+            drop = f"{shell.script('node/sql.sh')}sql -e 'DROP DATABASE IF EXISTS {name}'"
+            on_each(self.sides.new, lambda one: machines.run(one, drop, "dropping a database"))
+
+    def _compare(self, migrated: MariaDbReader, new: Snapshot) -> Iterator[tuple[Row, list[str]]]:
+        added = {name for step in self.chain.steps for name in step.added}
+        for name in sorted((new.tables.keys() & migrated.list_tables()) - added):
+            self.machines.reporter.progress(f"comparing {name} after the round trip")
+            keys = find_differing(migrated, new.reader, new.tables[name], None)
+            for pairs in read_pairs(migrated, new.reader, new.tables[name], keys):
+                kept = (pair for pair in pairs if not self.chain.drops(pair.row))
+                yield from ((pair.row, list_differences(pair.old, pair.new)) for pair in kept)
+
+    def run_fsck(self, catch_up: Callable[[], None]) -> list[Finding]:
+        """What the old ``fsck`` finds each time, and neither generation's own database has."""
+        machines, (old, new) = self.machines, (self.sides.old[0], self.sides.new[0])
+        left: dict[str, str] | None = None
+        for own in (new, old, *[new] * (FSCK_ROUNDS - 2)):
+            machines.reporter.progress(f"running the old onedb fsck on {old.name}")
+            script = machines.script("rollback/databases/trial_fsck.sh")
+            run = read_onedb(
+                machines.nodes.run(old, script, "onedb fsck", timeout_s=ONEDB_TIMEOUT_S)
+            )
+            if onedb_output.count_errors(run) is None:
+                evidence = " ".join(run.lines[:SHOWN_LINES])
+                return [Finding("fsck", "the old onedb fsck does not finish", evidence, _REPORT)]
+            left = {key: line for key, line in _by_subject(run).items() if not left or key in left}
+            known = self._run_own_fsck(own) if left else {}
+            if not (left := {key: line for key, line in left.items() if key not in known}):
+                return []
+            catch_up()
+        remedy = "Run `onebaton fsck --repair`. If it stays, correct or delete the object."
+        what = "the old onedb fsck finds an error that only the converted database has"
+        return [Finding("fsck", what, line, remedy) for line in (left or {}).values()]
+
+    def _run_own_fsck(self, host: SshTarget) -> dict[str, str]:
+        self.machines.reporter.progress(f"running onedb fsck on the own database of {host.name}")
+        migrations = Migrations(self.machines.nodes)
+        return _by_subject(migrations.fsck_production(host, timeout_s=ONEDB_TIMEOUT_S))
+
+    def read_objects(self, calls: Mapping[str, str]) -> Sequence[Finding]:
+        """Let the old ``oned`` read objects; ``calls`` has the name of each by its call."""
+        machines, nodes, old = self.machines, self.machines.nodes, self.sides.old[0]
+        what = f"reading {plural(len(calls), 'changed object')} with the old oned"
+        machines.reporter.progress(f"{what} on {old.name}")
+        session = nodes.run(self.sides.new[0], "head -n 1 /var/lib/one/.one/one_auth", "logging in")
+        stdin = "".join(f"{line}\n" for line in (escape(session.rstrip("\n")), *calls))
+        script = machines.script(
+            "rollback/databases/trial_read.sh", start_s=int(START_S * nodes.ssh.deadline_factor)
+        )
+        answers = {
+            *nodes.run(old, script, what, stdin=stdin, timeout_s=ONEDB_TIMEOUT_S).splitlines()
+        }
+        return [
+            Finding(
+                *("unreadable", f"the old oned cannot read {name}", f"one.{call} fails", _REPORT),
+                subjects=(name,),
+            )
+            for call, name in calls.items()
+            if f"read {call}" not in answers
+        ]
+
+
+def _by_subject(fsck: OnedbRun) -> dict[str, str]:
+    """Its findings, without the values of counters: those change while users work."""
+    lines = onedb_output.list_findings(fsck) if onedb_output.count_errors(fsck) else ()
+    return {re.sub(r" has -?[\d.]+ is -?[\d.]+$", "", line): line for line in lines}

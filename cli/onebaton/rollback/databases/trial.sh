@@ -1,0 +1,46 @@
+# shellcheck shell=bash
+# On an old server: a directory, and a MariaDB user that reaches only one database of the rollback.
+# Both are removed when the script ends. Those of a killed run are removed first.
+source ../../node/errors.sh
+source places.sh
+
+home=/var/tmp/onebaton-trial
+account="'onebaton_trial'@'localhost'"
+
+end_trial() {
+  pkill -KILL -u oneadmin -f "^$home/" || true
+  rm -rf $home
+  if ! uses_sqlite; then
+    drop "$trial"
+    sql -e "DROP USER IF EXISTS $account"
+  fi
+}
+
+# begin_trial DATABASE: sets $password.
+begin_trial() {
+  take_turn
+  cd /
+  end_trial
+  trap end_trial EXIT
+  trap 'exit 1' TERM HUP PIPE
+  mkdir -m 0700 $home
+  # The end satisfies a password policy.
+  password=$(od -A n -N 16 -t x1 /dev/urandom | tr -d ' ')Aa1.
+  uses_sqlite || sql <<< "CREATE USER $account IDENTIFIED BY '$password';
+    GRANT ALL PRIVILEGES ON \`$1\`.* TO $account"
+}
+
+# Make the trial database, which may be changed, from the converted one.
+copy_converted() {
+  local dump=mariadb-dump; command -v "$dump" >/dev/null || dump=mysqldump
+  mkdir $home/var
+  if uses_sqlite; then
+    cp "$own_file.converted" $home/var/one.db
+  else
+    create "$trial"
+    HOME=/root "$dump" --single-transaction --quick --hex-blob --no-tablespaces --max-allowed-packet=1G \
+      --default-character-set=utf8mb4 "$converted" | sql "$trial" &>/dev/null
+  fi
+}
+
+encoding=$(section /etc/one/oned.conf DB | sed -n -E 's/.*ENCODING ?= ?"?(\w+).*/\1/Ip')

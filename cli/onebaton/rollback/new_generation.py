@@ -1,0 +1,115 @@
+"""The new servers in a rollback: stopping them, finding their last write, starting them again."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Self
+
+from onebaton.cutover.restart import start_servers, wait_until_serving
+from onebaton.errors import DeadlineError, OnebatonError, RefusedError, UnavailableError
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.facts import FrontEndFacts, LogPosition
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.model.zone import Server, majority
+from onebaton.node.object_xml import UNREACHABLE_ENDPOINTS
+from onebaton.parallel import on_each
+from onebaton.rollout.steps.hand_over import DRAIN_S
+from onebaton.rollout.steps.proof import leads
+from onebaton.rollout.steps.step import StepContext, host_named
+
+#: Errors of an unreachable machine.
+UNREACHABLE = (UnavailableError, DeadlineError)
+
+
+def find_reachable(
+    ctx: StepContext, world: World, record: CutoverRecord, names: Sequence[str]
+) -> tuple[SshTarget, ...]:
+    """The reachable ones of these new machines; RefusedError if the others might keep serving."""
+    new = tuple(host_named(world, name) for name in names)
+    leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
+    answers = on_each(new, ctx.frontends.facts)
+    lost = [host for host, answer in answers.items() if isinstance(answer, UNREACHABLE)]
+    if any(host.name in leading for host in lost) or len(lost) >= majority(len(new)):
+        listed = ", ".join(host.name for host in lost)
+        raise RefusedError(
+            f"{listed} cannot be reached and may serve the new zone: nothing was changed",
+            details=["the writes of two generations that lead at once could not be merged"],
+            resolution=f"Recover {listed}, or remove its machine on the platform if it is "
+            "lost; then run the same command.",
+        )
+    for host in lost:
+        ctx.reporter.warn(
+            f"{host.name} cannot be reached; when it comes back, stop and mask "
+            "opennebula.service there: it would depose the old leader"
+        )
+    return tuple(host for host in new if host not in lost)
+
+
+@dataclass(frozen=True, slots=True)
+class NewGeneration:
+    """The new zone as its database lists it, so also if no server answers.
+
+    :param hosts: all reachable new machines, including those that have not joined.
+    :param servers: empty if no database can be read.
+    """
+
+    ctx: StepContext
+    hosts: tuple[SshTarget, ...]
+    servers: tuple[Server, ...]
+
+    @classmethod
+    def read(
+        cls, ctx: StepContext, hosts: Sequence[SshTarget], sources: Sequence[SshTarget]
+    ) -> Self:
+        """``sources`` have its database, the newest first."""
+        listed: Sequence[Server] = ()
+        with suppress(OnebatonError):
+            listed = ctx.frontends.stored_zone(sources[0]).servers if sources else ()
+        # A stand-by lists servers that do not exist.
+        return cls(
+            ctx, (*hosts,), (*(s for s in listed if s.endpoint not in UNREACHABLE_ENDPOINTS),)
+        )
+
+    @property
+    def members(self) -> dict[Server, SshTarget]:
+        return {s: host for s in self.servers for host in self.hosts if host.address == s.address}
+
+    def find_leader(self) -> SshTarget | None:
+        """RefusedError if one leads that cannot be stopped."""
+        for server in self.servers:
+            if leads(self.ctx, server):
+                if server not in self.members:
+                    raise RefusedError(
+                        f"{server.name} leads the new zone now, and cannot be reached over ssh",
+                        resolution="Recover its machine, then run the same command again.",
+                    )
+                return self.members[server]
+        return None
+
+    def stop_and_mask(self, leader: SshTarget | None) -> None:
+        """From here on no write is acknowledged."""
+        if self.hosts:
+            first = leader or self.hosts[0]
+            others = [host for host in self.hosts if host != first]
+            self.ctx.frontends.freeze(first, others, drain_s=DRAIN_S)
+
+    def find_complete(self, preferred: SshTarget | None) -> SshTarget | None:
+        """Of the stopped servers, one whose tables hold every acknowledged write.
+
+        A leader acknowledges a write once a majority has logged it, and it has applied it itself.
+        """
+        answers = on_each([*self.members.values()], self.ctx.frontends.log_position)
+        logs = {host: log for host, log in answers.items() if isinstance(log, LogPosition)}
+        if len(logs) < majority(len(self.servers)):
+            return None
+        newest = max(logs, key=lambda host: (logs[host].last_applied, host == preferred))
+        is_all_applied = all(log.last_index <= logs[newest].last_applied for log in logs.values())
+        return newest if is_all_applied or len(logs) == len(self.servers) else None
+
+    def restart(self) -> None:
+        ctx, facts = self.ctx, on_each([*self.members.values()], self.ctx.frontends.facts)
+        parked = {h for h, f in facts.items() if isinstance(f, FrontEndFacts) and f.parked_at}
+        members = {server: host for server, host in self.members.items() if host not in parked}
+        started = [*start_servers(ctx, members, "new")]
+        wait_until_serving(ctx, self.servers, started, started[0].id)

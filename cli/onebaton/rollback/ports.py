@@ -1,0 +1,65 @@
+"""What a rollback needs of the databases of both generations."""
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import Protocol
+
+from onebaton.model.cutover import CutoverRecord
+from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
+from onebaton.rollback.model import Difference, Sides
+
+
+class Conversion(Protocol):
+    """A copy of the old database on each old server, which gets the writes since the cut.
+
+    :raises BlockedError: if a row cannot be converted, or a proof fails.
+    """
+
+    def prepare(self) -> Sequence[str]:
+        """Create, fill and prove the copies; returns the declared differences, a sentence each."""
+
+    def follow(self, source: SshTarget, *, is_last: bool = False, timeout_s: float) -> None:
+        """Convert what was written meanwhile, and copy a single front-end's images back."""
+
+    def activate(self, source: SshTarget) -> None:
+        """Exchange each server's database for its copy, and give it the source's secrets."""
+
+
+class Comparison(Protocol):
+    """The old database against the new one, whose writes are to be discarded."""
+
+    def follow(self, source: SshTarget) -> Sequence[Difference]:
+        """All objects that differ now. Read-only; a later call reads only what has changed."""
+
+    def align(self) -> None:
+        """Make the old databases equal: all acknowledged records applied, and no others logged."""
+
+    def protect(self, *, is_complete: bool) -> Sequence[str]:
+        """Raise the old databases' counters, and lock or hold what is in use; a sentence each.
+
+        :param is_complete: the last :meth:`follow` has seen every write. Otherwise ids are skipped,
+            and the hypervisors are asked.
+        """
+
+
+class Reversal(Protocol):
+    def find_obstacles(self, sides: Sides, *, is_thorough: bool = False) -> Sequence[Finding]:
+        """What the old release cannot hold or run. Read-only.
+
+        :param is_thorough: convert every changed row in memory, instead of searching for features.
+        """
+
+    def convert(self, sides: Sides) -> AbstractContextManager[Conversion]:
+        """Copies that were not activated are removed after the block."""
+
+    def put_back(self, old: SshTarget, record: CutoverRecord) -> None:
+        """Undo :meth:`Conversion.activate` of this cut-over, if it was done; remove the copy."""
+
+    def compare(self, sides: Sides) -> AbstractContextManager[Comparison]: ...
+
+    def find_misplaced(self, old: SshTarget) -> Sequence[str]:
+        """Describe the VMs that do not run where this server's database expects them."""
+
+    def remove_new_rules(self, old: SshTarget) -> Sequence[str]:
+        """Remove firewall rules of VMs that its drivers cannot remove; returns the failed hosts."""

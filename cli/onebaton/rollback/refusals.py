@@ -1,0 +1,56 @@
+"""Why a rollback cannot keep the writes since the cut."""
+
+from collections.abc import Sequence
+
+from onebaton.model.finding import BlockedError, Finding
+from onebaton.plural import plural
+
+FEDERATION = Finding(
+    "federation",
+    "the zone is part of a federation",
+    "writes are converted only in a standalone zone",
+    "A slave's rollback discards its own writes. A master has none once its slaves have newer "
+    "records (docs/federation.md).",
+)
+#: No change of an object removes these, so a rollback goes on to discard the writes.
+_GENERAL = ("federation", "unknown-releases")
+
+
+def unknown_releases(newer: str, older: str) -> Finding:
+    what = f"there is no conversion from the schema {newer} to {older}"
+    remedy = "Try a newer onebaton. With this one, a rollback discards the writes since the cut."
+    return Finding("unknown-releases", what, "this onebaton does not know that pair", remedy)
+
+
+def unreadable(reason: str) -> Finding:
+    remedy = "Recover the new servers' machines and their MariaDB, if you can."
+    return Finding("new-database-unreadable", "the new database cannot be read", reason, remedy)
+
+
+def has_diverged(name: str, index: int, cut_index: int) -> Finding:
+    return Finding(
+        "old-database-changed",
+        f"the old server {name} has accepted writes since the cut",
+        f"its log is at {index}, and the cut was at {cut_index}",
+        "The writes of two generations cannot be merged. Check what was written there.",
+    )
+
+
+def is_general(obstacles: Sequence[Finding]) -> bool:
+    return any(obstacle.id in _GENERAL for obstacle in obstacles)
+
+
+def explain_obstacles(obstacles: Sequence[Finding]) -> BlockedError:
+    error = BlockedError(
+        f"a rollback cannot keep the writes since the cut: {plural(len(obstacles), 'obstacle')}",
+        details=[*map(str, obstacles)],
+        resolution="Remove these obstacles, then run the same command again. To roll back without "
+        "the writes: onebaton rollback --discard-writes",
+    )
+    error.findings = obstacles
+    return error
+
+
+def refuse_obstacles(obstacles: Sequence[Finding]) -> None:
+    if obstacles:
+        raise explain_obstacles(obstacles)

@@ -1,0 +1,113 @@
+"""The rollback as a step of a plan.
+
+The new servers are stopped and masked before the old ones start: two leading generations would both
+acknowledge writes, which could not be merged. The record says which generation a later run has to
+start, and it is deleted last.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+
+from onebaton.cutover.new_leader import forget, stop_and_mask_all
+from onebaton.cutover.old_generation import OldGeneration, name_servers
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
+from onebaton.model.world import World
+from onebaton.model.zone import Server
+from onebaton.rollback.methods import Method, Switch
+from onebaton.rollback.new_generation import NewGeneration, find_reachable
+from onebaton.rollback.sides import find_sides
+from onebaton.rollout.steps.proof import wait_one_vip_holder
+from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.waiting import Pending
+
+
+@dataclass(frozen=True, slots=True)
+class RollBack(Step):
+    """Stop the new machines ``stop`` permanently, and restart the old ones.
+
+    :param on_end: gets the notes for the report, right before the record is deleted.
+    """
+
+    restarts_zone = True
+    stop: tuple[str, ...]
+    servers: tuple[Server, ...]
+    method: Method = field(default_factory=Method, compare=False, repr=False)
+    on_end: Callable[[Sequence[str]], object] = field(default=str, compare=False, repr=False)
+
+    @property
+    def id(self) -> str:
+        return "reinstate:" + ",".join(str(server.id) for server in self.servers)
+
+    def __str__(self) -> str:
+        return f"restore the old generation: {name_servers(self.servers)}"
+
+    def check(self, ctx: StepContext, world: World) -> bool:
+        record = ctx.cutover_note.load()
+        if record is not None and record.state is CutoverState.FINAL:
+            raise RefusedError("the cut-over is final: the old generation was discarded")
+        return record is not None
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        if (record := ctx.cutover_note.load()) is None:
+            return
+        sides = find_sides(world, record)
+        new = NewGeneration.read(ctx, find_reachable(ctx, world, record, self.stop), sides.new)
+        switch = Switch(ctx, world, record, sides, OldGeneration.of(ctx, record, world), new)
+        progress = self._start_old(switch)
+        if progress.stage is not RollbackStage.CLEANING:
+            progress = replace(progress, notes=(*progress.notes, *self.method.follow_up(switch)))
+            progress = replace(_keep_dump(switch, progress), stage=RollbackStage.CLEANING)
+            switch.save(progress)
+        self.on_end(progress.notes)
+        forget(ctx, new.hosts if progress.is_dumped else ())
+
+    def _start_old(self, switch: Switch) -> RollbackProgress:
+        progress = switch.record.rollback
+        if progress is not None and progress.stage is not RollbackStage.STOPPING:
+            stop_and_mask_all(switch.ctx, switch.new.hosts)
+            switch.old.restore()
+            return progress
+        was_served = switch.record.state is not CutoverState.CUTTING
+        with self.method.switching(switch) as notes:
+            switch.ctx.require_lock()
+            progress = RollbackProgress(
+                self.method.kind, was_served, RollbackStage.STARTING, (*notes,)
+            )
+            switch.save(progress)
+            with switch.timed("old servers started"):
+                switch.old.restore()
+        return progress
+
+    def verify(self, ctx: StepContext, world: World) -> str | None:
+        leader = ctx.wait_for(
+            "the old generation to lead",
+            lambda: ctx.observe().leader or Pending("no server leads"),
+            timeout_s=ctx.timeouts.election_s,
+        )
+        wait_one_vip_holder(ctx, leader.host)
+        return self.method.result
+
+
+def _keep_dump(switch: Switch, progress: RollbackProgress) -> RollbackProgress:
+    sides, problem = switch.sides, "none of them can be read"
+    if progress.method is RollbackMethod.RESTART and (
+        sides.record.cut_index is None or not sides.new
+    ):
+        return replace(progress, is_dumped=True)
+    for source in dict.fromkeys(filter(None, (switch.new.find_complete(None), *sides.new))):
+        try:
+            path = switch.ctx.dumps.keep_dump(source, sides.old, f"cut-{sides.record.id}")
+        except OnebatonError as error:
+            problem = error.summary
+            continue
+        note = (
+            f"a dump of the new database is kept as {path} on "
+            f"{', '.join(host.name for host in sides.old)}, until a later cut-over is finalized"
+        )
+        return replace(progress, notes=(*progress.notes, note), is_dumped=True)
+    note = (
+        f"the new databases could not be dumped ({problem}). They stay on their nodes: save them "
+        "before the next rollout or abort"
+    )
+    return replace(progress, notes=(*progress.notes, note))

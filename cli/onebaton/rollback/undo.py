@@ -1,0 +1,68 @@
+"""Undoes a rollback that was to keep the writes, as long as the old generation has not served.
+
+The new databases are unchanged until then, so this loses nothing. A conversion is never resumed in
+the downtime: it begins again, with all proofs, while the new generation serves.
+"""
+
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from onebaton.cutover.new_leader import stop_and_mask_all
+from onebaton.cutover.old_generation import OldGeneration
+from onebaton.errors import OnebatonError
+from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, RollbackStage
+from onebaton.model.world import World
+from onebaton.parallel import on_all
+from onebaton.rollback.new_generation import NewGeneration
+from onebaton.rollback.ports import Reversal
+from onebaton.rollback.sides import find_sides
+from onebaton.rollout.steps.step import Step, StepContext
+
+
+def is_to_be_undone(world: World, *, discard: bool) -> bool:
+    """``discard`` also gives up converted databases on which the old servers do not serve."""
+    progress = world.last_cutover.rollback if world.last_cutover is not None else None
+    if progress is None or progress.method is not RollbackMethod.KEEP:
+        return False
+    has_failed = progress.stage is RollbackStage.STARTING and world.leader is None
+    return progress.stage is RollbackStage.STOPPING or (discard and has_failed)
+
+
+def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal: Reversal) -> None:
+    """A new generation that does not start is only a warning: it may be why it is rolled back."""
+    ctx = old.ctx
+    if record.state is CutoverState.ROLLING_BACK:
+        try:
+            new.restart()
+            ctx.reporter.note("the new generation serves again")
+        except OnebatonError as error:
+            ctx.reporter.warn(f"the new generation does not serve: {error.message}")
+        record = record.as_before_rollback()
+        ctx.cutover_note.save(record)
+    on_all(old.hosts, partial(reversal.put_back, record=record))
+    ctx.cutover_note.save(replace(record, rollback=None))
+
+
+@dataclass(frozen=True, slots=True)
+class ReturnToNew(Step):
+    restarts_zone = True
+    reversal: Reversal = field(compare=False, repr=False)
+
+    @property
+    def id(self) -> str:
+        return "undo-rollback:zone"
+
+    def __str__(self) -> str:
+        return "start the new generation again, and put the old databases back"
+
+    def apply(self, ctx: StepContext, world: World) -> None:
+        if (record := ctx.cutover_note.load()) is None or record.rollback is None:
+            return
+        old, new = OldGeneration.of(ctx, record, world), find_sides(world, record).new
+        if record.rollback.stage is not RollbackStage.STOPPING:
+            stop_and_mask_all(ctx, old.hosts)
+            record = replace(
+                record, rollback=replace(record.rollback, stage=RollbackStage.STOPPING)
+            )
+            ctx.cutover_note.save(record)
+        undo(record, old, NewGeneration.read(ctx, new, new), self.reversal)

@@ -1,0 +1,63 @@
+"""``finalize``: discards the old generation of a cut-over."""
+
+from dataclasses import replace
+
+from onebaton.context import Context
+from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
+from onebaton.hypervisors.model import Machine
+from onebaton.model.world import World
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.steps.provision import Destroy
+from onebaton.rollout.steps.step import leader_of
+from onebaton.usecases.change import begin_change
+from onebaton.usecases.host_run import HostRun, observe_hosts, require_window
+from onebaton.usecases.observation import observe
+from onebaton.views import ReportView
+
+
+def finalize(context: Context) -> ReportView:
+    def decide(world: World) -> Plan:
+        return plan_finalize(world, context.config.zone.size)
+
+    context.platform.check()
+    world, zone = observe(context), context.config.zone.name
+    steps, hosts = decide(world).steps, _check_old_front_ends(context, world)
+    if steps:
+        for line in describe_foreign_machines(world):
+            context.reporter.note(line)
+        nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
+        context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
+    with begin_change(context, "finalize") as change:
+        world = observe(context)
+        if not decide(world).steps and not hosts:
+            why = (
+                "the last cut-over is final already"
+                if world.last_cutover
+                else "there was no cut-over"
+            )
+            return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
+        change.verify_cloud()
+        change.take_steps(decide)
+        notes = describe_foreign_machines(world)
+        if hosts:
+            run = HostRun(change)
+            run.upgrade(leader_of(world).version, hosts, notes=notes)
+            notes += tuple(run.notes)
+            run.require_no_failure(notes)
+        return change.report(f"zone {zone}: the last cut-over is final", notes=notes)
+
+
+def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
+    """Run the pre-flight of the hypervisors that have waited for this; returns their ids."""
+    if not context.config.upgrades_hosts or world.last_cutover is None:
+        return frozenset()
+    upgrade = observe_hosts(context, world, "finalize", leader_of(world).version)
+    machines = upgrade.fleet.machines.items()
+    old = frozenset(n for n, m in machines if isinstance(m, Machine) and m.software.is_front_end)
+    upgrade.goal = replace(upgrade.goal, only=old, defers_front_ends=False)
+    upgrade.check(world)
+    waves = upgrade.plan(world)
+    for wave in waves:
+        require_window(context, wave, upgrade.again)
+        context.reporter.note(f"afterwards: {wave}")
+    return old if waves else frozenset()

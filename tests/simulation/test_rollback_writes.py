@@ -1,0 +1,177 @@
+"""A rollback keeps the writes since the cut, or says why it cannot. Clients write throughout."""
+
+from dataclasses import replace
+
+import pytest
+from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, let_happen
+from tests.fakes.simulated.cutover import (
+    PAUSES_S,
+    accept_loss,
+    assert_served_by_the_new,
+    assert_served_by_the_old,
+    goal_of,
+    moments,
+    new_names,
+    old_names,
+    through,
+    zone,
+)
+from tests.fakes.simulated.reversal import UNSUPPORTED
+from tests.fakes.simulated.tool import Tool
+
+from onebaton.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.model.cutover import CutoverState
+from onebaton.model.finding import BlockedError
+from onebaton.model.losses import AcceptedLosses
+from onebaton.rollback.refusals import unknown_releases
+
+GOAL = goal_of()
+ACCEPTING = replace(GOAL, cut=replace(GOAL.cut, accepted=AcceptedLosses.parse(["vm_pool"])))
+
+
+@pytest.fixture
+def cluster() -> SimulatedCluster:
+    made = zone(GOAL)
+    Tool(made, GOAL).roll()
+    made.clock.sleep(3.0)
+    return made
+
+
+def write_vm(cluster: SimulatedCluster, value: str) -> None:
+    for name in new_names(cluster):
+        cluster.machines[name].database.tables["vm_pool"] = {"7": value}
+
+
+def read_old(cluster: SimulatedCluster) -> list:
+    return [cluster.machines[name].database.checksums() for name in old_names(cluster)]
+
+
+def test_every_write_is_kept_and_a_second_cut_over_succeeds(cluster):
+    write_vm(cluster, "running")
+    assert Tool(cluster, GOAL).rollback() == ["reinstate:0,1,2"]
+    assert_served_by_the_old(cluster)
+    assert cluster.leader.database.tables["vm_pool"] == {"7": "running"}
+    through(cluster, GOAL)
+
+
+def test_it_may_die_before_and_after_each_change(cluster):
+    for number, (what, killed) in enumerate(moments(cluster, Tool(cluster, GOAL).rollback)):
+        killed.clock.sleep(PAUSES_S[number % 2])
+        Tool(killed, GOAL).rollback()
+        assert_served_by_the_old(killed)
+        assert killed.reversal.dumps.keys() == {*old_names(killed)}, what
+
+
+def test_writes_of_a_cut_that_was_killed_after_its_release_are_kept():
+    trunk, served = zone(GOAL), 0
+    for _, cluster in moments(trunk, Tool(trunk, GOAL).roll):
+        record = cluster.cutover_note.record
+        if record is not None and record.state is CutoverState.CUTTING and cluster.elections:
+            before = len(cluster.acknowledged)
+            cluster.clock.sleep(5.0)
+            served += len(cluster.acknowledged) > before
+            Tool(cluster, GOAL).rollback()
+            assert_served_by_the_old(cluster)
+    assert served
+
+
+@pytest.mark.parametrize("moment", [None, "after prove", "before freeze z-b1"])
+def test_an_obstacle_is_refused_whenever_it_appears(cluster, moment):
+    before = read_old(cluster)
+    if moment is None:
+        write_vm(cluster, UNSUPPORTED)
+    else:
+        let_happen(cluster, moment, lambda: write_vm(cluster, UNSUPPORTED))
+    with pytest.raises(StepFailedError if "freeze" in str(moment) else BlockedError) as error:
+        Tool(cluster, GOAL).rollback()
+    assert [finding.id for finding in (error.value.__cause__ or error.value).findings] == ["vtpm"]
+    assert_served_by_the_new(cluster, GOAL)
+    assert read_old(cluster) == before
+
+
+@pytest.mark.parametrize("change", ["prove", "convert the last rows", "activate z-a3"])
+def test_a_failure_leaves_the_new_generation_serving_and_never_discards(cluster, change):
+    before = read_old(cluster)
+    cluster.reversal.failing = {change}
+    with pytest.raises(StepFailedError, match=change):
+        Tool(cluster, ACCEPTING).rollback()
+    assert_served_by_the_new(cluster, GOAL)
+    assert (read_old(cluster), cluster.cutover_note.record.rollback) == (before, None)
+
+
+def test_an_old_server_that_is_lost_in_the_exchange_is_put_back_later(cluster):
+    machine = cluster.machines["z-a1"]
+    let_happen(cluster, "after activate z-a1", lambda: setattr(machine, "reachable", False))
+    cluster.reversal.failing = {"activate z-a3"}
+    with pytest.raises(UnavailableError):
+        Tool(cluster, GOAL).rollback()
+    assert cluster.leader.machine in new_names(cluster)
+    machine.reachable, cluster.reversal.failing = True, set()
+    Tool(cluster, GOAL).rollback()
+    assert_served_by_the_old(cluster)
+
+
+def test_converted_databases_can_be_given_up_until_they_serve(cluster):
+    before = {*cluster.machines["z-a2"].database.tables[TRAFFIC]}
+    accept_loss(cluster)
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "before start z-a1")
+    Tool(cluster, GOAL).rollback(discard=True)
+    assert_served_by_the_old(cluster)
+    assert {*cluster.leader.database.tables[TRAFFIC]} == before
+
+
+def test_a_write_that_only_an_unreadable_server_has_applied_is_not_dropped(cluster):
+    def lose_the_leaders_database() -> None:
+        cluster.machines["z-b2"].database.append(99, (TRAFFIC, "last", "x"), apply=False)
+        cluster.machines["z-b1"].reachable = False
+
+    let_happen(cluster, "after freeze z-b3", lose_the_leaders_database)
+    with pytest.raises(StepFailedError, match="every acknowledged write"):
+        Tool(cluster, GOAL).rollback()
+    assert not {*old_names(cluster)} & cluster.raft.oneds.keys()
+
+
+def test_an_old_server_with_writes_of_its_own_is_not_overwritten(cluster):
+    cluster.machines["z-a2"].database.append(9, (TRAFFIC, "by hand", "x"))
+    with pytest.raises(BlockedError) as refusal:
+        Tool(cluster, GOAL).rollback()
+    assert [finding.id for finding in refusal.value.findings] == ["old-database-changed"]
+
+
+@pytest.mark.parametrize("is_general", [False, True])
+def test_where_writes_cannot_be_kept_the_earlier_command_line_discards_them(cluster, is_general):
+    write_vm(cluster, "running" if is_general else UNSUPPORTED)
+    cluster.reversal.general = [unknown_releases("7.6.0", "6.10.0")] * is_general
+    accept_loss(cluster)
+    with pytest.raises(RefusedError) as refusal:
+        Tool(cluster, GOAL).rollback()
+    assert any("VM 7" in line for line in refusal.value.details)
+    Tool(cluster, ACCEPTING).rollback()
+    assert_served_by_the_old(cluster)
+    assert "vm_pool" not in cluster.leader.database.tables
+
+
+def test_the_dump_follows_the_zone_until_a_later_cut_over_is_final(cluster):
+    written = {*cluster.acknowledged}
+    accept_loss(cluster)
+    Tool(cluster, GOAL).rollback(discard=True)
+    through(cluster, GOAL)
+    (dump,) = cluster.reversal.dumps["z-b1"].values()
+    assert written <= dump.tables[TRAFFIC].keys()
+    Tool(cluster, GOAL).finalize()
+    assert not cluster.reversal.dumps
+
+
+def test_databases_that_cannot_be_dumped_are_not_dropped(cluster):
+    cluster.reversal.failing = {"dump"}
+    Tool(cluster, GOAL).rollback()
+    assert_served_by_the_old(cluster)
+    assert all(cluster.machines[name].database for name in new_names(cluster))
+    through(cluster, GOAL)
+
+
+def test_a_full_disk_is_refused_before_anything_is_copied(cluster):
+    cluster.machines["z-a3"].disk_free_bytes = 0
+    with pytest.raises(RefusedError, match="z-a3"):
+        Tool(cluster, ACCEPTING).rollback()
+    assert_served_by_the_new(cluster, GOAL)
