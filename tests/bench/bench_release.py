@@ -50,6 +50,18 @@ def use(source: Path) -> None:
     os.environ["PYTHONPATH"] = str(source / "cli")
 
 
+def adopt_without_checks(administrator: Administrator) -> None:
+    """Everything before a cut-over to the latest release."""
+    administrator.adopt("--version", LATEST)
+    administrator.accept_proposals()
+    with administrator.edit() as settings:
+        # These checks come after the downtime, and take minutes.
+        settings["inventory"]["dropped"].append("monitoring:*")
+        del settings["verify"]
+    administrator.onebaton("bake")
+    administrator.onebaton("rehearse", "--keep")
+
+
 def measure(zone: Zone, administrator: Administrator, command: str) -> float:
     with zone.under_writes(command):
         administrator.onebaton(command)
@@ -84,14 +96,7 @@ def main() -> int:
         administrator = Administrator(estate, packages, LOGS / "bench_release" / "commands.log")
         Cloud(estate).set_up()
         use(sources[options.baseline])
-        administrator.adopt("--version", LATEST)
-        administrator.accept_proposals()
-        with administrator.edit() as settings:
-            # These checks come after the downtime, and take minutes.
-            settings["inventory"]["dropped"].append("monitoring:*")
-            del settings["verify"]
-        administrator.onebaton("bake")
-        administrator.onebaton("rehearse", "--keep")
+        adopt_without_checks(administrator)
         for key, seconds in take_turns(
             Zone(estate, None, []), administrator, sources, options.rounds
         ):

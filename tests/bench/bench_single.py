@@ -118,7 +118,7 @@ def cut_over(zone: Zone, administrator: Administrator, machines: int) -> Result:
 
 def upgrade_in_place(zone: Zone, administrator: Administrator) -> float:
     """Return to the old front-end, and upgrade it by the guide; returns the write downtime."""
-    administrator.onebaton("rollback", "--yes")
+    administrator.onebaton("rollback", "--yes", "--discard-writes")
     administrator.onebaton("abort", "--yes")
     estate, source = zone.estate, installation((), administrator.packages, LATEST)["SOURCE"]
     address, script = estate.addresses(HAND_BUILT)[0], HERE / "upgrade_in_place.sh"

@@ -124,7 +124,7 @@ class Cloud:
     def _require_customised(self, address: str, leader: str) -> None:
         estate = self._estate
         for name, port in PORTS.items():
-            wait_until(f"{name} to answer", partial(_answers, address, port), timeout_s=TIMEOUT_S)
+            wait_until(f"{name} to answer", partial(answers, address, port), timeout_s=TIMEOUT_S)
         estate.sh(leader, "ls /etc/cron.d/one-purge /etc/ceph/ceph.conf /etc/ceph/*.keyring")
         if estate.has_fireedge:
             assert estate.sh(leader, "date -d 2027-01-15 +%Z").strip() == "CET"
@@ -173,11 +173,17 @@ class Cloud:
         self.require_vms_running()
 
     def create_terminated_vm(self, template: str) -> None:
+        self._run_once(template, "terminate-hard", DONE)
+
+    def create_undeployed_vm(self, template: str) -> None:
+        self._run_once(template, "undeploy-hard", UNDEPLOYED)
+
+    def _run_once(self, template: str, action: str, state: tuple[int, int]) -> None:
         """Create a virtual machine that has run once, so that it has a history."""
         vm = self._call("one.vm.allocate", template, False)
         self._wait_for_state(vm, RUNNING)
-        self._call("one.vm.action", "terminate-hard", vm)
-        self._wait_for_state(vm, DONE)
+        self._call("one.vm.action", action, vm)
+        self._wait_for_state(vm, state)
 
     def _wait_for_process(self, vm: int) -> None:
         self._wait_for_state(vm, RUNNING)
@@ -222,7 +228,7 @@ class Cloud:
         return self._estate.call(self._estate.vip, method, *arguments)
 
 
-def _answers(address: str, port: int) -> bool:
+def answers(address: str, port: int) -> bool:
     with socket.socket() as client:
         client.settimeout(3)
         return client.connect_ex((address, port)) == 0

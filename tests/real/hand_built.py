@@ -79,16 +79,21 @@ def start_servers(estate: Estate) -> None:
 def build_single(estate: Estate, packages: Packages, *options: str) -> None:
     """Start one front-end as the packages set it up: SQLite, local images, no Raft, no VIP."""
     start_machines(estate, packages, ("fe1", "kvm1"), *options)
+    configure_single(estate, estate.addresses(HAND_BUILT)[0])
+
+
+def configure_single(estate: Estate, gate_address: str) -> None:
     estate.own_address = address = estate.addresses(HAND_BUILT)[0]
     estate.run_script(address, "make_certificate.sh")
-    estate.run_script(address, "customise_front_end.sh", VIP=address, SHARED="")
+    estate.run_script(address, "customise_front_end.sh", VIP=gate_address, SHARED="")
     if estate.has_fireedge:
         estate.run_script(address, "age_front_end.sh")
     else:
         remove_fireedge(estate, address)
     _start_single(estate)
     estate.sh(address, f"chown oneadmin: {SHARED}")
-    estate.copy(address, estate.hypervisor, "/var/lib/one/.ssh")
+    for host in estate.hypervisors:
+        estate.copy(address, host, "/var/lib/one/.ssh")
 
 
 def remove_fireedge(estate: Estate, address: str) -> None:

@@ -132,7 +132,6 @@ def test_maintenance_after_the_upgrade(zone: Zone, administrator: Administrator,
 def test_roll_back(zone: Zone, administrator: Administrator, hosts: Hosts):
     with zone.under_writes("rollback with hypervisors"):
         administrator.onebaton("rollback", "--yes")
-    zone.forget_rolled_back_writes()
     assert (hosts.packages(), hosts.drivers()) == ([LATEST] * 3, [FIRST] * 3)
     zone.verify(HAND_BUILT, FIRST, led_by=["a", HAND_BUILT])
 

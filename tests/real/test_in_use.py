@@ -3,7 +3,6 @@
 Each test starts from the result of the previous one.
 """
 
-import contextlib
 import json
 import re
 import signal
@@ -17,22 +16,16 @@ from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT
 from tests.real.hosts import ON, Hosts
 from tests.real.in_use.checker import find_differences
-from tests.real.in_use.gates import Gates
 from tests.real.in_use.interruptions import KINDS, SCALE_DOWN, Interruptions
 from tests.real.in_use.operations import COMPLETED, FAILED
 from tests.real.in_use.site import CephEstate, Site, build_site
-from tests.real.in_use.workload import Workload
+from tests.real.in_use.using import in_use, require_consistent
 from tests.real.lab import LOGS, built_estate
 from tests.real.packages import FIRST, LATEST, Packages
 from tests.real.zone import Zone
 
 pytestmark = pytest.mark.timeout(3600)
 
-#: How long after a command the cloud has to be at rest.
-SETTLE_S = 120.0
-#: By how much each of the drivers' commands is slowed down while users work. That also leaves the
-#: processors to the front-ends.
-DELAY_S = 10.0
 #: They fail with an error if their command had no effect; an image does in any case.
 FAILING = ("attach", "snapshot")
 #: The monitoring may end these first, once their domain is gone.
@@ -60,33 +53,6 @@ def site(estate: CephEstate) -> Site:
 @pytest.fixture(scope="module")
 def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
     return Zone(site.estate, None, pytestconfig.stash.setdefault(FIGURES, []))
-
-
-def require_consistent(site: Site, list_unanswered=list) -> None:
-    found = []
-
-    def is_consistent() -> bool:
-        found[:] = [*list_unanswered(), *find_differences(site)]
-        return not found
-
-    with contextlib.suppress(AssertionError):
-        wait_until("a cloud at rest", is_consistent, timeout_s=SETTLE_S, interval_s=3)
-    assert not found, found
-    site.require_guest_reporting()
-
-
-@contextlib.contextmanager
-def in_use(site: Site, zone: Zone, operation: str, *, seed: int) -> Iterator[None]:
-    """Users work during the block. Afterwards each has an answer, and the cloud is consistent."""
-    with (
-        Gates(site.estate).delaying(DELAY_S),
-        Workload(site, seed) as workload,
-        zone.under_writes(f"{operation}, in use"),
-    ):
-        yield
-    require_consistent(site, workload.list_unanswered)
-    print(operation, sorted(workload.count_outcomes().items()))  # noqa: T201 - for a human to read
-    assert workload.measure_idle_s() == 0
 
 
 def change_front_ends(site: Site, generation: str, mark: int) -> str:

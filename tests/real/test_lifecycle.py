@@ -115,14 +115,12 @@ def test_cut_over(zone: Zone, administrator: Administrator):
 def test_roll_back(zone: Zone, administrator: Administrator, packages: Packages):
     # The old generation does not know the VM that was deployed after the cut-over.
     unknown = zone.cloud.newest_vm
-    refusal = administrator.onebaton("rollback", "--yes", status=REFUSED)
+    refusal = administrator.onebaton("rollback", "--yes", "--discard-writes", status=REFUSED)
     assert f"VM {unknown} " in refusal.err
-    zone.cloud.terminate_vm(unknown)
 
     with zone.under_writes("rollback"):
         administrator.onebaton("rollback", "--yes")
     administrator.choose_release(packages.roll_target)
-    zone.forget_rolled_back_writes()
     zone.verify("a", packages.roll_target, led_by=["b", "a"])
 
 

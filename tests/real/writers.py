@@ -18,7 +18,7 @@ _NUMBERS = itertools.count(1)
 class Write:
     """An acknowledged write; times are monotonic seconds.
 
-    Its name is unique in the whole run. Its id is not: a rollback reuses ids.
+    Its name is unique in the whole run.
     """
 
     id: int

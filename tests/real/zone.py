@@ -85,14 +85,12 @@ class Zone:
 
     def roll_back_to_single(self, administrator: Administrator) -> None:
         """Roll a cut-over of the hand-built front-end back under writes, and check the result."""
-        self.cloud.terminate_vm(self.cloud.newest_vm)
         with self.under_writes("rollback to the single front-end"):
             administrator.onebaton("rollback", "--yes")
-        self.forget_rolled_back_writes()
         self.verify_single(led_by=["a", HAND_BUILT])
 
     def forget_rolled_back_writes(self) -> None:
-        """A rollback discards the writes of the new generation, and no others."""
+        """A federation's rollback discards the writes of the new generation, and no others."""
         left, returned = self.last_on_old_schema.last_seen, self.leaderships[-1].first_seen
         self.writes = [w for w in self.writes if w.acknowledged < left or w.sent > returned]
 

@@ -12,9 +12,9 @@ import requests
 from tests.e2e.running import wait_until
 from tests.kvm.hosts import SCRIPTS as KVM_SCRIPTS
 from tests.kvm.hosts import WITH_TAP_DEVICES, disable_hairpin
-from tests.real.cloud import CANARY, HOOK, MONITORED, TIMEOUT_S
+from tests.real.cloud import CANARY, HOOK, MONITORED, PORTS, TIMEOUT_S, answers
 from tests.real.estate import FRONT_ENDS, HAND_BUILT, MACHINES, Estate
-from tests.real.hand_built import SHARED, configure_zone, start_machines
+from tests.real.hand_built import SHARED, configure_single, configure_zone, start_machines
 from tests.real.images import CEPH_HYPERVISOR, STORAGE
 from tests.real.packages import Packages
 
@@ -68,9 +68,24 @@ class CephEstate(Estate):
 
 
 def build_site(estate: CephEstate, packages: Packages) -> None:
+    _build(estate, packages, [*FRONT_ENDS], configure_zone)
+
+
+def build_single_site(estate: CephEstate, packages: Packages) -> None:
+    """One front-end with SQLite and local images. Clients and guests use a second address of it."""
+
+    def configure(estate: Estate) -> None:
+        estate.sh(estate.addresses(HAND_BUILT)[0], f"ip address add {estate.vips[0]}/24 dev eth0")
+        configure_single(estate, estate.vips[0])
+        estate.own_address = ""
+
+    _build(estate, packages, ["fe1"], configure)
+
+
+def _build(estate: CephEstate, packages: Packages, front_ends: list[str], configure) -> None:
     roles = {"storage": STORAGE} | dict.fromkeys(estate.hypervisor_names, CEPH_HYPERVISOR)
-    start_machines(estate, packages, (*FRONT_ENDS, *roles), *WITH_TAP_DEVICES, roles=roles)
-    storage, servers = estate.storage, estate.addresses(HAND_BUILT)
+    start_machines(estate, packages, (*front_ends, *roles), *WITH_TAP_DEVICES, roles=roles)
+    storage, servers = estate.storage, estate.addresses(HAND_BUILT)[: len(front_ends)]
     estate.run_script(storage, "start_storage.sh", ADDRESS=storage)
     estate.run_script(storage, "start_directory.sh", NAME=USER, PASSWORD=PASSWORD)
     for host in estate.hypervisors:
@@ -81,7 +96,7 @@ def build_site(estate: CephEstate, packages: Packages) -> None:
     for address in servers:
         estate.run_script(address, "use_ldap_and_ceph.sh", LDAP=storage)
         estate.run_script(address, FITTING)
-    configure_zone(estate)
+    configure(estate)
     estate.copy(servers[0], storage, "/var/lib/one/.ssh")
     estate.copy(storage, servers[0], "/srv/guest")
     estate.sh(servers[0], f"mv /srv/guest {SHARED}")
@@ -149,6 +164,7 @@ class Site:
             self.create_image(f"NAME = {name}\nTYPE = {name}\nPATH = {SHARED}/guest/{name}", 2)
         self.call("template.chmod", self.call("template.allocate", WORKER), *PUBLIC, False)
         self.call("vm.allocate", GUEST, False)
+        self.wait_for_flow()
         self.register_service("shop", 1)
         self.register_service("depot", 2)
         self.start_service("shop")
@@ -193,6 +209,11 @@ class Site:
 
         wait_until(f"image {image}", is_ready, timeout_s=TIMEOUT_S, interval_s=1)
         return image
+
+    def wait_for_flow(self) -> None:
+        """A new leader starts it after it has announced the virtual IP."""
+        is_up = partial(answers, self.estate.vips[0], PORTS["OneFlow"])
+        wait_until("OneFlow", is_up, timeout_s=TIMEOUT_S, interval_s=1)
 
     def register_service(self, name: str, size: int) -> None:
         role = {"name": "web", "cardinality": size, "vm_template": self.worker_template}
