@@ -39,7 +39,8 @@ nav:
       - Checklist: upgrade-day.md
       - Inventory: inventory.md
       - Rolling upgrades: roll.md
-      - Schema upgrades and rollback: cut-over.md
+      - Schema upgrades: cut-over.md
+      - Rollback: rollback.md
       - From a single front-end: single.md
       - Federations: federation.md
       - Hypervisors: hypervisors.md
