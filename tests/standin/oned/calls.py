@@ -167,6 +167,8 @@ class Calls:
 
         :raises Fault: for an unknown method or a wrong parameter.
         """
+        if method == "system.multicall":
+            return [[self.answer(call["methodName"], call["params"], peer)] for call in params[0]]
         served = self.methods.get(method)
         if served is None:
             raise Fault(FAULT_NO_SUCH_METHOD, f"Method '{method}' not defined")

@@ -98,6 +98,13 @@ if ENV['ONEBATON_WAY'] == 'beside'
   end
 end
 
+# The proof of a rollback.
+if ENV['ONEBATON_WAY'] == 'scratch'
+  module Migrator
+    prepend KnownEncodings
+  end
+end
+
 # Each zone has the version of its own release in db_versioning. On a database that is marked as a
 # slave's, onedb would leave that to the master.
 if ENV['ONEBATON_ROLE'] != 'standalone' && ARGV.first == 'upgrade'

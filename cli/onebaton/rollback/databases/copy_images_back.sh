@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On a single front-end: fetch the datastores that it has on its own disk from a new node, as
 # oneadmin. Reads the node's ssh host keys from stdin, and prints rsync's progress.
-: "${new:?}"
+: "${new:?}" "${address:?}"
 : "${is_last:?}"  # yes: the new servers are stopped
 source ../../node/datastores.sh
 source ../../node/cutover/image_transfer.sh

@@ -10,6 +10,7 @@ source ../../node/sqlite.sh
 
 own_file=$(realpath -m "$sqlite_file")
 # Has the id of the cut-over whose databases were exchanged, and the secrets of before.
+# shellcheck disable=SC2034 # for the scripts that source this one
 kept=/var/lib/onebaton/rollback
 
 # use PLACE: `sql "$chosen"` reaches that database.

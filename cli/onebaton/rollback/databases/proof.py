@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from xml.sax.saxutils import escape
+from xmlrpc.client import dumps
 
 from onebaton import shell
 from onebaton.lists import name_some
@@ -14,7 +14,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.cutover.trial_copy import POOLS, Migrations
-from onebaton.node.row_sync import MariaDbReader
+from onebaton.node.row_sync import MariaDbReader, in_chunks
 from onebaton.parallel import on_each
 from onebaton.plural import plural
 from onebaton.rollback.databases.machines import Machines
@@ -130,21 +130,31 @@ class Proof:
         what = f"reading {plural(len(calls), 'changed object')} with the old oned"
         machines.reporter.progress(f"{what} on {old.name}")
         session = nodes.run(self.sides.new[0], "head -n 1 /var/lib/one/.one/one_auth", "logging in")
-        stdin = "".join(f"{line}\n" for line in (escape(session.rstrip("\n")), *calls))
+        chunks = in_chunks([*calls])
+        stdin = "".join(_encode_calls(session.rstrip("\n"), chunk) for chunk in chunks)
         script = machines.script(
             "rollback/databases/trial_read.sh", start_s=int(START_S * nodes.ssh.deadline_factor)
         )
-        answers = {
-            *nodes.run(old, script, what, stdin=stdin, timeout_s=ONEDB_TIMEOUT_S).splitlines()
-        }
+        lines = nodes.run(old, script, what, stdin=stdin, timeout_s=ONEDB_TIMEOUT_S).splitlines()
+        answered = zip(chunks, lines, strict=True)
+        digits = {call: d for chunk, line in answered for call, d in zip(chunk, line, strict=False)}
         return [
             Finding(
                 *("unreadable", f"the old oned cannot read {name}", f"one.{call} fails", _REPORT),
                 subjects=(name,),
             )
             for call, name in calls.items()
-            if f"read {call}" not in answers
+            if digits.get(call) != "1"
         ]
+
+
+def _encode_calls(session: str, calls: Sequence[str]) -> str:
+    """One request on one line: a busy machine takes far longer for a connection than for a call."""
+    listed = [
+        {"methodName": f"one.{method}", "params": [session, int(oid)]}
+        for method, oid in map(str.split, calls)
+    ]
+    return dumps((listed,), "system.multicall").replace("\n", "") + "\n"
 
 
 def _by_subject(fsck: OnedbRun) -> dict[str, str]:

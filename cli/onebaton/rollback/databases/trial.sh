@@ -43,4 +43,5 @@ copy_converted() {
   fi
 }
 
+# shellcheck disable=SC2034 # for the scripts that source this one
 encoding=$(section /etc/one/oned.conf DB | sed -n -E 's/.*ENCODING ?= ?"?(\w+).*/\1/Ip')

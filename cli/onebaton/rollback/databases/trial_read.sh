@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On an old server: start its oned on a copy of the converted database, and read objects through its
-# API. Standard input has a session as XML text, then a line "METHOD ID" for each object. Prints
-# "read" or "failed", and that line.
+# API. Each line of standard input is a system.multicall. Prints a line for each, with a digit for each
+# of its calls: 1 for success.
 #
 # This oned is fenced by its configuration, as the machine may be a hypervisor and so cannot get a
 # firewall. It listens on loopback, and has no Raft, no hooks, and drivers that do nothing.
@@ -9,8 +9,7 @@
 source trial.sh
 
 begin_trial "$trial"
-IFS= read -r session
-cat > $home/objects
+cat > $home/requests
 copy_converted
 mkdir -p $home/etc $home/var/{lock,vms,.one}
 cp -L /var/lib/one/.one/one_{auth,key} $home/var/.one/ 2>/dev/null || true
@@ -58,19 +57,18 @@ until [ -n "$(ss -Hltn "sport = :$own_port")" ]; do
   sleep 0.2
 done
 
-read_objects() {
-  local method id call answer
-  while read -r method id; do
-    call="<?xml version=\"1.0\"?><methodCall><methodName>one.$method</methodName><params><param><value>"
-    call+="<string>$session</string></value></param><param><value><i4>$id</i4></value></param></params></methodCall>"
-    answer=
-    {
-      printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %s\r\n\r\n%s' ${#call} "$call" >&3
-      read -r -t "$start_s" -N 1000000 answer <&3
-    } 3<> /dev/tcp/127.0.0.1/$own_port || true
-    if [[ ${answer:0:1000} == *'<boolean>1<'* ]]; then echo "read $method $id"; else echo "failed $method $id"; fi
-  done
+# Prints the digits, and a full stop if the answer is complete.
+send() {
+  exec 3<> /dev/tcp/127.0.0.1/$own_port
+  printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %s\r\n\r\n%s' ${#1} "$1" >&3
+  timeout "$start_s" grep -a -o -E '<boolean>[01]|<name>faultCode|</methodResponse>' <&3 |
+    sed 's,<name>.*,0,; s,</method.*,.,' | tr -d -c 01.
 }
-split -n r/4 $home/objects $home/part.
-for part in "$home"/part.*; do read_objects < "$part" 2>/dev/null & done
-wait
+while IFS= read -r request; do
+  # oned closes about one connection in thousands without an answer.
+  for _ in 1 2 3; do
+    answer=$(send "$request") || true
+    [[ $answer != *. ]] || break
+  done
+  echo "${answer%.}"
+done < $home/requests
