@@ -175,3 +175,11 @@ def test_a_full_disk_is_refused_before_anything_is_copied(cluster):
     with pytest.raises(RefusedError, match="z-a3"):
         Tool(cluster, ACCEPTING).rollback()
     assert_served_by_the_new(cluster, GOAL)
+
+
+def test_the_new_generation_is_not_restarted_beside_an_old_server_that_was_started_by_hand(cluster):
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "before activate z-a2")
+    cluster.frontends.start(cluster.platform.nodes()[0].host, timeout_s=60)
+    with pytest.raises(RefusedError, match="z-a1 was started"):
+        Tool(cluster, GOAL).rollback()
+    assert cluster.raft.oneds.keys() == {"z-a1"}

@@ -54,8 +54,10 @@ def may_have_served(world: World, record: CutoverRecord) -> bool:
         return False
     if record.state is not CutoverState.CUTTING:
         return True
-    first = new_machines(world, record).get(record.node)
-    return first is not None and (is_released(record, first) or has_written(record, first))
+    if (first := new_machines(world, record).get(record.node)) is None:
+        return False
+    # A failed cut masks it, and may then allow the old servers to start by themselves.
+    return has_written(record, first) or (is_released(record, first) and not first.oned_masked)
 
 
 def has_new_leader(world: World, record: CutoverRecord) -> bool:

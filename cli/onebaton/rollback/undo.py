@@ -9,10 +9,11 @@ from functools import partial
 
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
-from onebaton.errors import OnebatonError
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, RollbackStage
+from onebaton.model.facts import FrontEndFacts
 from onebaton.model.world import World
-from onebaton.parallel import on_all
+from onebaton.parallel import on_all, on_each
 from onebaton.rollback.new_generation import NewGeneration
 from onebaton.rollback.ports import Reversal
 from onebaton.rollback.sides import find_sides
@@ -31,6 +32,7 @@ def is_to_be_undone(world: World, *, discard: bool) -> bool:
 def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal: Reversal) -> None:
     """A new generation that does not start is only a warning: it may be why it is rolled back."""
     ctx = old.ctx
+    _require_down(old)
     if record.state is CutoverState.ROLLING_BACK:
         try:
             new.restart()
@@ -41,6 +43,18 @@ def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal
         ctx.cutover_note.save(record)
     on_all(old.hosts, partial(reversal.put_back, record=record))
     ctx.cutover_note.save(replace(record, rollback=None))
+
+
+def _require_down(old: OldGeneration) -> None:
+    """An operator may have started them by hand, while the zone was down."""
+    for host, facts in on_each(old.hosts, old.ctx.frontends.facts).items():
+        if isinstance(facts, FrontEndFacts) and (facts.oned_active or not facts.oned_masked):
+            raise RefusedError(
+                f"the old server {host.name} was started or unmasked in the middle of a rollback",
+                details=["it may lack the writes since the cut, and may have accepted others"],
+                resolution="Stop and mask opennebula.service on the old servers, remove the "
+                "virtual IP there, and dump their databases. Then run the same command again.",
+            )
 
 
 @dataclass(frozen=True, slots=True)

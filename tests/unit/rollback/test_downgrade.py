@@ -158,13 +158,24 @@ def test_formatting_is_no_difference_but_a_value_in_another_element_is():
     ]
 
 
-def test_only_declared_differences_pass_the_round_trip():
-    assert TO_6_10.explain("image_pool", "MODTIME")
-    for table, path in (
-        ("image_pool", "SOURCE"),
-        ("image_pool", ""),
-        ("user_quotas", "VM_QUOTA/VM/VMS"),
-        ("user_pool", "PASSWORD"),
-        ("document_pool", "TEMPLATE/BODY/roles/cardinality"),
-    ):
-        assert TO_6_10.explain(table, path) is None
+@pytest.mark.parametrize(
+    ("table", "body", "undeclared"),
+    [
+        ("image_pool", "<MODTIME>{}</MODTIME>", []),
+        ("image_pool", "<SOURCE>{}</SOURCE>", ["SOURCE"]),
+        ("user_pool", "<PASSWORD>{}</PASSWORD>", ["PASSWORD"]),
+        ("user_quotas", "<VM_QUOTA><VM><VMS>{}</VMS></VM></VM_QUOTA>", ["VM_QUOTA/VM/VMS"]),
+    ],
+)
+def test_only_declared_differences_pass_the_round_trip(table, body, undeclared):
+    pair = Pair("", row(table, body.format(1)), row(table, body.format(2)))
+    effects, paths = TO_6_10.judge_round_trip(pair)
+    assert (paths, bool(effects)) == (undeclared, not undeclared)
+    assert TO_6_10.judge_round_trip(pair._replace(old=None))[1]
+
+
+def test_a_clusters_quota_may_come_before_the_global_one():
+    entries = "<VM><CLUSTER_IDS>0</CLUSTER_IDS><VMS>-2</VMS></VM><VM><VMS>4</VMS></VM>"
+    new = row("user_quotas", f"<VM_QUOTA>{entries}</VM_QUOTA>")
+    effects, paths = TO_6_10.judge_round_trip(Pair("", convert(new), new))
+    assert (len(effects), paths) == (1, [])

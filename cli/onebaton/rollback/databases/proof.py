@@ -21,7 +21,7 @@ from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Snapshot, find_differing, read_pairs
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Sides
-from onebaton.rollback.rows import Row, list_differences
+from onebaton.rollback.rows import Pair, Row
 
 #: How often ``fsck`` runs while it finds something: a snapshot may fall into an operation.
 FSCK_ROUNDS = 3
@@ -58,12 +58,11 @@ class Proof:
         """
         found, effects = [], dict[str, dict[str, None]]()
         with self._migrated_copy() as migrated:
-            for row, paths in self._compare(migrated, new):
-                reasons = {path: self.chain.explain(row.table, path) for path in paths}
-                for reason in reasons.values():
-                    if reason is not None and reason.effect:
-                        effects.setdefault(reason.effect, {})[str(row)] = None
-                if unexplained := [path or "the whole row" for path in paths if not reasons[path]]:
+            for pair in self._read_differing(migrated, new):
+                row, (declared, unexplained) = pair.row, self.chain.judge_round_trip(pair)
+                for effect in declared:
+                    effects.setdefault(effect, {})[str(row)] = None
+                if unexplained:
                     what = f"{row} differs after it was converted and migrated again"
                     evidence = name_some(unexplained, NAMED)
                     found.append(
@@ -88,14 +87,13 @@ class Proof:
             drop = f"{shell.script('node/sql.sh')}sql -e 'DROP DATABASE IF EXISTS {name}'"
             on_each(self.sides.new, lambda one: machines.run(one, drop, "dropping a database"))
 
-    def _compare(self, migrated: MariaDbReader, new: Snapshot) -> Iterator[tuple[Row, list[str]]]:
+    def _read_differing(self, migrated: MariaDbReader, new: Snapshot) -> Iterator[Pair]:
         added = {name for step in self.chain.steps for name in step.added}
         for name in sorted((new.tables.keys() & migrated.list_tables()) - added):
             self.machines.reporter.progress(f"comparing {name} after the round trip")
             keys = find_differing(migrated, new.reader, new.tables[name], None)
             for pairs in read_pairs(migrated, new.reader, new.tables[name], keys):
-                kept = (pair for pair in pairs if not self.chain.drops(pair.row))
-                yield from ((pair.row, list_differences(pair.old, pair.new)) for pair in kept)
+                yield from (pair for pair in pairs if not self.chain.drops(pair.row))
 
     def run_fsck(self, catch_up: Callable[[], None]) -> list[Finding]:
         """What the old ``fsck`` finds each time, and neither generation's own database has."""

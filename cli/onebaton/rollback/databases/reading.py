@@ -45,7 +45,10 @@ class Snapshot:
         scope: Scope = {}
         while after is not None and (records := read_records_after(self.session, after)):
             for _, _, statements, _ in records:
-                add_written(scope, raft_log.decode(statements), self.tables)
+                try:
+                    add_written(scope, raft_log.decode(statements), self.tables)
+                except ValueError:
+                    return dict.fromkeys(self.tables)
             is_whole = int(records[-1][0]) == after + len(records)
             after = after + len(records) if is_whole else None
         return dict.fromkeys(self.tables) if after is None else scope

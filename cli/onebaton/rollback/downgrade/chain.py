@@ -18,7 +18,7 @@ from onebaton.rollback.downgrade.step import (
     Setting,
     Subject,
 )
-from onebaton.rollback.rows import Pair, Ref, Row
+from onebaton.rollback.rows import Pair, Ref, Row, list_differences, remove, select
 
 #: The newest first.
 STEPS: Sequence[Downgrade] = sorted(
@@ -93,9 +93,22 @@ class Chain:
                     )
         return row
 
-    def explain(self, table: str, path: str) -> Declared | None:
-        """Why a row may differ at this path after it was converted and migrated again."""
-        declared = (_SERVERS, *(one for step in self.steps for one in step.declared))
-        return next(
-            (d for d in declared if table in d.tables and re.fullmatch(d.paths, path)), None
-        )
+    def judge_round_trip(self, pair: Pair) -> tuple[list[str], list[str]]:
+        """Compare a converted row that was migrated again (``old``) with the one that it is from.
+
+        :returns: the effects of the declared differences, and the paths of all others.
+        """
+        every = (_SERVERS, *(one for step in self.steps for one in step.declared))
+        declared = [one for one in every if pair.row.table in one.tables]
+        original, found, undeclared = pair.new and pair.new.copy(), [], []
+        for one in declared:
+            if original is not None and one.omitted and select(original.xml, one.omitted):
+                found.append(one)
+                with original.edit() as root:
+                    remove(root, one.omitted)
+        for path in list_differences(pair.old, original):
+            if reasons := [one for one in declared if re.fullmatch(one.paths, path)]:
+                found += reasons
+            else:
+                undeclared.append(path or "the whole row")
+        return [one.effect for one in found if one.effect], undeclared

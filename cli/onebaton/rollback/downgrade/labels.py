@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from onebaton.lists import grouped
 from onebaton.rollback.downgrade.step import NewDatabase, Subject
-from onebaton.rollback.rows import Ref, put
+from onebaton.rollback.rows import Ref, Row, put
 
 #: The table of each kind of object, by FireEdge's name for it without punctuation.
 TABLES = {
@@ -33,11 +33,11 @@ _ADMINISTRATOR = "*"
 def find_assignments(database: NewDatabase) -> Mapping[Ref, Sequence[str]]:
     """The labels of each object, as ``OWNER LABEL``."""
     found = []
-    for table, path in _TREES.items():
+    for table in _TREES:
         for row in database.search(table, "<LABELS"):
             group = row.id if table == "group_pool" else row.text("gid")
             owner = _ADMINISTRATOR if group == "0" else f"{_OWNER_COLUMNS[table]}={row.id}"
-            for label, objects in _walk(_read_tree(row.xml.findtext(path)) or {}):
+            for label, objects in _walk(_read_tree(row) or {}):
                 found += [(ref, f"{owner} {label}") for ref in objects]
     return grouped(found)
 
@@ -45,7 +45,7 @@ def find_assignments(database: NewDatabase) -> Mapping[Ref, Sequence[str]]:
 def convert_user(subject: Subject) -> None:
     """The old names stay: the migrator has changed their spelling, and dropped unused ones."""
     path = _TREES["user_pool"]
-    if (tree := _read_tree(subject.row.xml.findtext(path))) is None:
+    if (tree := _read_tree(subject.row)) is None:
         return
     before = subject.old.xml.findtext(path) if subject.old is not None else ""
     with subject.row.edit() as user:
@@ -66,9 +66,9 @@ def convert_object(subject: Subject) -> None:
                 put(root, path, merged)
 
 
-def _read_tree(text: str | None) -> dict[str, object] | None:
+def _read_tree(row: Row) -> dict[str, object] | None:
     try:
-        tree = json.loads(json.loads(text or ""))
+        tree = json.loads(json.loads(row.xml.findtext(_TREES[row.table]) or ""))
     except (ValueError, TypeError, RecursionError):
         return None
     return tree if isinstance(tree, dict) else None

@@ -74,11 +74,14 @@ class Declared:
 
     :param paths: a regex for whole paths of :func:`~onebaton.rollback.rows.list_differences`.
     :param effect: for the report; empty if nothing of it is visible to users.
+    :param omitted: an XPath of elements that are dropped whole. They are removed before the
+        comparison, because the paths of their siblings depend on them.
     """
 
     tables: tuple[str, ...]
     paths: str
     effect: str
+    omitted: str = ""
 
 
 Convert = Callable[[Subject], None]

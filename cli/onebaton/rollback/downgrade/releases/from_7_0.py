@@ -61,7 +61,9 @@ STEP = Downgrade(
     declared=(
         Declared(("history",), "PLAN_ID|ACTION_ID", "the ids of scheduler plans are dropped"),
         Declared(("image_pool",), "MODTIME", "the modification time is dropped"),
-        Declared(QUOTAS, r"VM_QUOTA/VM(#\d+/\w+|/CLUSTER_IDS)", "the usage by cluster is dropped"),
+        Declared(
+            QUOTAS, "VM_QUOTA/VM/CLUSTER_IDS", "the usage by cluster is dropped", _CLUSTER_QUOTA
+        ),
         Declared(
             ("document_pool",),
             r"TEMPLATE/BODY/roles(#\d+)?/template_contents.*",
