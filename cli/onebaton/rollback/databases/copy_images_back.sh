@@ -33,6 +33,10 @@ filled=$({ declare -p wanted mark origin; declare -f list_filled; echo list_fill
     "Add its public key to oneadmin's ~/.ssh/authorized_keys on the new nodes."
 while read -r kind directory; do
   [ -n "$directory" ] || continue
+  # The cut-over has skipped an empty one. Without the mark, the next would refuse the node's files.
+  if [[ $kind == new && -z $(find_local "$directory" -type f -print -quit) ]]; then
+    ask <<< "$(declare -p directory mark origin)"'; echo "$origin" > "$directory/$mark"'
+  fi
   options=()
   # Without the mark, the node's storage may not be mounted. A VM's directory is never deleted.
   if [ "$kind$is_last" = copyyes ]; then options+=(--delete --filter 'protect /[0-9]*/'); fi
