@@ -200,7 +200,10 @@ def test_virtual_machines_are_compared_with_what_hypervisors_run(lab, one, two):
     virsh = "#!/bin/sh\nprintf 'one-5\\none-6\\nsomebody-elses\\n'\n"
     lab.sh(two, f"cat > /usr/local/bin/virsh <<'END'\n{virsh}END\nchmod +x /usr/local/bin/virsh")
     gone = f"{one.address.rpartition('.')[0]}.99"
-    place = "<VM><HISTORY_RECORDS><HISTORY><HOSTNAME>{}</HOSTNAME></HISTORY></HISTORY_RECORDS></VM>"
+    place = (
+        "<VM><DEPLOY_ID>0b0e1c5a-0000-4000-8000-000000000001</DEPLOY_ID>"
+        "<HISTORY_RECORDS><HISTORY><HOSTNAME>{}</HOSTNAME></HISTORY></HISTORY_RECORDS></VM>"
+    )
     machines = f"(5, '{place.format(gone)}', 3, 3), (6, '{place.format(two.address)}', 3, 3)"
     hosts = ", ".join(
         f"({number}, '{address}', '<HOST><VM_MAD>kvm</VM_MAD></HOST>', 2)"

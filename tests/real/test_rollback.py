@@ -187,7 +187,7 @@ def test_discarded_writes_are_safe(
         "1",
         None,
     ]
-    assert f"one-{unknown} runs on" in notes
+    assert [vm for vm in (holder, other, unknown) if f"one-{vm} runs on" in notes] == [unknown]
     dump = re.search(r"/\S+\.sql\.gz", notes)[0]
     for server in old_servers(zone):
         assert int(estate.sh(server, f"zgrep -c discard-{is_damaged}-lost {dump}")) > 0

@@ -6,7 +6,9 @@
 : "${database:?}" "${patience_s:?}"
 source sqlite.sh
 
-sql "$database" -e "SELECT 'known', oid, EXTRACTVALUE(body, '/VM/DEPLOY_ID'), IF(state = 3,
+# DEPLOY_ID is a UUID. OpenNebula's own domains are called one-ID, so only an imported VM needs it.
+sql "$database" -e "SELECT 'known', oid,
+  IF(EXTRACTVALUE(body, '/VM/TEMPLATE/IMPORTED') = 'YES', EXTRACTVALUE(body, '/VM/DEPLOY_ID'), ''), IF(state = 3,
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY[last()]/HOSTNAME'), ''), lcm_state
   FROM vm_pool WHERE state <> 6;
   SELECT 'persistent', oid, EXTRACTVALUE(body, '/IMAGE/SOURCE'), EXTRACTVALUE(body, '/IMAGE/VMS/ID')
@@ -30,7 +32,7 @@ list_devices() {
 ask() {
   local domains domain
   if domains=$(runuser -u oneadmin -- timeout "$patience_s" ssh -n -o BatchMode=yes "$1" \
-    virsh --connect qemu:///system list --name 2>/dev/null)
+    'virsh --connect qemu:///system list --name && virsh --connect qemu:///system list --uuid' 2>/dev/null)
   then
     printf 'asked\t%s\n' "$1"
     while read -r domain; do

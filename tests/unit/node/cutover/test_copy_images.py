@@ -46,6 +46,27 @@ class Machines:
             is_shared=is_shared,
             is_last=is_last,
         )
+        return self._run(script)
+
+    def copy_back(self, is_last):
+        """Returns the arguments of rsync."""
+        self.provide(
+            "mariadb", 'case "$*" in *"SELECT oid FROM"*) echo 1;; *) cat >/dev/null;; esac'
+        )
+        there, back = (
+            f"sed 's|{self.root}/{a}|{self.root}/{b}|g'"
+            for a, b in (("old", "new"), ("new", "old"))
+        )
+        self.provide("ssh", f"{there} | bash -euo pipefail | {back}")
+        known = dict.fromkeys(("database", "converted", "original", "trial", "new"), "x")
+        name = "rollback/databases/copy_images_back.sh"
+        done = self._run(
+            shell.script(name, known, address="127.0.0.1", ssh_port=22, is_last=is_last)
+        )
+        assert done.returncode == 0, done.stderr
+        return (self.root / "copies").read_text().splitlines()[-1].split()
+
+    def _run(self, script):
         for real, local in (
             ("/var/lib/one/", f"{self.root}/old/"),
             ("/run/", f"{self.root}/"),
@@ -141,3 +162,20 @@ def test_the_copy_of_another_front_end_is_never_deleted(machines):
 def test_a_file_may_vanish_only_while_the_source_serves(machines, status, is_last, is_accepted):
     machines.provide("rsync", f"exit {status}")
     assert (machines.copy(is_last=is_last).returncode == 0) is is_accepted
+
+
+def test_a_rollback_deletes_images_only_in_its_last_round_and_from_a_marked_copy(machines):
+    assert machines.copy().returncode == 0
+    (machines.target / "newer").touch()
+    assert "--delete" not in machines.copy_back("no")
+    assert "--delete" in machines.copy_back("yes")
+    (machines.target / ".onebaton-copy").unlink()
+    assert all("--delete" not in machines.copy_back("yes") for _ in range(2))
+
+
+def test_a_datastore_that_was_filled_after_the_cut_does_not_block_the_next_one(machines):
+    machines.target.mkdir()
+    (machines.source / "image").rename(machines.target / "image")
+    assert machines.copy_back("no")[-1] == f"{machines.source}/"
+    (machines.source / "image").touch()
+    assert machines.copy().returncode == 0
