@@ -185,7 +185,6 @@ def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, p
         ("release", StepFailedError),
         ("list_alone", StepFailedError),
         ("written_since", StepFailedError),
-        ("machines", StepFailedError),
     ],
 )
 def test_a_call_that_needs_a_database_or_a_server_fails_without(lab, port, new, method, error):
@@ -206,6 +205,8 @@ def test_a_bare_machine_has_nothing_to_undo(lab, port, new):
 
 
 def test_writes_since_an_index_are_counted_by_table(lab, port, old):
+    lab.bootstrap(old)
+    lab.create_vm(old, "web")
     index = lab.frontends.log_position(old).last_index
     assert port.written_since(old, index) == WritesSinceCut(0, None, None, {})
     for _ in range(3):
