@@ -170,7 +170,7 @@ release: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 release: needs-release ## Build the wheel, the sdist and their checksums in dist/
 	@rm -rf $(DIST)
 	@$(BIN)/hatchling build --directory $(DIST)
-	@cd $(DIST) && sha256sum -- * | tee SHA256SUMS
+	@cd $(DIST) && sha256sum -- *.whl *.tar.gz | tee SHA256SUMS
 
 clean: ## Remove the demo's machines, installed tools and build output
 	@$(SETUP) clean
