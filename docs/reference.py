@@ -161,7 +161,7 @@ def _messages() -> Iterator[str]:
 
 
 def _script_errors() -> Iterator[tuple[errors.Status, str, str]]:
-    """Status, message and remedy of each call of the functions in ``node/errors.sh``."""
+    """Status, message and remedy of each call of the functions in ``node/access/errors.sh``."""
     quoted = r"""[\s\\]+("[^"]+"|'[^']+')"""
     for path in Path(errors.__file__).parent.rglob("*.sh"):
         for kind, *texts in re.findall(rf"(refuse|fail) [a-z-]+{quoted * 2}", path.read_text()):

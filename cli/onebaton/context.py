@@ -27,6 +27,8 @@ from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
 from onebaton.model.zone import xmlrpc_endpoint
+from onebaton.node.access.names import ServerNames, names_note
+from onebaton.node.access.ssh import Ssh
 from onebaton.node.cutover.auto_restart import SshAutoRestart
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.databases import SshDatabases
@@ -36,15 +38,13 @@ from onebaton.node.cutover.repair import Repairer
 from onebaton.node.cutover.single import SshSingleFrontEnd
 from onebaton.node.cutover.standby import SshStandBy
 from onebaton.node.cutover.trial_copy import Migrations
-from onebaton.node.facts import Examiner
+from onebaton.node.drivers.hypervisors import SshHypervisors
 from onebaton.node.frontend import SshFrontEnds
-from onebaton.node.hypervisors import SshHypervisors
-from onebaton.node.names import ServerNames, names_note
-from onebaton.node.references import find_references
-from onebaton.node.seed import Seeding
-from onebaton.node.seed_pipes import SeedByPipes
-from onebaton.node.seed_s3 import S3Staging, SeedInParts
-from onebaton.node.ssh import Ssh
+from onebaton.node.inspection.facts import Examiner
+from onebaton.node.inspection.references import find_references
+from onebaton.node.seeding.seed import Seeding
+from onebaton.node.seeding.seed_pipes import SeedByPipes
+from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
 from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
 from onebaton.platform.factory import make_platform

@@ -374,7 +374,7 @@ class FrontEnds(Protocol):
         """Record on the node when its server was parked; ``None`` if it is in service again."""
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
-        """Stop a leader immediately and permanently (``node/cut_off.sh``).
+        """Stop a leader immediately and permanently (``node/service/cut_off.sh``).
 
         New requests wait, and reach the next leader.
 

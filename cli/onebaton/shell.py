@@ -2,7 +2,7 @@
 
 A script names its parameters in a line like ``: "${vip:?}" "${port:?}"``, and includes functions of
 another file with ``source unit.sh``; shellcheck understands both. On the machine it runs under
-``bash -euo pipefail``. SQL is in such files too; :func:`onebaton.node.mariadb.sql` fills it in.
+``bash -euo pipefail``. SQL is in such files too; ``node/database/mariadb.py`` fills it in.
 """
 
 import re
@@ -41,7 +41,7 @@ def script(name: str, known: Mapping[str, object] | None = None, /, **parameters
 
     Process lists show this text, so a secret is never a parameter: it goes through standard input.
 
-    :param name: path below the package, e.g. ``node/cut_off.sh``.
+    :param name: path below the package, e.g. ``node/service/cut_off.sh``.
     :param known: values for the parameters that it names and that are not given.
     :raises TypeError: if these are not exactly the parameters that the script names.
     """

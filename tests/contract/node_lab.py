@@ -29,7 +29,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, Server
-from onebaton.node.configuration import IMAGE_ARCHIVE
+from onebaton.node.config.configuration import IMAGE_ARCHIVE
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.ports import Clock, FrontEnds, ZoneApi
 from onebaton.zone.api import OneZone

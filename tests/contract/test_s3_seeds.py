@@ -18,8 +18,8 @@ from tests.contract.objectstore import (
 
 from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
-from onebaton.node import seed_s3
-from onebaton.node.seed_s3 import S3Staging, SignedRequest
+from onebaton.node.seeding import seed_s3
+from onebaton.node.seeding.seed_s3 import S3Staging, SignedRequest
 from onebaton.state.aws_session import RetryPolicy, S3Service
 from onebaton.state.s3 import S3Store
 

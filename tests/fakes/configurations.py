@@ -1,4 +1,4 @@
-"""Configuration files as they are found (see :class:`onebaton.node.facts.Configurations`)."""
+"""Configuration files as they are found (see ``node/inspection/facts.py``)."""
 
 from collections.abc import Mapping, Sequence
 
@@ -7,7 +7,7 @@ from tests.fakes.examiner import VIP
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Vip
-from onebaton.node.facts import NodeConfiguration
+from onebaton.node.inspection.facts import NodeConfiguration
 
 STATEMENTS = (("LOG", "d1"), ("VM_MAD", "d2"))
 FILES = (("/etc/one/cli", "f1"), ("/var/lib/one/remotes/hooks", "f2"))

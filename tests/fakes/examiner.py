@@ -1,4 +1,4 @@
-"""Machines as the doctor finds them, in the place of :class:`onebaton.node.facts.Examiner`."""
+"""Machines as the doctor finds them, in the place of ``Examiner``."""
 
 from collections.abc import Sequence
 

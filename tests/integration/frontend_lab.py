@@ -25,9 +25,9 @@ from onebaton.context import SystemClock
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server, Vip
+from onebaton.node.access.ssh import Ssh
 from onebaton.node.frontend import SshFrontEnds
-from onebaton.node.seed_pipes import SeedByPipes
-from onebaton.node.ssh import Ssh
+from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.platform.podman_images import Podman, PodmanBuild
 
 CACHE = ROOT / ".cache"

@@ -11,7 +11,7 @@ from tests.e2e.running import PATIENCE_S
 from tests.standin.harness import new_data
 
 from onebaton import process
-from onebaton.node.mariadb import Rows, Session, read_rows
+from onebaton.node.database.mariadb import Rows, Session, read_rows
 from onebaton.process import Completed
 
 #: Tables as oned 6.10 creates them (names and types of its schema).

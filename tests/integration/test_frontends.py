@@ -28,9 +28,9 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
-from onebaton.node.configuration import IMAGE_ARCHIVE
-from onebaton.node.facts import facts_script
-from onebaton.node.stale_database import find_misplaced_vms
+from onebaton.node.config.configuration import IMAGE_ARCHIVE
+from onebaton.node.drivers.stale_database import find_misplaced_vms
+from onebaton.node.inspection.facts import facts_script
 from onebaton.process import ProgramError
 
 pytestmark = pytest.mark.integration

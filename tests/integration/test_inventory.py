@@ -19,9 +19,9 @@ from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.yaml_file import YamlFile
 from onebaton.model.node import SshTarget
-from onebaton.node.configuration import IMAGE_ARCHIVE
+from onebaton.node.config.configuration import IMAGE_ARCHIVE
 from onebaton.node.frontend import SshFrontEnds
-from onebaton.node.oned_log import read_logs
+from onebaton.node.service.oned_log import read_logs
 
 pytestmark = pytest.mark.integration
 

@@ -11,7 +11,7 @@ import pytest
 from tests.cases import read_case
 
 from onebaton import shell
-from onebaton.node.references import parse_references
+from onebaton.node.inspection.references import parse_references
 
 pytestmark = pytest.mark.integration
 
@@ -78,18 +78,20 @@ class FrontEnd:
 
     def storage(self) -> tuple[list[str], list[str]]:
         """The directories that new nodes would lack, and the objects bound to the machine."""
-        output = self.run("node/local_datastores.sh", 'echo "${bound[*]-}"', database="opennebula")
+        output = self.run(
+            "node/inspection/local_datastores.sh", 'echo "${bound[*]-}"', database="opennebula"
+        )
         *directories, bound = output.splitlines()
         return directories, bound.split()
 
     def references(self) -> dict[str, tuple[str, bool]]:
         """The target of each, and whether the rollout moves it."""
         names = f"{ADDRESS} one one.example"
-        output = self.run("node/references.sh", names=names, database="opennebula")
+        output = self.run("node/inspection/references.sh", names=names, database="opennebula")
         return {one.what: (one.target, not one.remedy) for one in parse_references(output, VIP)}
 
     def misfits(self) -> list[list[str]]:
-        output = self.run("node/check_sqlite.sh", limit=20)
+        output = self.run("node/inspection/check_sqlite.sh", limit=20)
         return [line.split("\t")[1:4] for line in output.splitlines()]
 
 

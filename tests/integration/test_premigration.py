@@ -19,14 +19,15 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
-from onebaton.node import object_xml, raft_log
 from onebaton.node.cutover.change_log import USED
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
-from onebaton.node.mariadb import NodeDatabase, literal
-from onebaton.node.raft_log import Contents, contents_of
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import NodeDatabase, literal
+from onebaton.node.raft import raft_log
+from onebaton.node.raft.raft_log import Contents, contents_of
 from onebaton.zone.api import DOCUMENT_TYPE
 
 pytestmark = pytest.mark.integration

@@ -18,7 +18,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.cutover.change_log import SMALL_ROWS
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.premigration import Premigration
-from onebaton.node.mariadb import standby_names
+from onebaton.node.database.mariadb import standby_names
 
 pytestmark = [
     pytest.mark.integration,

@@ -17,8 +17,8 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.federation.nodes import SshFederatedNodes
 from onebaton.model.facts import LogPosition
 from onebaton.model.federation import FederatedRecord
-from onebaton.node import raft_log
-from onebaton.node.mariadb import SqlError
+from onebaton.node.database.mariadb import SqlError
+from onebaton.node.raft import raft_log
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.node import raft_log
-from onebaton.node.mariadb import Session, SqlError, whole_timeout_s
+from onebaton.node.database.mariadb import Session, SqlError, whole_timeout_s
+from onebaton.node.raft import raft_log
 
 pytestmark = [
     pytest.mark.integration,

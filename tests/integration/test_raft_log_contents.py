@@ -6,7 +6,7 @@ import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.cutover.rehearse import compare
-from onebaton.node.raft_log import contents_of
+from onebaton.node.raft.raft_log import contents_of
 
 pytestmark = [
     pytest.mark.integration,

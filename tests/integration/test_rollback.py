@@ -14,10 +14,10 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.finding import BlockedError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
-from onebaton.node import raft_log
 from onebaton.node.cutover.dumps import SshDumps
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.mariadb import NodeDatabase
+from onebaton.node.database.mariadb import NodeDatabase
+from onebaton.node.raft import raft_log
 from onebaton.rollback.databases import conversion
 from onebaton.rollback.databases.adapter import SshReversal
 from onebaton.rollback.databases.machines import Machines

@@ -12,8 +12,8 @@ import pytest
 
 from onebaton import process
 from onebaton.errors import DeadlineError
-from onebaton.node import seed
-from onebaton.node.seed_pipes import Target, copy_to_all
+from onebaton.node.seeding import seed
+from onebaton.node.seeding.seed_pipes import Target, copy_to_all
 
 pytestmark = pytest.mark.integration
 

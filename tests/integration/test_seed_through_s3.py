@@ -19,9 +19,10 @@ from tests.integration.frontend_lab import ROOT, Lab, front_ends, wait_for
 from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import SshTarget
-from onebaton.node import raft_log, seed_s3
-from onebaton.node.mariadb import NodeDatabase
-from onebaton.node.seed_s3 import S3Staging, SeedInParts
+from onebaton.node.database.mariadb import NodeDatabase
+from onebaton.node.raft import raft_log
+from onebaton.node.seeding import seed_s3
+from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
 from onebaton.state.aws_session import S3Service
 
 pytestmark = pytest.mark.integration
@@ -230,8 +231,8 @@ RUN = """
 import sys
 from pathlib import Path
 from tests.fakes.reporter import ListReporter
-from onebaton.node.seed_s3 import S3Staging, SeedInParts
-from onebaton.node.ssh import Ssh
+from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
+from onebaton.node.access.ssh import Ssh
 from onebaton.config.schema import S3Config, SshConfig
 from onebaton.model.node import SshTarget
 from onebaton.state.aws_session import S3Service

@@ -31,7 +31,7 @@ def unfolded(text: str) -> str:
 
 def count_triggers(zone: Zone) -> int:
     count = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'trigger'"
-    script = f"{shell.script('node/sqlite.sh')}sql -e {shlex.quote(count)}"
+    script = f"{shell.script('node/database/sqlite.sh')}sql -e {shlex.quote(count)}"
     return int(
         zone.estate.sh(zone.estate.addresses(HAND_BUILT)[0], f"bash -c {shlex.quote(script)}")
     )

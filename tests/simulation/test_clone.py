@@ -16,7 +16,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.seed_pipes import Dump, DumpFile
+from onebaton.node.seeding.seed_pipes import Dump, DumpFile
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 

@@ -11,7 +11,7 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 import onebaton
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.zone import RaftState
-from onebaton.node.service import ADMIT_AFTER_S
+from onebaton.node.service.service import ADMIT_AFTER_S
 from onebaton.rollout.situation import DesiredState
 
 #: All new servers run now, and none is listed.

@@ -18,8 +18,8 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
 from onebaton.model.zone import Zone
-from onebaton.node.seed_pipes import SeedByPipes
-from onebaton.node.seed_s3 import SeedInParts
+from onebaton.node.seeding.seed_pipes import SeedByPipes
+from onebaton.node.seeding.seed_s3 import SeedInParts
 from onebaton.options import Options
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import RolloutRecord, goal_of

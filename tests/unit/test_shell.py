@@ -12,9 +12,9 @@ import pytest
 from onebaton import shell
 from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_leader import LEAD_S
-from onebaton.node import mariadb
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.service import OnedService
+from onebaton.node.database import mariadb
+from onebaton.node.service.service import OnedService
 from onebaton.rollback.databases.machines import Machines
 
 PACKAGE = Path(shell.__file__).parent
@@ -82,11 +82,11 @@ def test_what_is_sent_can_be_parsed(name):
 
 def test_a_forgotten_parameter_is_refused_here_and_not_on_the_machine():
     with pytest.raises(TypeError, match="takes"):
-        shell.script("node/knock.sh")
+        shell.script("node/access/knock.sh")
 
 
 def test_a_value_arrives_as_it_is():
-    line = shell.script("node/note_parked.sh", at="a b'; $c").splitlines()[1]
+    line = shell.script("node/service/note_parked.sh", at="a b'; $c").splitlines()[1]
     done = subprocess.run(
         ["bash", "-c", f'{line}\nprintf %s "$at"'],
         capture_output=True,

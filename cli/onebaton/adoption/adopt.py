@@ -19,8 +19,8 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import version_key
-from onebaton.node.names import ServerNames
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.names import ServerNames
+from onebaton.node.access.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
 from onebaton.zone.api import OneZone, session_of

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from fnmatch import translate
 
-from onebaton.node.listening import OPENNEBULA_UNITS
+from onebaton.node.inspection.listening import OPENNEBULA_UNITS
 
 
 def _matcher(*patterns: str) -> Callable[[str], bool]:

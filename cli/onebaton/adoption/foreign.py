@@ -11,9 +11,9 @@ from typing import NamedTuple
 from onebaton import shell
 from onebaton.model.facts import RaftHook
 from onebaton.model.node import SshTarget
-from onebaton.node import oned_conf
-from onebaton.node.facts import parse_or_raise
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config import oned_conf
 
 #: The first query of a large database on a cold disk may take minutes.
 TIMEOUT_S = 300.0

@@ -2,8 +2,8 @@
 # Print the settings of an existing front-end for `onebaton adopt`, as key=value lines.
 # Passwords stay on the machine.
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
-source ../node/read_conf.sh
-source ../node/sql.sh
+source ../node/config/read_conf.sh
+source ../node/database/sql.sh
 
 coded() { echo "$1=$(base64 -w 0)"; }
 no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; /^(username|password) *=/ d'; }

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 from onebaton import shell
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
 from onebaton.zone.api import OneZone
 
 #: Only a few hosts are needed, so a large cloud is sampled: the ones with the most free memory.

@@ -20,9 +20,9 @@ from onebaton.image import baked
 from onebaton.lists import grouped, name_some
 from onebaton.model.facts import Undecided, Unknown
 from onebaton.model.node import SshTarget
-from onebaton.node.configuration import File, has_digest, read_files
-from onebaton.node.facts import query_each
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import query_each
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.configuration import File, has_digest, read_files
 
 #: How many items of a group a message names.
 MAX_NAMED = 30

@@ -14,8 +14,8 @@ from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
 from onebaton.config.starter import LINE, render_value
 from onebaton.errors import writing
 from onebaton.model.node import SshTarget
-from onebaton.node.carried import read_paths
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.carried import read_paths
 
 #: The section's lists, in output order.
 _DECLARED = [f"declared.{name}" for name in DeclaredConfig.model_fields]

@@ -9,8 +9,8 @@ from onebaton import shell
 from onebaton.adoption import debian
 from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
-from onebaton.node.facts import parse_or_raise
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
 
 TIMEOUT_S = 300.0
 #: Limit on files and links in the searched directories.

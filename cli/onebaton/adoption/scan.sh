@@ -6,10 +6,10 @@
 : "${roots:?}" "${pruned:?}"  # directories to search, and patterns to leave out; a line each
 : "${most:?}"  # number of files
 : "${database:?}" "${data:?}"  # the zone's, and directories with data of services
-source ../node/packages.sh
-source ../node/listening.sh
-source ../node/datastores.sh
-source ../node/sqlite.sh
+source ../node/inspection/packages.sh
+source ../node/inspection/listening.sh
+source ../node/inspection/datastores.sh
+source ../node/database/sqlite.sh
 
 read_storage "$database" 2>/dev/null || true
 local_directories=$(local_datastores)

@@ -11,7 +11,7 @@ from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.config.inventory import is_below
 from onebaton.image.recipe import debian_packages
-from onebaton.node.listening import is_operator_port
+from onebaton.node.inspection.listening import is_operator_port
 
 #: Dependencies of other OpenNebula packages, or always in the image.
 IMPLIED_PACKAGES = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")

@@ -9,7 +9,7 @@ from onebaton.adoption.foreign import TIMEOUT_S, ForeignMachine
 from onebaton.errors import RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference, read_references
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
 
 
 @dataclass(frozen=True, slots=True)

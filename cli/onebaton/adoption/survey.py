@@ -21,10 +21,11 @@ from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.zone import OLDEST_RELEASE, SOLO_ID, RaftState, Server, Zone, version_key
-from onebaton.node.facts import facts_script, parse_facts, query_each
-from onebaton.node.references import find_references
-from onebaton.node.script_errors import CORRUPT, explain_failure, read_error
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import query_each
+from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_error
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.inspection.facts import facts_script, parse_facts
+from onebaton.node.inspection.references import find_references
 from onebaton.parallel import on_all
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.gates import bound_finding

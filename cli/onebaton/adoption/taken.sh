@@ -2,7 +2,7 @@
 # Print the addresses, and "FIRST COUNT" for ranges, that are taken in this machine's subnet: by a
 # machine that answers now, by a hypervisor, or by a virtual network of the zone.
 : "${addresses:?}" "${database:?}"
-source ../node/sqlite.sh
+source ../node/database/sqlite.sh
 
 for address in $addresses; do
   # One packet to the port `discard`. The address's owner answers ARP, even behind a firewall.

@@ -10,7 +10,7 @@ from onebaton.adoption.inventory import take, without_fate
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,10 +20,10 @@ from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.model.zone import EMPTY_LOG_INDEX
-from onebaton.node.configuration import File, pack_files
+from onebaton.node.config.configuration import File, pack_files
+from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.frontend import SshFrontEnds
-from onebaton.node.mariadb import NodeDatabase
-from onebaton.node.seed import dump_script
+from onebaton.node.seeding.seed import dump_script
 from onebaton.ports import Store
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.proof import write_once
@@ -216,7 +216,9 @@ class BackupTaker:
         """Store the log from ``first``, with every write acknowledged by now."""
         at = self.ctx.clock.now()
         last = self._wait_caught_up(world, source)
-        script = shell.script("node/dump_log.sh", database=self._database, first=first, last=last)
+        script = shell.script(
+            "node/raft/dump_log.sh", database=self._database, first=first, last=last
+        )
         tags = {NAME: name, TERM: str(self._term(source, last))}
         path = LOG.format(first=first, last=last)
         self.restic.save(path, self._dump(source, script), at=at, tags=tags)

@@ -18,7 +18,7 @@ from typing import IO, Any, Literal
 from onebaton import process
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.model.secret import Secret
-from onebaton.node.seed import mebibytes
+from onebaton.node.seeding.seed import mebibytes
 from onebaton.ports import Reporter
 from onebaton.process import Pipe, ProgramError
 

@@ -14,12 +14,12 @@ from onebaton.backup.restic import Restic
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
 from onebaton.model.zone import Server, grpc_endpoint
-from onebaton.node import raft_log
-from onebaton.node.configuration import read_files
+from onebaton.node.config.configuration import read_files
+from onebaton.node.database.mariadb import NodeDatabase, derive_name
+from onebaton.node.drivers.stale_database import LOST_IDS, find_misplaced_vms
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
-from onebaton.node.mariadb import NodeDatabase, derive_name
-from onebaton.node.seed_pipes import Dump, SeedByPipes
-from onebaton.node.stale_database import LOST_IDS, find_misplaced_vms
+from onebaton.node.raft import raft_log
+from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
 from onebaton.parallel import on_each
 from onebaton.ports import Store
 from onebaton.rollout.steps.step import StepContext
@@ -114,7 +114,7 @@ class StoredDatabase(Dump):
             f"COLLATE {collation}; CREATE TABLE {records.name}.logdb LIKE {database}.logdb",
             what=what,
         )
-        insert = f"{shell.script('node/sql.sh')}sql {records.name}"
+        insert = f"{shell.script('node/database/sql.sh')}sql {records.name}"
         for part in self.backup.log:
             log = self.restic.read(part.snapshot)
             way.fill(name, log, [target], insert, timeout_s=timeout_s)

@@ -27,7 +27,7 @@ from onebaton.model.node import ClonePhase, NodeSpec, NodeState, SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.model.zone import Server, grpc_endpoint
-from onebaton.node.seed_pipes import Dump
+from onebaton.node.seeding.seed_pipes import Dump
 from onebaton.plural import plural
 from onebaton.ports import Store
 from onebaton.rollout.situation import DesiredState

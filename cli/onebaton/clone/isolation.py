@@ -23,11 +23,11 @@ from onebaton.clone.scrub import (
 )
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import GRPC_PORT
-from onebaton.node.mariadb import Database, NodeDatabase
-from onebaton.node.reachability import find_reachable
-from onebaton.node.secrets import write_auth
-from onebaton.node.seed_pipes import Dump, SeedByPipes
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.reachability import find_reachable
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.secrets import write_auth
+from onebaton.node.database.mariadb import Database, NodeDatabase
+from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
 from onebaton.plural import plural
 from onebaton.ports import Reporter
 

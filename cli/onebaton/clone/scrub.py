@@ -30,9 +30,9 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.federation import MASTER_ID, SHARED_TABLES
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
-from onebaton.node import object_xml
-from onebaton.node.mariadb import Database, Session, identifiers, literal, sql
-from onebaton.node.object_xml import Element, New, edited, elements, selector
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import Database, Session, identifiers, literal, sql
+from onebaton.node.database.object_xml import Element, New, edited, elements, selector
 
 #: Computes a new body from an object's id and its body.
 Body = Callable[[int, bytes], bytes]

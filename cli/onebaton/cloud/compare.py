@@ -19,7 +19,7 @@ from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
-from onebaton.node.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
+from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of

@@ -2,8 +2,8 @@
 # Check what the cloud needs on this front-end. Reads one kind and its fields per line. Prints one
 # line per result: item, part, ok|fail|absent, detail. "absent" fails only if the old leader has it.
 : "${database:?}"
-source ../node/datastores.sh
-source ../node/sqlite.sh
+source ../node/inspection/datastores.sh
+source ../node/database/sqlite.sh
 
 read_storage "$database" </dev/null 2>/dev/null || true
 set -f

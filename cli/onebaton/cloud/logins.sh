@@ -4,7 +4,7 @@
 : "${remote:?}"  # the script, for sh
 : "${forward:?}"  # yes: with the ssh agent, so that the script can log in elsewhere
 : "${at_once:?}" "${deadline_s:?}"
-source ../node/oneadmin.sh
+source ../node/access/oneadmin.sh
 
 # shellcheck disable=SC2016 # expanded by the shell that runs it
 log_in='

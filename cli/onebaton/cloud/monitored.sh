@@ -5,7 +5,7 @@
 # A host's state is not enough: it stays "on" when the leader changes. Only the leader writes the
 # tables of the monitoring. A host reports on itself every 2 minutes, and on its VMs every 30 s.
 : "${database:?}" "${window_s:?}"
-source ../node/sqlite.sh
+source ../node/database/sqlite.sh
 
 started=$(date +%s -d "$(systemctl show -p InactiveExitTimestamp --value opennebula.service)")
 since=$(( $(date +%s) - window_s ))

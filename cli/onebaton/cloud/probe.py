@@ -15,9 +15,9 @@ from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.facts import parse_or_raise
-from onebaton.node.oned_conf import choose_hostname
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.oned_conf import choose_hostname
 
 #: Logins at a time. Each is one ``ssh``, so this bounds the memory on the front-end.
 AT_ONCE = 100

@@ -6,7 +6,7 @@ from onebaton import shell
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import on_each
 
 PACKAGE = "opennebula-prometheus"

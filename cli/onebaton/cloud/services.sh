@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Print the listening ports, OpenNebula's units, and enabled leader services that are not running.
-source ../node/listening.sh
+source ../node/inspection/listening.sh
 
 listening | sed 's/^/port\t/'
 find /lib/systemd/system/ /etc/systemd/system -maxdepth 1 -name 'opennebula*.service' -printf 'unit\t%f\n'

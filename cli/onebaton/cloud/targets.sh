@@ -2,8 +2,8 @@
 # Print what the cloud depends on, from this front-end's database: a kind and its fields a line.
 # Offline hosts (state 8) and hosts without a real machine are omitted.
 : "${database:?}"
-source ../node/sqlite.sh
-source ../node/own_zone.sh
+source ../node/database/sqlite.sh
+source ../node/config/own_zone.sh
 
 zone=$(federated_zone_id)
 own=${zone:+"WHERE EXTRACTVALUE(body, '/MARKETPLACE/ZONE_ID') = '$zone'"}

@@ -27,7 +27,7 @@ from onebaton.model.zone import SOLO_ID
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.premigration import VERSIONS
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
-from onebaton.node.raft_log import Contents
+from onebaton.node.raft.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import large_enough, require_gates, same_schema

@@ -13,7 +13,8 @@ from xml.etree import ElementTree
 from onebaton.errors import UnavailableError
 from onebaton.model.federation import NO_RECORD, SHARED_TABLES, FederatedRecord, Peer, RowKey
 from onebaton.model.zone import Server
-from onebaton.node import object_xml, raft_log
+from onebaton.node.database import object_xml
+from onebaton.node.raft import raft_log
 from onebaton.zone.api import PAGE, OneZone
 
 #: Other records have the largest 64-bit number there, which SQLite stores as a real number.

@@ -13,11 +13,11 @@ from onebaton.model.federation import NO_RECORD, FederatedRecord, Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import xmlrpc_endpoint
-from onebaton.node import raft_log
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import api_on_node
-from onebaton.node.mariadb import sql
-from onebaton.node.ssh import SHORT_TIMEOUT_S
+from onebaton.node.database.mariadb import sql
+from onebaton.node.raft import raft_log
 
 #: On a leader: a directory for each ``delserver`` that it got, named after term and server id.
 DELETIONS = "/run/onebaton-deletions"
@@ -53,7 +53,7 @@ class SshFederatedNodes:
 
     def replay(self, host: SshTarget, records: Sequence[FederatedRecord]) -> None:
         own, now = self.nodes.own(host), int(time.time())
-        applied, term = map(int, own.rows(sql("node/last_applied.sql"), what=_READING)[0])
+        applied, term = map(int, own.rows(sql("node/raft/last_applied.sql"), what=_READING)[0])
         if records[0].index <= applied:
             raise RefusedError(
                 f"the slaves have another record {records[0].index} than the backup",

@@ -17,7 +17,7 @@ from onebaton.model.node import Node, NodeState
 from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import RaftStatus, Vip, version_key
-from onebaton.node.facts import Configurations, NodeConfiguration
+from onebaton.node.inspection.facts import Configurations, NodeConfiguration
 from onebaton.parallel import call_each
 from onebaton.plural import plural
 from onebaton.ports import Platform, ZoneApi

@@ -21,8 +21,8 @@ from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.survey import HostSoftware
 from onebaton.model.world import Member
-from onebaton.node.script_errors import read_error
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.script_errors import read_error
+from onebaton.node.access.ssh import Ssh
 from onebaton.process import Completed
 
 QUERY_S = 180.0

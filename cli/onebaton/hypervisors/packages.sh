@@ -7,7 +7,7 @@
 # The repository is configured in a temporary directory, so the host keeps no login, and its own
 # package sources stay as its operator manages them.
 : "${mode:?}" "${manager:?}" "${release?}" "${free_mib:?}"
-source ../node/errors.sh
+source ../node/access/errors.sh
 source apt.sh
 source dnf.sh
 

@@ -5,7 +5,7 @@
 #
 # The copy is that of `onehost sync`, which hides rsync's errors and restarts no agent.
 : "${monitored_at?}" "${timeout_s:?}"
-source ../node/agents.sh
+source ../node/drivers/agents.sh
 
 # update ID DRIVER HOST
 update() {

@@ -67,7 +67,7 @@ class PremigratedCopy:
 
 
 class WaitingState(Enum):
-    """The state of a server that runs without taking part in Raft (``node/keep_waiting.sh``)."""
+    """The state of a server that runs without taking part in Raft (``keep_waiting.sh``)."""
 
     STARTING = "starting"
     #: Its API answers on its own machine, and its term cannot rise.

@@ -10,15 +10,18 @@ from onebaton.model.facts import FrontEndFacts, LogPosition, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server, Zone
-from onebaton.node import carried, object_xml, raft_log, row_sync
-from onebaton.node.declared import apply_declared
-from onebaton.node.facts import facts_script, parse_facts, parse_or_raise, query_each
-from onebaton.node.inherit import NodeChanges
-from onebaton.node.reachability import find_reachable
-from onebaton.node.secrets import NodeSecrets, write_auth
-from onebaton.node.seed import Seeding
-from onebaton.node.setup import NodeSetup
-from onebaton.node.ssh import SHORT_TIMEOUT_S
+from onebaton.node.access.answers import parse_or_raise, query_each
+from onebaton.node.access.reachability import find_reachable
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S
+from onebaton.node.config import carried
+from onebaton.node.config.declared import apply_declared
+from onebaton.node.config.inherit import NodeChanges
+from onebaton.node.config.secrets import NodeSecrets, write_auth
+from onebaton.node.config.setup import NodeSetup
+from onebaton.node.database import object_xml
+from onebaton.node.inspection.facts import facts_script, parse_facts
+from onebaton.node.raft import raft_log, row_sync
+from onebaton.node.seeding.seed import Seeding
 from onebaton.parallel import on_all
 from onebaton.ports import Checksums, FrontEnds
 from onebaton.waiting import Pending, wait_for
@@ -60,7 +63,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
 
     def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         booted = "timeout 5 systemctl is-system-running --wait || true"
-        script = f"{shell.script('node/sql.sh')}{booted}\nsql -e 'DO 1'"
+        script = f"{shell.script('node/database/sql.sh')}{booted}\nsql -e 'DO 1'"
         poll = partial(self._poll_boot, host, script)
         wait_for(f"{host.name} to be ready", poll, self.clock, self.reporter, timeout_s=timeout_s)
 
@@ -100,7 +103,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
             carried.write_carried(self.ssh, target, archive, self.config.fates, origins)
         apply_declared(self.ssh, target, self.config.fates.declared)
         if units := self.config.fates.baked_names("unit"):
-            script = shell.script("node/start_failed.sh", units="\n".join(units))
+            script = shell.script("node/config/start_failed.sh", units="\n".join(units))
             timeout_s = SHORT_TIMEOUT_S * (1 + len(units))
             self.ssh.run(target, script, timeout_s=timeout_s, what="starting the baked units")
 
@@ -166,7 +169,7 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
         return tuple(port for port in ports if port not in found)
 
     def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
-        learn = f"{shell.script('node/unit.sh')}learn_servers"
+        learn = f"{shell.script('node/service/unit.sh')}learn_servers"
         lines = [learn for server in servers if server.address == host.address]
         # A server that onebaton has not started, or that waits outside of the zone, has no file.
         lines.append(f"[ -e {KNOWN_SERVERS} ] || exit 0")
@@ -176,5 +179,5 @@ class SshFrontEnds(NodeSetup, NodeSecrets, NodeChanges, FrontEnds):
         self._run(host, "\n".join(lines), "noting what oned knows")
 
     def note_parked(self, host: SshTarget, at: float | None) -> None:
-        script = shell.script("node/note_parked.sh", at="" if at is None else f"{at:.3f}")
+        script = shell.script("node/service/note_parked.sh", at="" if at is None else f"{at:.3f}")
         self._run(host, script, "noting that it is parked")

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from onebaton import shell
 from onebaton.errors import OnebatonError
 from onebaton.model.world import Member, World
-from onebaton.node.facts import parse_or_raise
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
 from onebaton.operations import inspection, objects
 from onebaton.operations.actions import Action, Call, Once, Program
 from onebaton.operations.model import Inspection, Operation, Place, ServiceOperation, VmOperation

@@ -3,7 +3,7 @@
 # has the statements of history.sql; it is empty for a server without Raft.
 : "${database:?}" "${term:?}"
 source marks.sh
-source ../node/sql.sh
+source ../node/database/sql.sh
 
 statements=$(cat)
 for mark in "$marks"/*; do

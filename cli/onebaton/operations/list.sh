@@ -3,7 +3,7 @@
 : "${database:?}"
 # yes: also the VMs of services, and whether there are services and backup jobs.
 : "${everything:?}"
-source ../node/sqlite.sh
+source ../node/database/sqlite.sh
 
 sql "$database" <<'SQL'
 SELECT 'VM', oid, state, lcm_state FROM vm_pool

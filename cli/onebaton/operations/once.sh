@@ -5,7 +5,7 @@
 # leaves both or neither.
 : "${key:?}" "${term:?}" "${command?}" "${timeout_s:?}"
 source marks.sh
-source ../node/oneadmin.sh
+source ../node/access/oneadmin.sh
 
 trap '' HUP PIPE
 mkdir -p "$marks"

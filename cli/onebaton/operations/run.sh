@@ -2,8 +2,8 @@
 # Run a script as oneadmin, as a driver does: on the host $host, or here if that is empty. The script
 # gets standard input, and the directory of the drivers there as $drivers.
 : "${host?}" "${script:?}" "${connect_s:?}"
-source ../node/agents.sh
-source ../node/oneadmin.sh
+source ../node/drivers/agents.sh
+source ../node/access/oneadmin.sh
 
 if [ -z "$host" ]; then
   as_driver drivers=/var/lib/one/remotes bash -c "$script"

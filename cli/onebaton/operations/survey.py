@@ -10,9 +10,9 @@ from onebaton import shell
 from onebaton.errors import ZoneRefusal
 from onebaton.lists import group_rows, grouped
 from onebaton.model.world import Member
-from onebaton.node import mariadb
-from onebaton.node.facts import parse_or_raise
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.database import mariadb
 from onebaton.operations import objects
 from onebaton.operations.model import (
     BOOTED,

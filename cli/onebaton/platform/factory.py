@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.schema import ClusterConfig, ModuleConfig, PodmanConfig
-from onebaton.node.ssh import Ssh
+from onebaton.node.access.ssh import Ssh
 from onebaton.platform.disk_trial import Qemu
 from onebaton.platform.disks import DIRECTORY, DiskBuild
 from onebaton.platform.kvm import KvmPlatform

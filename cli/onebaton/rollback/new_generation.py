@@ -12,7 +12,7 @@ from onebaton.model.facts import FrontEndFacts, LogPosition
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import Server, majority
-from onebaton.node.object_xml import UNREACHABLE_ENDPOINTS
+from onebaton.node.database.object_xml import UNREACHABLE_ENDPOINTS
 from onebaton.parallel import on_each
 from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import leads

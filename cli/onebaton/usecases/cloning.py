@@ -19,7 +19,7 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.model.world import World
-from onebaton.node.seed_pipes import Dump, DumpFile
+from onebaton.node.seeding.seed_pipes import Dump, DumpFile
 from onebaton.report.status import CloneView, clone_row
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.step import Stopwatch

@@ -13,8 +13,8 @@ from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
 from onebaton.model.references import Reference
 from onebaton.model.world import World
-from onebaton.node.configuration import unread
-from onebaton.node.oned_conf import hook_of
+from onebaton.node.config.configuration import unread
+from onebaton.node.config.oned_conf import hook_of
 from onebaton.operations.model import Origin
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of

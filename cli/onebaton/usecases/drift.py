@@ -6,7 +6,7 @@ from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.health import drift
 from onebaton.hypervisors.record import Records
-from onebaton.node.facts import Configurations
+from onebaton.node.inspection.facts import Configurations
 from onebaton.usecases.doctor import find_undecided
 from onebaton.usecases.observation import observe, survey_cloud
 from onebaton.usecases.target import Target

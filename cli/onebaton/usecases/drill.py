@@ -8,8 +8,8 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import unanswered
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.world import World
-from onebaton.node import raft_log
-from onebaton.node.mariadb import NodeDatabase
+from onebaton.node.database.mariadb import NodeDatabase
+from onebaton.node.raft import raft_log
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
 from onebaton.templates import moment

@@ -7,7 +7,7 @@ from onebaton.config.types import duration_s
 from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.model.node import SshTarget
-from onebaton.node.oned_log import LogLine, read_logs
+from onebaton.node.service.oned_log import LogLine, read_logs
 from onebaton.usecases.observation import find_machines
 
 

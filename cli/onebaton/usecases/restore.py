@@ -12,8 +12,8 @@ from onebaton.errors import RefusedError, UnavailableError, UsageError
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
-from onebaton.node.configuration import read_files
-from onebaton.node.stale_database import LOST_IDS
+from onebaton.node.config.configuration import read_files
+from onebaton.node.drivers.stale_database import LOST_IDS
 from onebaton.operations.record import RecoveryRecord
 from onebaton.rollout.boundaries import operations
 from onebaton.rollout.steps.provision import Provision

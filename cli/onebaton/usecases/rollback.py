@@ -8,7 +8,7 @@ from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.world import World
-from onebaton.node.mariadb import ClientEndedError, SqlError
+from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
 from onebaton.rollback import losses, refusals
 from onebaton.rollback.methods import (

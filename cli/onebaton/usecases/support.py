@@ -15,7 +15,7 @@ from onebaton.config.types import secrets_in
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, writing
 from onebaton.model.secret import Secret
-from onebaton.node.oned_log import read_logs
+from onebaton.node.service.oned_log import read_logs
 from onebaton.report import kept
 from onebaton.report.console import error_block, to_json
 from onebaton.state import journal

@@ -16,7 +16,7 @@ from onebaton.clone.isolation import Place
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import SshTarget
-from onebaton.node.seed_pipes import Dump
+from onebaton.node.seeding.seed_pipes import Dump
 
 KEY = "key"
 

@@ -1,4 +1,4 @@
-"""What ``node/keep_waiting.sh`` does on the machines of a simulated cluster."""
+"""What ``node/service/keep_waiting.sh`` does on the machines of a simulated cluster."""
 
 from typing import TYPE_CHECKING
 
@@ -7,7 +7,7 @@ from tests.fakes.simulated.raft import Oned
 
 from onebaton.model.facts import WaitingState
 from onebaton.model.zone import RaftState
-from onebaton.node.service import ADMIT_AFTER_S
+from onebaton.node.service.service import ADMIT_AFTER_S
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

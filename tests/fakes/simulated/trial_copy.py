@@ -19,7 +19,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.cutover.trial_copy import PremigrationProof
-from onebaton.node.raft_log import Contents
+from onebaton.node.raft.raft_log import Contents
 from onebaton.views import ObjectRow
 
 Tables = dict[str, dict[str, str]]

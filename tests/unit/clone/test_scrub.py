@@ -22,7 +22,7 @@ from onebaton.clone.scrub import (
 )
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
-from onebaton.node.object_xml import edited, elements, selector
+from onebaton.node.database.object_xml import edited, elements, selector
 
 RECORDED = Path(__file__).parents[2] / "contract" / "recorded"
 IDENTITY = Identity(

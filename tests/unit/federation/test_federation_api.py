@@ -7,7 +7,7 @@ import pytest
 
 from onebaton.federation.api import NO_CHANGE, OneFederation
 from onebaton.model.federation import NO_RECORD, SHARED_TABLES
-from onebaton.node.raft_log import NO_INDEX, encode
+from onebaton.node.raft.raft_log import NO_INDEX, encode
 from onebaton.zone.api import PAGE
 
 AT = "http://10.0.0.100:2633/RPC2"

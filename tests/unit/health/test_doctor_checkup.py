@@ -16,7 +16,7 @@ from onebaton.errors import StepFailedError
 from onebaton.health.checkup import Reading, collect_checkup
 from onebaton.model.facts import Unknown
 from onebaton.model.zone import Transient
-from onebaton.node import facts
+from onebaton.node.inspection import facts
 from onebaton.zone.api import image_state, vm_state
 
 LEADER_HOOK = 'RAFT_LEADER_HOOK = [ COMMAND = "raft/vip.sh", ARGUMENTS = "leader eth0 1.2.3.4/8" ]'
@@ -114,7 +114,7 @@ def statements(conf: str, folder) -> dict[str, str]:
     """Digest of each statement, as the script makes it on a machine."""
     path = folder / "oned.conf"
     path.write_text(conf)
-    script = f"{shell.script('node/read_conf.sh')}\nstatements {path} 0 | digests '%s=%s\\n'"
+    script = f"{shell.script('node/config/read_conf.sh')}\nstatements {path} 0 | digests '%s=%s\\n'"
     done = subprocess.run(
         ["bash", "--norc", "-euo", "pipefail", "-c", script],
         check=True,

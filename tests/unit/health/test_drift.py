@@ -19,7 +19,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import NodeState
 from onebaton.model.world import Health
 from onebaton.model.zone import RaftState
-from onebaton.node.facts import NodeConfiguration
+from onebaton.node.inspection.facts import NodeConfiguration
 from onebaton.planner import plan_roll
 from onebaton.rollout.progress import AT_REST, PendingChanges, goal_of
 from onebaton.rollout.situation import DesiredState, Replacement

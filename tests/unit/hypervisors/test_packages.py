@@ -10,7 +10,7 @@ from onebaton.cloud.probe import Probe
 from onebaton.hypervisors import machines
 from onebaton.hypervisors.model import Inspection, Machine
 from onebaton.model.node import SshTarget
-from onebaton.node.script_errors import read_error
+from onebaton.node.access.script_errors import read_error
 
 FULL_HOST = "uname() { echo kvm1; }; df() { echo 7; }\n"
 

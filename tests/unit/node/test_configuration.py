@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from onebaton.errors import UnavailableError
-from onebaton.node.configuration import (
+from onebaton.node.config.configuration import (
     Edited,
     File,
     inherit,
@@ -17,7 +17,7 @@ from onebaton.node.configuration import (
     read_edited,
     unread,
 )
-from onebaton.node.oned_conf import carry_over
+from onebaton.node.config.oned_conf import carry_over
 
 CONF = """\
 # Restricted

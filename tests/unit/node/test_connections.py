@@ -39,5 +39,5 @@ def established(ends: str, counters: str = "") -> str:
 )
 def test_calls_in_progress(listed, servers, expected):
     variables = ["-v", "port=2633", "-v", "grpc_port=2634", "-v", f"servers={servers}"]
-    command = ["awk", *variables, text_of("node/connections.awk")]
+    command = ["awk", *variables, text_of("node/service/connections.awk")]
     assert subprocess.check_output(command, input=listed, text=True, timeout=30).split() == expected

@@ -7,8 +7,9 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.errors import StepFailedError
-from onebaton.node import facts, oned_conf
-from onebaton.node.facts import NodeConfiguration
+from onebaton.node.config import oned_conf
+from onebaton.node.inspection import facts
+from onebaton.node.inspection.facts import NodeConfiguration
 
 PACKAGED = """\
 LOG = [

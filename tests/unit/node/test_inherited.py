@@ -1,7 +1,7 @@
 """Only what differs from the last time is written to a node."""
 
-from onebaton.node.configuration import File
-from onebaton.node.inherited import RECORD, plan_update
+from onebaton.node.config.configuration import File
+from onebaton.node.config.inherited import RECORD, plan_update
 
 CONF, BASIS, HOOK = "etc/one/oned.conf", "etc/one/oned.conf.onebaton-dist", "var/lib/one/remotes/h"
 FRESH = {CONF: File(b"packaged"), "etc/one/unwanted": File(b"x")}

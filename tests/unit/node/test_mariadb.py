@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.node.mariadb import literal, redact, sql
+from onebaton.node.database.mariadb import literal, redact, sql
 from onebaton.process import Completed, ProgramError
 
 FAILED = """\
@@ -53,11 +53,13 @@ def test_a_value_is_written_by_its_type(value, text):
 
 
 def test_a_parameter_cannot_end_its_quotes_or_stand_for_another():
-    assert r"table_schema = '\' :database' AND" in sql("node/tables.sql", database="' :database")
+    assert r"table_schema = '\' :database' AND" in sql(
+        "node/database/tables.sql", database="' :database"
+    )
     statements = sql("node/cutover/create_notes.sql", notes="a`; b")
     assert statements.startswith("DROP DATABASE IF EXISTS `a``; b`;")
 
 
 def test_a_forgotten_parameter_is_refused_here_and_not_by_the_server():
     with pytest.raises(TypeError, match="takes"):
-        sql("node/tables.sql")
+        sql("node/database/tables.sql")

@@ -3,8 +3,8 @@
 import pytest
 
 from onebaton.errors import RefusedError
-from onebaton.node import onecfg
-from onebaton.node.configuration import Edited, File, inherit
+from onebaton.node.config import onecfg
+from onebaton.node.config.configuration import Edited, File, inherit
 
 GATE, SCHED, ONED = "etc/one/onegate-server.conf", "etc/one/sched.conf", "etc/one/oned.conf"
 RANK, HOOK = "etc/one/schedulers/rank.conf", "var/lib/one/remotes/hooks/raft/vip.sh"

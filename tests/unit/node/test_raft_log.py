@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from onebaton.errors import StepFailedError
-from onebaton.node import raft_log
-from onebaton.node.raft_log import NO_INDEX, Record, decode, encode, replay_script
+from onebaton.node.raft import raft_log
+from onebaton.node.raft.raft_log import NO_INDEX, Record, decode, encode, replay_script
 
 
 def _record(sqlcmd: str, index: int = 7) -> Record:

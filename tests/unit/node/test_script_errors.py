@@ -6,7 +6,7 @@ from pathlib import Path
 from onebaton import process, shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import SshTarget
-from onebaton.node.script_errors import explain_failure, read_error
+from onebaton.node.access.script_errors import explain_failure, read_error
 from onebaton.process import Completed, ProgramError
 
 HOST = SshTarget("z-b1", "10.0.0.21")
@@ -14,7 +14,7 @@ SCRIPTS = [path.read_text() for path in Path(shell.__file__).parent.rglob("*.sh"
 
 
 def run(text: str) -> Completed:
-    argv = ["bash", "-euo", "pipefail", "-c", shell.script("node/errors.sh") + text]
+    argv = ["bash", "-euo", "pipefail", "-c", shell.script("node/access/errors.sh") + text]
     return process.run(argv, timeout_s=10, check=False)
 
 

@@ -11,9 +11,9 @@ from tests.fakes.reporter import ListReporter
 from onebaton import process, shell
 from onebaton.config.schema import S3Config
 from onebaton.model.secret import Secret
-from onebaton.node import seed
-from onebaton.node.seed import SeedFacts
-from onebaton.node.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
+from onebaton.node.seeding import seed
+from onebaton.node.seeding.seed import SeedFacts
+from onebaton.node.seeding.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
 from onebaton.process import ProgramError
 from onebaton.state.aws_session import S3Service
 
@@ -133,14 +133,14 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
     ],
 )
 def test_a_scripts_failure_is_explained(ending, said, expected):
-    script = f"{shell.script('node/parts.sh')}cat >&2; {ending}"
+    script = f"{shell.script('node/seeding/parts.sh')}cat >&2; {ending}"
     done = process.run(["bash", "-c", script], stdin=said, timeout_s=10, check=False)
     found = seed.reason(ProgramError(done))
     assert expected in found
     assert "secret" not in found
 
 
-#: A source as ``node/dump.sh`` speaks, and a target as ``node/load.sh`` does, without a request.
+#: A source as ``dump.sh`` speaks, and a target as ``load.sh`` does, without a request.
 GIVER = """
 read -r key
 for number in 1 2 3; do

@@ -7,8 +7,8 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import DeadlineError
 from onebaton.model.node import SshTarget
-from onebaton.node.service import OnedService
-from onebaton.node.start_failure import DriverTimeoutError, explain_exit
+from onebaton.node.service.service import OnedService
+from onebaton.node.service.start_failure import DriverTimeoutError, explain_exit
 from onebaton.process import Completed
 
 LOG = """\
@@ -46,7 +46,7 @@ class SlowSystemd:
     has_started = False
 
     def run(self, _host: SshTarget, script: str, *, timeout_s: float = 30, what: str, **_: object):
-        if script.startswith("# node/start.sh"):
+        if script.startswith("# node/service/start.sh"):
             if timeout_s < 45:
                 raise DeadlineError(f"{what} did not end within {timeout_s:g} s")
             self.has_started = True
@@ -71,8 +71,10 @@ class StartingNode:
         self.outputs, self.log = [*outputs], log
 
     def run(self, _host: SshTarget, script: str, **_: object):
-        output = self.log if script.startswith("# node/start_log.sh") else "ActiveState=failed\n"
-        if script.startswith("# node/look_waiting.sh"):
+        output = (
+            self.log if script.startswith("# node/service/start_log.sh") else "ActiveState=failed\n"
+        )
+        if script.startswith("# node/service/look_waiting.sh"):
             output = self.outputs.pop(0) if self.outputs[1:] else self.outputs[0]
         if isinstance(output, Exception):
             raise output

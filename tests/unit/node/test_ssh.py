@@ -11,7 +11,7 @@ from onebaton import shell
 from onebaton.config.schema import SshConfig
 from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model.node import SshTarget
-from onebaton.node import ssh
+from onebaton.node.access import ssh
 from onebaton.process import ProgramError
 
 #: In place of the client: the connection stands, and what is run on the machine does not end.
@@ -107,18 +107,22 @@ def test_a_failure_shows_the_failing_line_unexpanded(local, script, line):
 
 
 def test_a_failure_names_its_file_and_shows_the_error_output(local):
-    script = f"mariadb() {{ echo broken >&2; return 7; }}\n{shell.script('node/sql.sh')}sql"
+    script = (
+        f"mariadb() {{ echo broken >&2; return 7; }}\n{shell.script('node/database/sql.sh')}sql"
+    )
     with pytest.raises(ProgramError) as caught:
         local.run(HOST, script, timeout_s=10, what="testing")
     output, location = caught.value.details
     assert (output, caught.value.completed.status) == ("broken", 7)
-    assert location.startswith('failing line in node/sql.sh: HOME=/root "$client" --batch')
+    assert location.startswith('failing line in node/database/sql.sh: HOME=/root "$client" --batch')
 
 
 def test_an_explicit_exit_only_names_the_script(local):
     with pytest.raises(ProgramError) as caught:
-        local.run(HOST, f"{shell.script('node/sql.sh')}exit 3", timeout_s=10, what="testing")
-    assert caught.value.details == ("script: node/sql.sh",)
+        local.run(
+            HOST, f"{shell.script('node/database/sql.sh')}exit 3", timeout_s=10, what="testing"
+        )
+    assert caught.value.details == ("script: node/database/sql.sh",)
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""``node/unit.sh`` against a systemd that notices the end of a unit only at a reload."""
+"""``node/service/unit.sh`` against a systemd that notices the end of a unit only at a reload."""
 
 import pytest
 
@@ -21,7 +21,8 @@ systemctl() {
 @pytest.mark.parametrize("function", ["kill_processes", "clean_up_later"])
 @pytest.mark.parametrize("needed", [0, 1, 3])
 def test_systemd_is_reloaded_until_it_sees_the_end(function: str, needed: int):
-    script = f"{shell.script('node/unit.sh')}needed={needed}{LATE_SYSTEMD}{function}; echo $reloads"
+    functions = shell.script("node/service/unit.sh")
+    script = f"{functions}needed={needed}{LATE_SYSTEMD}{function}; echo $reloads"
     done = process.run(["bash", "-euo", "pipefail", "-c", script], timeout_s=60)
     assert int(done.stdout) == needed
 
@@ -35,6 +36,6 @@ BEGUN = "[Z0][ONE][I]: Starting OpenNebula 7.4.0\n"
 )
 def test_the_failure_of_a_driver_counts_in_the_current_start_only(tmp_path, log: str, found: str):
     (tmp_path / "oned.log").write_text(log)
-    functions = shell.script("node/unit.sh").replace("/var/log/one", str(tmp_path))
+    functions = shell.script("node/service/unit.sh").replace("/var/log/one", str(tmp_path))
     script = f"{functions}start_mark={tmp_path}/none; driver_failure"
     assert process.run(["bash", "-euo", "pipefail", "-c", script], timeout_s=60).stdout == found

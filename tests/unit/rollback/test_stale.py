@@ -3,7 +3,7 @@
 import pytest
 from tests.fakes.rows import row
 
-from onebaton.node.stale_database import find_unrecorded_use
+from onebaton.node.drivers.stale_database import find_unrecorded_use
 from onebaton.rollback import protections, stale
 from onebaton.rollback.protections import MANAGE, USE
 from onebaton.rollback.rows import Pair

@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.node.tables import Table
+from onebaton.node.database.tables import Table
 from onebaton.rollback.databases.written import add_written, key_of
 
 KEYS = {"vm_pool": ("oid",), "history": ("vid", "seq"), "pool_control": ("tablename",)}

@@ -3,7 +3,7 @@
 # of oned, as in a rollback. That start also brings back the services that a cut-over stops.
 : "${cidrs:?}"  # ADDRESS/PREFIX of each, separated by blanks
 : "${is_routed:?}"  # 1 if the platform has checked that they are free, and routes them here
-source ../unit.sh
+source ../service/unit.sh
 
 device_of() { ip -o -4 route show "$@" | sed -n -E '1 s/.* dev ([^ ]+).*/\1/p'; }
 

@@ -30,7 +30,7 @@ class SshAutoRestart:
             ask_s=f"{ASK_NEW_NODE_S * self.nodes.ssh.deadline_factor:.0f}",
             new=new.name,
             decide=f"{DECISION}decide given-up",
-            start=shell.script("node/start.sh", address=old.address),
+            start=shell.script("node/service/start.sh", address=old.address),
         )
         text = self.nodes.script(
             "node/cutover/safeguard.sh", address=new.address, return_script=return_script

@@ -8,9 +8,9 @@ import hashlib
 from collections.abc import Iterator, Sequence
 
 from onebaton.model.cutover import SETTINGS
-from onebaton.node.mariadb import Names, identifiers, sql
-from onebaton.node.raft_log import OWN_ATTRIBUTE
-from onebaton.node.tables import Table
+from onebaton.node.database.mariadb import Names, identifiers, sql
+from onebaton.node.database.tables import Table
+from onebaton.node.raft.raft_log import OWN_ATTRIBUTE
 
 # ruff: noqa: S608 - names are the server's own, of tables and columns, or the configuration's
 

@@ -11,11 +11,11 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import Batch, OnedbRun
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.node import raft_log, row_sync
 from onebaton.node.cutover.migrator import Migrator
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.premigration import Premigration
-from onebaton.node.mariadb import Names, Session, standby_names
+from onebaton.node.database.mariadb import Names, Session, standby_names
+from onebaton.node.raft import raft_log, row_sync
 from onebaton.plural import plural
 from onebaton.ports import Reporter
 

@@ -2,7 +2,7 @@
 # Replace a database by a consistent copy of another one on this node, and give the database's user
 # access to it. Triggers are not copied, because they note changes of the original.
 : "${original:?}" "${copy:?}" "${user:?}"
-source ../sql.sh
+source ../database/sql.sh
 
 read -r charset collation < <(sql -e "SELECT default_character_set_name, default_collation_name
   FROM information_schema.schemata WHERE schema_name = '$original'")

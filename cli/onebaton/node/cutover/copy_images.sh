@@ -4,9 +4,9 @@
 : "${new:?}" "${database:?}"
 : "${is_shared:?}"  # yes: several servers will need the images
 : "${is_last:?}"    # yes: oned is stopped, and all checks have passed before
-source ../datastores.sh
+source ../inspection/datastores.sh
 source image_transfer.sh
-source ../sqlite.sh
+source ../database/sqlite.sh
 
 # On the new node, for one datastore. Except in the downtime, prints the kibibytes that it has, then
 # those that are free.

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from onebaton.model.cutover import OnedbRun, WritesSinceCut
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
-from onebaton.node import raft_log, row_sync
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.premigration import count_rows, require_rows_kept
-from onebaton.node.mariadb import Rows, Session, sql
+from onebaton.node.database.mariadb import Rows, Session, sql
+from onebaton.node.raft import raft_log, row_sync
 
 _CHANGE = re.compile(
     rb"\s*(?:INSERT\s+(?:IGNORE\s+)?INTO|REPLACE\s+INTO|UPDATE|DELETE\s+FROM)\s+`?(\w+)",

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Functions for the databases on a new node.
-source ../sql.sh
+source ../database/sql.sh
 
 # put FILE: replace a file by standard input, durably.
 put() {

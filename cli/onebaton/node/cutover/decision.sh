@@ -9,7 +9,7 @@
 #
 # The old servers ask over ssh as oneadmin, because front-ends share that user's keys. The directory
 # therefore belongs to oneadmin, while only root can use /var/lib/onebaton.
-source ../errors.sh
+source ../access/errors.sh
 
 # On the new node: delete an earlier decision, and print the ssh host keys.
 open_decision() {

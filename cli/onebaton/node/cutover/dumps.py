@@ -8,8 +8,8 @@ from onebaton import shell
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.seed import dump_script
-from onebaton.node.seed_pipes import SeedByPipes
+from onebaton.node.seeding.seed import dump_script
+from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.ports import Reporter
 
 DIRECTORY = "/var/lib/onebaton/rolled-back"

@@ -9,7 +9,7 @@
 : "${table:?}" "${port:?}" "${ssh_port:?}"
 # Addresses with an API, to test the fence with.
 : "${outside?}"
-source ../errors.sh
+source ../access/errors.sh
 
 nft -f - <<RULES
 table inet $table

@@ -8,7 +8,7 @@
 # Files: $held identifies what is held, and is written first; $held-instance is systemd's invocation
 # id of the held oned; $held-hooks lists the disabled hooks with their former modes. oned's lock
 # file is renamed to one.onebaton-held, because onedb refuses to run while it exists.
-source ../unit.sh
+source ../service/unit.sh
 
 held=/var/lib/onebaton/held
 # shellcheck disable=SC2034 # for pause_election.sh and release.sh

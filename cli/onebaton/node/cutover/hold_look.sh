@@ -7,7 +7,7 @@
 # because DB contains a password.
 : "${vips:?}" "${port:?}" "${database:?}"
 source held.sh
-source ../sql.sh
+source ../database/sql.sh
 
 systemctl show -p ActiveState,UnitFileState "$unit"
 settings=$(sql "$database" -e "SELECT name, body FROM system_attributes

@@ -3,7 +3,7 @@
 # file that it transfers by a checksum, resumes a partial one, and skips those that have not changed.
 : "${is_last:?}"
 source ask_new_node.sh
-source ../errors.sh
+source ../access/errors.sh
 
 # Marks a directory as a copy of this machine's, in which files may be deleted.
 mark=.onebaton-copy

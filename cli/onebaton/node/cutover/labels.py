@@ -6,8 +6,8 @@ The migrator to 7.0 lists all labelled objects in the rows of users and groups (
 
 from collections.abc import Container, Iterable, Iterator
 
-from onebaton.node.mariadb import Names, sql
-from onebaton.node.tables import Table
+from onebaton.node.database.mariadb import Names, sql
+from onebaton.node.database.tables import Table
 
 # ruff: noqa: S608 - names are the server's own, or the configuration's
 

@@ -2,7 +2,7 @@
 # Check that oneadmin can log in to this machine at its address, as the drivers will. Its host keys
 # are added to oneadmin's known_hosts first, which new nodes get a copy of.
 : "${address:?}"
-source ../errors.sh
+source ../access/errors.sh
 
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@"; }
 cd /

@@ -15,7 +15,7 @@ from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
-from onebaton.node.mariadb import Session
+from onebaton.node.database.mariadb import Session
 from onebaton.parallel import Running, has_ended, in_background
 
 POLL_S = 0.05

@@ -5,8 +5,8 @@
 # The new leader would notice silent hosts only after minutes, and then install its own drivers,
 # which may not run there. The old oned cannot give the agents another address without a restart.
 : "${monitored_at:?}" "${database:?}"
-source ../agents.sh
-source ../sqlite.sh
+source ../drivers/agents.sh
+source ../database/sqlite.sh
 
 [ "$(network MONITOR_ADDRESS)" != "$monitored_at" ] || exit 0
 configure_agents "$monitored_at"

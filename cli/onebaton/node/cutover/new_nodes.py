@@ -14,11 +14,11 @@ from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
-from onebaton.node import object_xml
-from onebaton.node.mariadb import NodeDatabase, standby_names
-from onebaton.node.script_errors import explain_failure, read_error
-from onebaton.node.ssh import SHORT_TIMEOUT_S, Ssh
-from onebaton.node.start_failure import explain_start
+from onebaton.node.access.script_errors import explain_failure, read_error
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import NodeDatabase, standby_names
+from onebaton.node.service.start_failure import explain_start
 from onebaton.shell import script
 
 #: For dropping databases and for comparing rows.
@@ -138,7 +138,7 @@ class NewNodes:
             return done.stdout
         if (reported := read_error(done).id) not in ("start-ended", "start-timed-out"):
             raise explain_failure(done, host, what)
-        log = self.run(host, script("node/start_log.sh"), "reading oned.log")
+        log = self.run(host, script("node/service/start_log.sh"), "reading oned.log")
         remedy = (
             f"Read /var/log/one/oned.log on {host.name} (a rehearsal with --keep leaves it): the "
             "next release does not start on the migrated copy. Production is unchanged."

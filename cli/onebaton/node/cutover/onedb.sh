@@ -13,7 +13,7 @@
 : "${role:?}"  # in a federation
 : "${time:?}"  # what migrators take for the current time
 : "${limit_s:?}"  # onedb has its own process group, which the end of this script does not reach
-source ../unit.sh
+source ../service/unit.sh
 source databases.sh
 
 half=/var/lib/onebaton/half-migrated

@@ -1,7 +1,7 @@
 """A copy of the zone's database that is migrated before the cut-over and kept current in batches.
 
 A stand-by runs on such a copy, and a rehearsal verifies it. Each has its own names for the four
-databases on a new node (:class:`~onebaton.node.mariadb.Names`):
+databases on a new node (:class:`~onebaton.node.database.mariadb.Names`):
 
 - the *warm* one has the zone's own schema, and is kept current by shipping Raft's log;
 - the *migrated* one is a copy of it with the next release's schema;
@@ -25,7 +25,6 @@ from typing import Self
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import SETTINGS, OnedbRun
 from onebaton.model.node import SshTarget
-from onebaton.node import object_xml
 from onebaton.node.cutover import labels
 from onebaton.node.cutover.change_log import (
     FIRST_USERS,
@@ -40,10 +39,11 @@ from onebaton.node.cutover.change_log import (
 )
 from onebaton.node.cutover.migrator import Migrator, start_migrator
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.mariadb import Names, Session, identifiers, literal, sql
-from onebaton.node.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
-from onebaton.node.row_sync import MariaDbReader
-from onebaton.node.tables import Table, Tables, read_tables
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import Names, Session, identifiers, literal, sql
+from onebaton.node.database.tables import Table, Tables, read_tables
+from onebaton.node.raft.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.raft.row_sync import MariaDbReader
 from onebaton.zone.api import DOCUMENT_TYPE
 
 #: The migrator's own tables: never transferred, and whole in each batch.

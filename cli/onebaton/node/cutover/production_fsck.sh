@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Run the installed release's `onedb fsck --dry` on an old server, and print what onedb.sh prints.
 # It only reads. Releases before 6.10 have no such option; the status is then 255.
-source ../sqlite.sh
+source ../database/sqlite.sh
 
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@" </dev/null; }
 cd /

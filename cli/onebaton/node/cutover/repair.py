@@ -21,7 +21,7 @@ from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, SHOWN_LINES, NewNodes
-from onebaton.node.mariadb import derive_name
+from onebaton.node.database.mariadb import derive_name
 
 #: One finds, the next confirms and repairs, the third verifies. The others are for changed rows.
 ROUNDS = 5

@@ -2,7 +2,7 @@
 # Move the seeded tables into the warm database, once for each seed; idempotent. Without a stage
 # file the configured database holds (the rest of) the seed; with one it holds the migrated copy.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
-source ../unit.sh
+source ../service/unit.sh
 source databases.sh
 
 stage=/var/lib/onebaton/ahead

@@ -11,10 +11,10 @@ from onebaton import shell
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Vip, xmlrpc_endpoint
+from onebaton.node.access.script_errors import explain_failure
+from onebaton.node.access.ssh import Ssh
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.rpc import api_on_node
-from onebaton.node.script_errors import explain_failure
-from onebaton.node.ssh import Ssh
 from onebaton.process import ProgramError
 
 BAR_WIDTH = 20
@@ -70,7 +70,7 @@ class SshSingleFrontEnd:
         timeout_s: float,
     ) -> None:
         nodes, what = self.nodes, f"copying the images to {node.name}"
-        listing = self.nodes.script("node/local_datastores.sh")
+        listing = self.nodes.script("node/inspection/local_datastores.sh")
         directories = "" if is_last else nodes.run(source, listing, "listing the datastores")
         target = shell.script("node/cutover/image_target.sh", directories=directories)
         host_keys = nodes.run(node, target, "reading host keys")

@@ -17,12 +17,13 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftStatus, Server, xmlrpc_endpoint
-from onebaton.node import object_xml, oned_conf
+from onebaton.node.config import oned_conf
 from onebaton.node.cutover.auto_restart import DECISION
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.cutover.premigration import ZONES
 from onebaton.node.cutover.rpc import api_on_node
+from onebaton.node.database import object_xml
 from onebaton.zone.api import NoAnswerError
 
 #: Directories in which ``oned`` searches for the commands of Raft's hooks.
@@ -125,7 +126,7 @@ class SshStandBy:
         self.nodes.run(host, text, "releasing oned", stdin=statement)
 
     def start(self, host: SshTarget) -> None:
-        start = shell.script("node/start.sh", address=host.address)
+        start = shell.script("node/service/start.sh", address=host.address)
         self.nodes.run(host, f"{DECISION}decide_released\n{start}", "starting oned")
 
 

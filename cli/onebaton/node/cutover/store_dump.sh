@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Store the packed dump on standard input for root alone, if it is complete.
 : "${path:?}"
-source ../errors.sh
+source ../access/errors.sh
 
 umask 077
 mkdir -p "${path%/*}"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Note that a rehearsal runs on this node, before it changes anything.
 : "${copy:?}"
-source ../unit.sh
+source ../service/unit.sh
 
 require_no_oned
 mkdir -p /var/lib/onebaton

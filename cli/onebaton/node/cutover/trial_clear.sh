@@ -3,7 +3,7 @@
 : "${vips:?}" "${user:?}" "${warm:?}"
 # Names of databases, separated by spaces.
 : "${copies:?}"
-source ../unit.sh
+source ../service/unit.sh
 source databases.sh
 
 [ -e /var/lib/onebaton/rehearsal ] || exit 0

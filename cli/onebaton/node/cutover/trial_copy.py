@@ -18,14 +18,14 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node import oned_conf
+from onebaton.node.config import oned_conf
 from onebaton.node.cutover.change_log import delete_sql
 from onebaton.node.cutover.new_nodes import NewNodes, read_onedb
 from onebaton.node.cutover.premigration import DERIVED, VERSIONS, Premigration
 from onebaton.node.cutover.rpc import post_on_node
-from onebaton.node.mariadb import derive_name, rehearsal_names, sql
-from onebaton.node.raft_log import Contents, contents_of
-from onebaton.node.tables import Table, read_tables
+from onebaton.node.database.mariadb import derive_name, rehearsal_names, sql
+from onebaton.node.database.tables import Table, read_tables
+from onebaton.node.raft.raft_log import Contents, contents_of
 from onebaton.views import ObjectRow
 from onebaton.zone.api import DONE, FailedCallError, decode, encode
 

@@ -2,7 +2,7 @@
 # Install the oned.conf from standard input (base64) and start oned; prints ms=… to its answer.
 # The unit is not enabled: a restart of the node would remove the fence and start oned without it.
 : "${port:?}" "${timeout_ms:?}"
-source ../unit.sh
+source ../service/unit.sh
 
 conf=/etc/one/oned.conf
 read -r text

@@ -4,7 +4,7 @@
 : "${cutover:?}"
 # For a server without Raft: the running operations, as operations/history.sh prints records.
 : "${interrupted?}"
-source ../../node/unit.sh
+source ../../node/service/unit.sh
 source places.sh
 
 take_turn

@@ -9,7 +9,7 @@ from onebaton.lists import group_rows
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, CutoverRecord
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.node.stale_database import find_misplaced_vms
+from onebaton.node.drivers.stale_database import find_misplaced_vms
 from onebaton.parallel import on_all, on_each
 from onebaton.rollback.databases.comparison import SshComparison
 from onebaton.rollback.databases.conversion import SshConversion

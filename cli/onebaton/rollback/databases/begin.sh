@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On an old server: remove what the rollback of an earlier cut-over has kept. With SQLite, copy the
 # database, and print "copied".
-source ../../node/unit.sh
+source ../../node/service/unit.sh
 source places.sh
 
 take_turn

@@ -2,7 +2,7 @@
 # Run the statements on standard input on one of an old server's databases.
 : "${place:?}"
 : "${mode:?}"  # query or write
-source ../../node/unit.sh
+source ../../node/service/unit.sh
 source places.sh
 
 [ "$mode" = query ] || require_no_oned

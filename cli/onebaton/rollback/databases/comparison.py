@@ -9,9 +9,10 @@ from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.lists import grouped
 from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.node import SshTarget
-from onebaton.node import raft_log, stale_database
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
-from onebaton.node.row_sync import in_chunks
+from onebaton.node.drivers import stale_database
+from onebaton.node.raft import raft_log
+from onebaton.node.raft.row_sync import in_chunks
 from onebaton.rollback import protections, stale
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases

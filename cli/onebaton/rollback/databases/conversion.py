@@ -9,10 +9,10 @@ from onebaton.cutover.single import ROUND_TIMEOUT_S
 from onebaton.lists import name_some
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
-from onebaton.node.archives import read_archive
+from onebaton.node.access.archives import read_archive
 from onebaton.node.cutover.single import run_image_copy
-from onebaton.node.mariadb import sql
-from onebaton.node.tables import Table
+from onebaton.node.database.mariadb import sql
+from onebaton.node.database.tables import Table
 from onebaton.parallel import on_all
 from onebaton.plural import plural
 from onebaton.rollback.databases.converter import Converter
@@ -125,7 +125,7 @@ class SshConversion:
     def activate(self, source: SshTarget) -> None:
         machines, nodes, sides = self._machines, self._machines.nodes, self._sides
         what = f"reading the secrets of {source.name}"
-        secrets = read_archive(nodes.ssh, source, shell.script("node/pack_secrets.sh"), what)
+        secrets = read_archive(nodes.ssh, source, shell.script("node/config/pack_secrets.sh"), what)
         listing, what = sql("rollback/databases/interrupted.sql"), "listing running operations"
         running = () if sides.has_log else nodes.own(source).rows(listing, what=what)
         script = machines.script(

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from onebaton.model.finding import Finding
-from onebaton.node.tables import Table
+from onebaton.node.database.tables import Table
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.databases.reading import Snapshot, find_differing, narrow, read_pairs
 from onebaton.rollback.databases.written import Scope, key_of, widen

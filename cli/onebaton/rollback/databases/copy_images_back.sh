@@ -3,7 +3,7 @@
 # oneadmin. Reads the node's ssh host keys from stdin, and prints rsync's progress.
 : "${new:?}" "${address:?}"
 : "${is_last:?}"  # yes: the new servers are stopped
-source ../../node/datastores.sh
+source ../../node/inspection/datastores.sh
 source ../../node/cutover/image_transfer.sh
 source places.sh
 

@@ -9,9 +9,9 @@ from onebaton import shell
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
-from onebaton.node.mariadb import derive_name
-from onebaton.node.seed import dump_script
-from onebaton.node.seed_pipes import SeedByPipes
+from onebaton.node.database.mariadb import derive_name
+from onebaton.node.seeding.seed import dump_script
+from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.ports import Reporter
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.model import Sides

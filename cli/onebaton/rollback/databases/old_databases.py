@@ -14,11 +14,11 @@ from functools import cached_property
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
-from onebaton.node import raft_log
-from onebaton.node.mariadb import Session, identifiers, literal
-from onebaton.node.row_sync import SqliteReader, compute_digest, open_reader
-from onebaton.node.ssh import Ssh
-from onebaton.node.tables import Column, Table
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.database.mariadb import Session, identifiers, literal
+from onebaton.node.database.tables import Column, Table
+from onebaton.node.raft import raft_log
+from onebaton.node.raft.row_sync import SqliteReader, compute_digest, open_reader
 from onebaton.parallel import on_all
 from onebaton.rollback.databases.reading import narrow
 from onebaton.rollback.rows import Row

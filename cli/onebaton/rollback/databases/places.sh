@@ -6,7 +6,7 @@
 #   trial      a copy of the converted one, for the old release's oned and fsck
 : "${database:?}" "${converted:?}" "${original:?}" "${trial:?}"
 source ../../node/cutover/databases.sh
-source ../../node/sqlite.sh
+source ../../node/database/sqlite.sh
 
 own_file=$(realpath -m "$sqlite_file")
 # Has the id of the cut-over whose databases were exchanged, and the secrets of before.

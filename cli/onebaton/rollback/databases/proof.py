@@ -14,7 +14,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.cutover.trial_copy import POOLS, Migrations
-from onebaton.node.row_sync import MariaDbReader, in_chunks
+from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.parallel import on_each
 from onebaton.plural import plural
 from onebaton.rollback.databases.machines import Machines
@@ -84,7 +84,7 @@ class Proof:
                 yield MariaDbReader(session)
         finally:
             # On all nodes, because a killed run may have chosen another one.
-            drop = f"{shell.script('node/sql.sh')}sql -e 'DROP DATABASE IF EXISTS {name}'"
+            drop = f"{shell.script('node/database/sql.sh')}sql -e 'DROP DATABASE IF EXISTS {name}'"
             on_each(self.sides.new, lambda one: machines.run(one, drop, "dropping a database"))
 
     def _read_differing(self, migrated: MariaDbReader, new: Snapshot) -> Iterator[Pair]:

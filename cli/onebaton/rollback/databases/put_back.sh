@@ -2,7 +2,7 @@
 # On an old server: undo activate.sh of this cut-over, and remove the converted database. The ssh
 # keys stay, as they have to match the hypervisors and not the database.
 : "${cutover?}"  # empty: only remove
-source ../../node/unit.sh
+source ../../node/service/unit.sh
 source places.sh
 
 take_turn

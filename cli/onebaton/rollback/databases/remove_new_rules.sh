@@ -2,8 +2,8 @@
 # On an old server: remove the rules that its drivers cannot remove from all hypervisors. Prints the
 # name of each host on which that fails.
 : "${database:?}"
-source ../../node/agents.sh
-source ../../node/sqlite.sh
+source ../../node/drivers/agents.sh
+source ../../node/database/sqlite.sh
 
 remove() { remove_newer_rules 60 "$3" &>/dev/null || echo "$3"; }
 hosts=$(sql "$database" -e "SELECT oid, 'any', name FROM host_pool

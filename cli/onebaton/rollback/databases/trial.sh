@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On an old server: a directory, and a MariaDB user that reaches only one database of the rollback.
 # Both are removed when the script ends. Those of a killed run are removed first.
-source ../../node/errors.sh
+source ../../node/access/errors.sh
 source places.sh
 
 home=/var/tmp/onebaton-trial

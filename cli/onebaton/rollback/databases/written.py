@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping
 
-from onebaton.node.tables import Table
+from onebaton.node.database.tables import Table
 
 #: The keys to compare in each table, as in ``row_sync.py``; ``None`` stands for all rows.
 Scope = dict[str, set[str] | None]

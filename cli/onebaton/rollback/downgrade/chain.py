@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from onebaton.model.zone import version_key
-from onebaton.node import object_xml
+from onebaton.node.database import object_xml
 from onebaton.rollback.downgrade import releases
 from onebaton.rollback.downgrade.step import (
     Declared,

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from onebaton import shell
-from onebaton.node.script_errors import read_error
+from onebaton.node.access.script_errors import read_error
 from onebaton.process import Completed
 
 #: Root reads every file, unless it gives up these capabilities.

@@ -3,12 +3,12 @@
 import pytest
 
 from onebaton.model.zone import Server
-from onebaton.node import object_xml
 from onebaton.node.cutover import trial_copy
 from onebaton.node.cutover.change_log import digest_sql, exchange_sql, trigger_name
-from onebaton.node.mariadb import rehearsal_names, standby_names
-from onebaton.node.raft_log import OWN_ATTRIBUTE, Contents
-from onebaton.node.tables import Column, Table, parse_tables
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import rehearsal_names, standby_names
+from onebaton.node.database.tables import Column, Table, parse_tables
+from onebaton.node.raft.raft_log import OWN_ATTRIBUTE, Contents
 
 OWN = Server(7, "n7", "http://10.0.0.7:2633/RPC2", "10.0.0.7:2634")
 BODY = (

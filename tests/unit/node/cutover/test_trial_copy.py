@@ -3,10 +3,10 @@
 import pytest
 
 from onebaton import shell
-from onebaton.node import oned_conf
+from onebaton.node.config import oned_conf
 from onebaton.node.cutover import trial_copy
 from onebaton.node.cutover.new_nodes import read_onedb
-from onebaton.node.mariadb import derive_name
+from onebaton.node.database.mariadb import derive_name
 
 CONF = """\
 # kept

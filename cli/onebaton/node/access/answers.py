@@ -1,0 +1,31 @@
+"""Collects and parses the answers of machines."""
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.model.facts import Unknown
+from onebaton.model.node import SshTarget
+from onebaton.parallel import on_each
+
+T = TypeVar("T")
+
+
+def query_each(hosts: Sequence[SshTarget], ask: Callable[[SshTarget], T]) -> dict[str, T | Unknown]:
+    return {
+        host.name: Unknown("; ".join([answer.message, *answer.details[:1]]))
+        if isinstance(answer, OnebatonError)
+        else answer
+        for host, answer in on_each(hosts, ask).items()
+    }
+
+
+def parse_or_raise(place: str, read: Callable[[], T]) -> T:
+    """The result of ``read``; StepFailedError if a machine's output is incomplete or malformed."""
+    try:
+        return read()
+    except (LookupError, ValueError) as error:
+        raise StepFailedError(
+            f"the output of {place} cannot be parsed: {error}",
+            resolution=f"Log in to {place} and check for a shell startup file that prints.",
+        ) from None

@@ -1,0 +1,27 @@
+# shellcheck shell=bash
+# Read lines "address port" from standard input, and print those that answer this machine. A refused
+# connection counts as an answer, because a packet came back.
+: "${patience_s:?}"
+: "${own_address?}"  # announced to all neighbours first; may be empty
+source ../service/unit.sh
+
+knock() {
+  local said
+  if said=$(timeout "$patience_s" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
+    echo "$1 $2"
+  else
+    case "$said" in *refused*|*reset*) echo "$1 $2";; esac
+  fi
+}
+
+[ -z "$own_address" ] || announce "$own_address"
+# 64 at the same time.
+count=0
+knocks=()
+while read -r address port; do
+  knock "$address" "$port" </dev/null &
+  knocks+=($!)
+  count=$((count + 1))
+  if [ $((count % 64)) = 0 ]; then wait "${knocks[@]}"; knocks=(); fi
+done
+[ ${#knocks[@]} = 0 ] || wait "${knocks[@]}"

@@ -1,0 +1,31 @@
+"""Tests which addresses and ports a machine reaches."""
+
+from collections.abc import Iterable
+
+from onebaton import shell
+from onebaton.model.node import SshTarget
+from onebaton.node.access.ssh import Ssh
+
+
+def find_reachable(
+    ssh: Ssh,
+    host: SshTarget,
+    places: Iterable[tuple[str, int]],
+    *,
+    patience_s: float,
+    timeout_s: float,
+    announce: str = "",
+) -> list[tuple[str, int]]:
+    """The addresses and ports that answer this machine; a refused connection is an answer.
+
+    :param announce: an address of the machine, announced to its neighbours first.
+    """
+    done = ssh.run(
+        host,
+        shell.script("node/access/knock.sh", patience_s=patience_s, own_address=announce),
+        stdin="".join(f"{address} {port}\n" for address, port in places),
+        timeout_s=timeout_s,
+        what="testing which ports are reachable",
+    )
+    found = (line.split() for line in done.stdout.splitlines())
+    return [(address, int(port)) for address, port in found]

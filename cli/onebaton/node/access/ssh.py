@@ -1,0 +1,294 @@
+"""Runs scripts on machines through OpenSSH's client; secrets go through standard input.
+
+The first use of a host opens a master connection (ssh_config(5), ControlMaster), which later ones
+share: that takes milliseconds. Host keys are remembered by machine, not by address, because a
+replaced machine keeps the address and has a new key. Another key on the *same* machine is refused.
+
+The platform supplies the key of a machine that onebaton created, if it can. Any other machine is
+trusted on first use.
+"""
+
+import contextlib
+import hashlib
+import math
+import os
+import re
+import shlex
+import shutil
+import stat
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Self
+
+from onebaton import process, shell
+from onebaton.config.schema import SshConfig
+from onebaton.errors import DeadlineError, OnebatonError, RefusedError, UnavailableError
+from onebaton.model.node import SshTarget
+from onebaton.node.access.script_errors import explain_failure
+from onebaton.process import Completed, Pipe
+
+#: Deadline of a script or a statement whose duration does not depend on the size of the cloud.
+SHORT_TIMEOUT_S = 30.0
+#: ``ssh`` itself ends with this status when there is no connection (ssh(1), EXIT STATUS).
+NO_CONNECTION = 255
+#: Idle timeout of a master connection, which also ends those of a killed run.
+PERSIST_S = 120
+#: Each run has a directory of control sockets here, with this prefix.
+SOCKETS = Path("/tmp")  # noqa: S108 - mkdtemp creates private directories
+SOCKETS_PREFIX = "ob-"
+#: Directories left by killed runs are removed after a day.
+LEFTOVER_S = 86400
+#: A dead connection is noticed after three of these.
+ALIVE_INTERVAL_S = 5
+#: The node itself ends a script this long after the deadline here.
+REMOTE_GRACE_S = 10
+
+#: Precedes every script: administration tools on PATH, messages in English. Scripts also get
+#: DEADLINE_FACTOR, a whole number by which they multiply their own deadlines.
+_PRELUDE = "export PATH=/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin LC_ALL=C"
+
+
+class Ssh:
+    """Runs shell scripts on hosts, as root.
+
+    :param host_key: returns a machine's public host key by its identity; empty if unknown.
+    :param deadline_factor: multiplies the deadline of :meth:`run`, and those of the connection.
+    :param resolve: returns the address to connect to for a host name.
+    """
+
+    def __init__(
+        self,
+        config: SshConfig,
+        *,
+        known_hosts: Path,
+        host_key: Callable[[str], str],
+        deadline_factor: float = 1.0,
+        resolve: Callable[[str], str] = str,
+    ) -> None:
+        process.require_program("ssh", package="the Debian package openssh-client")
+        self._config = config
+        self.deadline_factor = deadline_factor
+        is_set = "connect_timeout_s" in config.model_fields_set
+        self._connect_s = config.connect_timeout_s * (1 if is_set else deadline_factor)
+        self._known_hosts = known_hosts.absolute()
+        self._host_key = host_key
+        self.resolve = resolve
+        self._sudo = [] if config.user == "root" else ["sudo", "-n"]
+        # A short directory, because a socket's path may have 107 bytes at most.
+        _sweep(SOCKETS)
+        self._sockets = Path(tempfile.mkdtemp(prefix=SOCKETS_PREFIX, dir=SOCKETS))
+        self._locks: dict[Path, threading.Lock] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def run(
+        self,
+        host: SshTarget,
+        script: str,
+        *,
+        stdin: process.Input | None = None,
+        timeout_s: float = SHORT_TIMEOUT_S,
+        what: str,
+        check: bool = True,
+        scale: bool = True,
+    ) -> Completed:
+        """Run a bash script on a host.
+
+        Process lists show the script, here and on the host: secrets go through ``stdin`` only.
+
+        :param scale: multiply ``timeout_s`` by the factor; not for a limit, such as the downtime's.
+        :raises UnavailableError: if there is no connection.
+        :raises RefusedError: if the machine presents a changed host key.
+        :raises OnebatonError: from :func:`explain_failure`, if ``check`` and the script fails.
+        :raises DeadlineError: if it runs for more than ``timeout_s`` seconds.
+        """
+        if scale:
+            timeout_s *= self.deadline_factor
+        argv = self._argv(host, script, timeout_s)
+        try:
+            done = process.run(argv, stdin=stdin or b"", timeout_s=timeout_s, check=False)
+        except DeadlineError as error:
+            stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
+            if "read from master failed" in stderr:  # ssh lost the connection, and was reconnecting
+                raise self._unreachable(host, stderr) from None
+            raise DeadlineError(
+                f"{what} on {host.name} timed out after {timeout_s:g} s",
+                details=[*stderr.splitlines(), location],
+                resolution=f"Check what keeps {host.name} busy; if it is only slow, raise "
+                "timeout_factor. Then run the same command again.",
+            ) from None
+        stderr, location = shell.locate_failure(script, done.stderr)
+        done = Completed(("ssh", self._target(host)), done.status, done.stdout, stderr, location)
+        if done.status == NO_CONNECTION:
+            raise self._unreachable(host, done.stderr)
+        if check and done.status != 0:
+            raise explain_failure(done, host, what)
+        return done
+
+    @contextlib.contextmanager
+    def pipe(
+        self, host: SshTarget, script: str, *, stdin: bool, timeout_s: float
+    ) -> Iterator[Pipe]:
+        """Start a bash script on a host for streaming; it is terminated after the block.
+
+        ``timeout_s`` is not scaled: that of a stream follows from a setting, a limit or its size.
+        """
+        with process.pipe(self._argv(host, script, timeout_s), stdin=stdin) as pipe:
+            pipe.argv = ("ssh", self._target(host))
+            pipe.locate = partial(shell.locate_failure, script)
+            yield pipe
+
+    def disconnect(self, host: SshTarget) -> None:
+        """End the connection to one host; no other thread may be using it."""
+        _end_master(self._socket(host))
+
+    def close(self) -> None:
+        for socket in self._sockets.glob("*"):
+            _end_master(socket)
+        shutil.rmtree(self._sockets, ignore_errors=True)
+
+    def _connect(self, host: SshTarget) -> None:
+        socket = self._socket(host)
+        with self._locks.setdefault(socket, threading.Lock()):
+            if socket.exists():
+                return
+            self._known_hosts.parent.mkdir(parents=True, exist_ok=True)
+            if host.identity:
+                self._learn_key(host)
+            log = socket.with_suffix(".log")
+            # Output to a file: with pipes, this call would wait until the master ends.
+            master = ["-o", "ControlMaster=yes", "-o", f"ControlPersist={PERSIST_S}", "-f", "-N"]
+            done = process.run(
+                [
+                    *("sh", "-c", 'exec "$@" </dev/null >/dev/null 2>"$0"', str(log)),
+                    *("ssh", *self._options(host), *master, self._target(host)),
+                ],
+                timeout_s=self._connect_s * 2 + 5 * self.deadline_factor,
+                check=False,
+                what=f"connecting to {host.name}",
+            )
+            if done.status != 0:
+                raise self._unreachable(host, log.read_text(errors="replace"))
+
+    def _learn_key(self, host: SshTarget) -> None:
+        with self._known_hosts.open("a+") as file:
+            file.seek(0)
+            if any(line.startswith(f"{_alias(host)} ") for line in file):
+                return
+            if key := self._host_key(host.identity):
+                file.write(f"{_alias(host)} {key}\n")
+
+    def _unreachable(self, host: SshTarget, stderr: str) -> OnebatonError:
+        reasons = [line.strip() for line in stderr.splitlines() if line.strip()]
+        if "HOST IDENTIFICATION HAS CHANGED" in stderr or "Host key verification" in stderr:
+            return RefusedError(
+                f"{host.name} ({host.address}) presents a changed ssh host key",
+                details=[
+                    f"its known key is in {self._known_hosts} under {_alias(host)}",
+                    *(line for line in reasons if "SHA256:" in line),
+                ],
+                resolution="Find out which machine answers at this address. If its key was really "
+                "changed, remove that line of the file and run the same command again.",
+            )
+        if any("Permission denied" in line for line in reasons):
+            return UnavailableError(
+                f"{host.name} ({host.address}) rejects the login over ssh",
+                details=reasons[-3:],
+                resolution=f"Put the public part of {self._config.key} into authorized_keys of "
+                f"{self._config.user} there, or correct ssh.user and ssh.key.",
+            )
+        return UnavailableError(
+            f"{host.name} ({host.address}) does not answer over ssh",
+            details=reasons[-3:],
+            resolution="Check that the machine is running and reachable, then retry.",
+        )
+
+    def _argv(self, host: SshTarget, script: str, timeout_s: float) -> list[str]:
+        self._connect(host)
+        # The script runs with the same low priority as this process, if that has one.
+        words = [*self._sudo, "nice", "-n", f"{max(0, os.nice(0))}"]
+        # timeout(1) ends the script on the node after the local timeout.
+        words += ["timeout", "-k", "5", f"{timeout_s + REMOTE_GRACE_S:.0f}"]
+        factor = math.ceil(self.deadline_factor)
+        words += [
+            "bash",
+            "--norc",
+            "-euo",
+            "pipefail",
+            "-c",
+            f"{_PRELUDE} DEADLINE_FACTOR={factor}; {shell.TRACE}\n{script}",
+        ]
+        options = [*self._options(host), "-o", "ControlMaster=no"]
+        # A script's own status 255 would be taken for a failed connection.
+        ending = f"exit $(($? == {NO_CONNECTION} ? {NO_CONNECTION - 1} : $?))"
+        return ["ssh", *options, self._target(host), f"{shlex.join(words)}; {ending}"]
+
+    def _options(self, host: SshTarget) -> list[str]:
+        settings = {
+            "UserKnownHostsFile": _path_word(self._known_hosts),
+            "HostKeyAlias": _alias(host),
+            "Port": self._config.port,
+            "IdentityFile": _path_word(self._config.key.expanduser()),
+            "ControlPath": self._socket(host),
+            "BatchMode": "yes",
+            "ConnectTimeout": max(1, round(self._connect_s)),
+            "ServerAliveInterval": math.ceil(ALIVE_INTERVAL_S * self.deadline_factor),
+            "ServerAliveCountMax": 3,
+            "IdentitiesOnly": "yes",
+            "StrictHostKeyChecking": "accept-new",  # never another key than a known one
+            "HashKnownHosts": "no",  # messages name the line
+            "GlobalKnownHostsFile": "/dev/null",
+            "UpdateHostKeys": "no",
+            "ForwardAgent": "no",
+            "ClearAllForwardings": "yes",
+            "LogLevel": "ERROR",
+        }
+        if (address := self.resolve(host.address)) != host.address:
+            settings["HostName"] = address
+        words = [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
+        return ["-T", *words]
+
+    def _target(self, host: SshTarget) -> str:
+        return f"{self._config.user}@{host.address}"
+
+    def _socket(self, host: SshTarget) -> Path:
+        named = f"{host.name}|{host.identity}|{host.address}".encode()
+        return self._sockets / hashlib.sha256(named).hexdigest()[:12]
+
+
+def _end_master(socket: Path) -> None:
+    if socket.is_socket():
+        # ssh requires a host name here, and ignores it.
+        argv = ["ssh", "-S", str(socket), "-O", "exit", "master"]
+        with contextlib.suppress(OnebatonError):
+            process.run(argv, timeout_s=5, check=False)
+
+
+def _sweep(directory: Path) -> None:
+    """Remove old directories of killed runs, unless they hold a socket."""
+    for left in directory.glob(f"{SOCKETS_PREFIX}*"):
+        with contextlib.suppress(OSError):
+            seen = left.lstat()
+            idle = time.time() - seen.st_mtime > LEFTOVER_S
+            ours = stat.S_ISDIR(seen.st_mode) and seen.st_uid == os.getuid()
+            if idle and ours and not any(entry.is_socket() for entry in left.iterdir()):
+                shutil.rmtree(left)
+
+
+def _alias(host: SshTarget) -> str:
+    name = f"{host.name}-{host.identity}" if host.identity else host.name
+    # Names come from the zone and may hold any character.
+    return re.sub(r"[^A-Za-z0-9._-]", "_", name)
+
+
+def _path_word(path: Path) -> str:
+    """A path for an option of ssh, which would split at blanks and expand ``%``."""
+    return '"' + str(path).replace("%", "%%") + '"'

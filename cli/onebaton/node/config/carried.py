@@ -1,0 +1,94 @@
+"""Copies the files that ``inventory.carried`` names from machine to machine, through memory."""
+
+import hashlib
+import io
+import re
+import tarfile
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+from onebaton import shell
+from onebaton.config.inventory import InventoryConfig
+from onebaton.model.node import SshTarget
+from onebaton.node.access.archives import TIMEOUT_S, read_archive
+from onebaton.node.access.ssh import Ssh
+
+_CRONTABS, _AUTHORITIES = "/var/spool/cron/crontabs", "/usr/local/share/ca-certificates"
+_RPM_AUTHORITIES = "/etc/pki/ca-trust/source/anchors"
+
+
+def debian_path(path: str) -> str:
+    """Where Debian expects a file: crontabs and CA certificates are elsewhere on rpm systems."""
+    if found := re.fullmatch(r"/var/spool/cron/(?!crontabs$)([^/]+)", path):
+        return f"{_CRONTABS}/{found[1]}"
+    if found := re.fullmatch(rf"{_RPM_AUTHORITIES}/([^/]+?)(\.crt)?", path):
+        return f"{_AUTHORITIES}/{found[1]}.crt"
+    return path
+
+
+def is_link_directory(path: str) -> bool:
+    """Whether it is a directory like ``sites-enabled``, where a missing link is a setting."""
+    return path.startswith("/etc/") and path.endswith("-enabled")
+
+
+def read_paths(
+    ssh: Ssh, sources: Sequence[SshTarget], paths: Iterable[str], desired: Callable[[str], bool]
+) -> bytes:
+    """One archive of the ``desired`` files below these paths; the first machine's copy wins."""
+    stdin = "".join(f"{path}\n" for path in _with_rpm_places(paths)).encode()
+    script = shell.script("node/config/pack_files.sh")
+    archives = (
+        read_archive(ssh, host, script, f"reading files of {host.name}", stdin=stdin)
+        for host in sources
+    )
+    return merge(archives, desired)
+
+
+def read_carried(ssh: Ssh, sources: Sequence[SshTarget], fates: InventoryConfig) -> bytes:
+    if not fates.carried or not sources:
+        return b""
+    return read_paths(ssh, sources, fates.carried, lambda path: fates.fate_of(path) == "carried")
+
+
+def _with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
+    for path in paths:
+        yield path
+        if path.startswith(_CRONTABS):
+            yield "/var/spool/cron"
+        if path.startswith(_AUTHORITIES):
+            yield _RPM_AUTHORITIES
+
+
+def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
+    """One archive of the wanted members of several, under their Debian paths."""
+    packed, seen = io.BytesIO(), set[str]()
+    with tarfile.open(fileobj=packed, mode="w") as merged:
+        for archive in archives:
+            with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+                for member in tar:
+                    path = debian_path(f"/{member.name}")
+                    is_plain = member.isfile() or member.isdir() or member.issym()
+                    if path in seen or not is_plain or not desired(path):
+                        continue
+                    seen.add(path)
+                    content = tar.extractfile(member) if member.isfile() else None
+                    member.name, member.pax_headers = path[1:], {}
+                    merged.addfile(member, content)
+    return packed.getvalue()
+
+
+def write_carried(
+    ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig, origins: Iterable[str] = ()
+) -> None:
+    """``origins`` are the names of the machines that the archive was read from."""
+    units = fates.baked_names("unit")
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        directories = [f"/{member.name}" for member in tar if member.isdir()]
+    script = shell.script(
+        "node/config/unpack_carried.sh",
+        digest=hashlib.sha256(archive).hexdigest()[:16],
+        emptied="\n".join(filter(is_link_directory, directories)),
+        units="\n".join(units),
+        origins="\n".join(origins),
+    )
+    timeout_s = TIMEOUT_S + 30 * len(units)
+    ssh.run(target, script, stdin=archive, timeout_s=timeout_s, what="writing the carried files")

@@ -1,0 +1,156 @@
+"""Carries an operator's configuration changes over from an old node to new ones."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from onebaton import shell
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model.facts import ConfigChange
+from onebaton.model.node import SshTarget
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.archives import TIMEOUT_S, read_archive
+from onebaton.node.config import configuration, inherited, onecfg
+from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
+from onebaton.node.config.declared import mount
+from onebaton.node.service.service import OnedService
+
+ONECFG_TIMEOUT_S = 300.0
+
+
+class NodeChanges(OnedService):
+    def read_changes(self, host: SshTarget) -> bytes:
+        script = self._script("node/config/changed_configuration.sh")
+        return read_archive(
+            self.ssh, host, script, f"reading the configuration files of {host.name}"
+        )
+
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
+        edited = self._parse(host.name, self.read_changes(host))
+        fresh = parse_or_raise(host.name, lambda: read_files(image))
+        migrated = onecfg.list_migrated(edited, fresh)
+        changes = configuration.inherit(edited, fresh).changes
+        return tuple(onecfg.preview(change, migrated) for change in changes)
+
+    def inherit_configuration(
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
+    ) -> None:
+        try:
+            archive = self.read_changes(source)
+        except StepFailedError as error:
+            if configuration.unread(error).blocks(accepted):
+                raise
+            self.reporter.warn(
+                "nothing of /etc/one is carried over, and only declared file systems are mounted: "
+                f"{error.message}"
+            )
+            return
+        self.write_changes(archive, targets, accepted, source)
+
+    def write_changes(
+        self,
+        archive: bytes,
+        targets: Sequence[SshTarget],
+        accepted: Collection[str],
+        source: SshTarget | None = None,
+    ) -> None:
+        """Apply an archive of changes to the targets; ``source`` is ``None`` for a backup."""
+        origin = source.name if source is not None else "the backup"
+        edited = self._parse(origin, archive)
+        self._mount(edited.mounts, targets, accepted)
+        names = ", ".join(target.name for target in targets)
+        script = f"cat {configuration.IMAGE_ARCHIVE} 2>/dev/null || true"
+        image = read_archive(self.ssh, targets[0], script, f"reading the files of {names}")
+        if not image:
+            self.reporter.warn(
+                f"what was changed in configuration files is not carried over to {names}: their "
+                "image was baked by an earlier onebaton"
+            )
+            return
+        fresh = parse_or_raise(names, lambda: read_files(image))
+        if source is not None:
+            edited = self._migrate(edited, fresh, source, targets[0], accepted)
+        found = configuration.inherit(edited, fresh)
+        if lost := [change for change in found.changes if change.blocks(accepted)]:
+            raise RefusedError(
+                f"changed configuration files of {origin} conflict with the new image",
+                details=[f"{change}: {change.conflict}" for change in lost],
+                resolution=configuration.REMEDY,
+            )
+        vip = self.config.zone.vips[0].address
+        files = configuration.move_services(found.files, edited.addresses, vip)
+        updated = {path for t in targets for path in self._update(t, files, found.removed, fresh)}
+        changes = {change.path: change for change in found.changes if not change.conflict}
+        for path in sorted(updated):
+            change = changes.get(path, f"{path} as the image has it")
+            self.reporter.note(f"carried over to {names}: {change}")
+
+    def _update(
+        self, target: SshTarget, files: Files, removed: Sequence[str], fresh: Files
+    ) -> frozenset[str]:
+        """Write what differs from the last time; returns those paths."""
+        record = self._run(target, f"cat /{inherited.RECORD} 2>/dev/null || true", "reading a list")
+        update = parse_or_raise(
+            target.name, lambda: inherited.plan_update(record, files, removed, fresh)
+        )
+        if update.paths:
+            script = shell.script(
+                "node/config/write_configuration.sh",
+                removed="\n".join(update.removed),
+                needs_restart="yes" if update.needs_restart else "no",
+            )
+            what, archive = "writing configuration files", pack_files(update.files)
+            self.ssh.run(target, script, stdin=archive, timeout_s=TIMEOUT_S, what=what)
+        return update.paths
+
+    def _migrate(
+        self,
+        edited: Edited,
+        fresh: Files,
+        source: SshTarget,
+        target: SshTarget,
+        accepted: Collection[str],
+    ) -> Edited:
+        migrated = onecfg.list_migrated(edited, fresh, accepted)
+        if not migrated:
+            return edited
+        version = onecfg.version_of(fresh)
+        what = f"migrating configuration files from {edited.version} to {version} with onecfg"
+        self.reporter.progress(what)
+        whole = read_files(read_archive(self.ssh, source, onecfg.PACK_SCRIPT, what))
+        results = read_archive(
+            self.ssh,
+            target,
+            shell.script("node/config/onecfg.sh", old=edited.version, new=version),
+            what,
+            stdin=pack_files(onecfg.make_copies(whole, edited, migrated)),
+            timeout_s=ONECFG_TIMEOUT_S,
+        )
+        rebased, notes = onecfg.rebase(edited, migrated, read_files(results), fresh)
+        for note in notes:
+            self.reporter.warn(str(note))
+        return rebased
+
+    def _mount(
+        self, lines: Sequence[str], targets: Sequence[SshTarget], accepted: Collection[str]
+    ) -> None:
+        lines = [line for line in lines if not is_accepted(_item(line), accepted)]
+        if lines:
+            for target in targets:
+                mount(self.ssh, target, lines)
+                self.reporter.note(f"mounted on {target.name}: {', '.join(map(_place, lines))}")
+
+    def _parse(self, origin: str, archive: bytes) -> Edited:
+        """Read an archive. Mounts that the inventory names are left to it."""
+        edited, fates = parse_or_raise(origin, lambda: read_edited(archive)), self.config.fates
+        mounts = tuple(line for line in edited.mounts if fates.fate_of(_item(line)) is None)
+        return replace(edited, mounts=mounts)
+
+
+def _place(line: str) -> str:
+    """A line of fstab(5) without its options, which may hold a password."""
+    return " at ".join(line.split()[:2])
+
+
+def _item(line: str) -> str:
+    return f"mount:{line.split()[1]}"

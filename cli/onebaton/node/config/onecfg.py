@@ -1,0 +1,139 @@
+"""Migrates an operator's configuration changes to another release with the vendor's ``onecfg``.
+
+A line merge cannot follow a setting that was renamed, or moved to another file. So ``onecfg`` of
+the new image migrates two copies of the old configuration: as it was packaged, and as it was
+edited. The difference between the two results is the operator's change in terms of the new release.
+:func:`onebaton.node.config.configuration.inherit` applies it to the files of the image.
+"""
+
+import re
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import RefusedError
+from onebaton.model.facts import ConfigChange
+from onebaton.model.zone import version_key
+from onebaton.node.config import oned_conf
+from onebaton.node.config.configuration import FOR_MIGRATORS, Edited, File, Files
+from onebaton.node.config.web_views import place_in
+
+#: ``onecfg``'s list of files. An image's archive has it only if the image has migrators too.
+FILE_LIST = "usr/share/one/onecfg/etc/files.yaml"
+#: Prints an archive of all that ``onecfg`` migrates.
+PACK_SCRIPT = """cd /
+find -H etc/one var/lib/one/remotes/etc -type f ! -name '*.onebaton-*' -print0 2>/dev/null |
+  tar -c -f - --hard-dereference --null -T - || [ "${PIPESTATUS[1]}" = 0 ]"""
+_VERSION = "var/lib/one/remotes/VERSION"
+_STOCK, _EDITED = "stock/", "edited/"
+_ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n +class:", re.MULTILINE)
+#: ``onecfg`` moves only some settings of this file (docs/opennebula.md, "Configuration files").
+_SCHEDULER, _RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
+
+
+def version_of(image: Files) -> str:
+    return "".join(image.get(_VERSION, File(b"")).text.split()[-1:])
+
+
+def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) -> frozenset[str]:
+    is_upgrade = () < version_key(edited.version) < version_key(version_of(image))
+    if not is_upgrade or FILE_LIST not in image:
+        return frozenset()
+    patterns = [name.replace("**/", "") for name in _ENTRY.findall(image[FILE_LIST].text)]
+    return frozenset(
+        name
+        for name in edited.present.keys() & edited.digests.keys()
+        if any(fnmatchcase(name, pattern) for pattern in patterns)
+        and not edited.present[name].link
+        and place_in(image, name) == name
+        and not is_accepted(f"/{name}", accepted)
+    )
+
+
+def preview(change: ConfigChange, migrated: Collection[str]) -> ConfigChange:
+    """A change as a plan shows it. Conflicts are known only when ``onecfg`` has run on a node."""
+    if change.path.removeprefix("/") not in migrated:
+        return change
+    return ConfigChange(change.path, f"{change.what} (through onecfg)")
+
+
+def make_copies(whole: Files, edited: Edited, migrated: Collection[str]) -> dict[str, File]:
+    """The input of ``onecfg.sh``; ``whole`` is all configuration files of the old server."""
+    stock = {**whole, **edited.originals}
+    own = {**stock, **{name: edited.present[name] for name in migrated}}
+    return {
+        f"{prefix}{name}": file
+        for prefix, files in ((_STOCK, stock), (_EDITED, own))
+        for name, file in files.items()
+    }
+
+
+def rebase(
+    edited: Edited, migrated: Collection[str], results: Files, image: Collection[str]
+) -> tuple[Edited, tuple[ConfigChange, ...]]:
+    """Express the changes in terms of the new release.
+
+    :param results: the output of ``onecfg.sh``.
+    :param image: the image's files. ``onecfg`` also creates those of packages that it lacks.
+    :returns: these changes, and a note for each changed file that the release does not have.
+    :raises RefusedError: if ``onecfg`` failed.
+    """
+    if "failed" in results:
+        raise _explain(results["failed"].text, migrated)
+    stock, own = (
+        {name.removeprefix(prefix): f for name, f in results.items() if name.startswith(prefix)}
+        for prefix in (_STOCK, _EDITED)
+    )
+    notes = []
+    for name in sorted(set(migrated) - own.keys() - {*FOR_MIGRATORS}):
+        what = "the release has no such file; onecfg moved the settings that it still has"
+        if name == _SCHEDULER and name in edited.originals and _RANK in own:
+            own[_RANK] = _move_policies(edited.originals[name], edited.present[name], own[_RANK])
+        notes.append(ConfigChange(f"/{name}", what))
+    moved_to = (name for name in image if own.get(name) != stock.get(name))
+    changed = {*migrated, *moved_to} & own.keys()
+    # Without its original, the stock copy of a file was the edited one too.
+    unknown = set(migrated) - edited.originals.keys()
+    replaced = (changed | set(migrated)) - {*FOR_MIGRATORS}
+
+    def others(files: Files) -> dict[str, File]:
+        return {name: file for name, file in files.items() if name not in replaced}
+
+    rebased = replace(
+        edited,
+        present=others(edited.present) | {name: own[name] for name in changed},
+        originals=others(edited.originals)
+        | {n: stock[n] for n in changed & stock.keys() - unknown},
+        digests={n: d for n, d in edited.digests.items() if n not in replaced}
+        | dict.fromkeys(changed, ""),
+        migrated=frozenset(changed),
+    )
+    return rebased, tuple(notes)
+
+
+def _move_policies(original: File, present: File, rank: File) -> File:
+    names = {entry.name for entry in oned_conf.parse(rank.text, file=_RANK)} - {"LOG"}
+
+    def shared(file: File) -> str:
+        statements = oned_conf.parse(file.text, file=_SCHEDULER)
+        return "\n".join(file.text[s.start : s.end] for s in statements if s.name in names)
+
+    merged = oned_conf.carry_over(shared(original), shared(present), rank.text, file=_RANK)
+    return rank.with_text(merged.text)
+
+
+def _explain(log: str, migrated: Collection[str]) -> RefusedError:
+    """The error for a failed run. ``onecfg``'s own lines may quote settings, and are not shown."""
+
+    def details() -> Iterator[str]:
+        yield from (f"{path} failed" for path in re.findall(r"Error updating file '(.*)'", log))
+        yield from (f"error: {kind}" for kind in re.findall(r"fatal error \(([\w:]+)", log))
+        yield f"changed files: {', '.join(f'/{name}' for name in sorted(migrated))}"
+
+    return RefusedError(
+        "onecfg cannot migrate the changed configuration files to the new release",
+        details=[*details()],
+        resolution="Make the change in a script of image.scripts and bake again. Then leave the "
+        "file out of the migration: `--accept-loss` with its path.",
+    )

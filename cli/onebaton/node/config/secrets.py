@@ -1,0 +1,55 @@
+"""oneadmin's secrets: copied from node to node through memory, never onto a local disk."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from onebaton import shell
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.node.access.archives import read_archive
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.service.service import OnedService
+from onebaton.parallel import on_all
+
+SECRETS_TIMEOUT_S = 60.0
+
+
+def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
+    """Write ``one_auth`` for a new zone's first start, and give oneadmin an ssh key."""
+    if "\n" in password.reveal() or not password.reveal():
+        raise RefusedError(
+            "the password of a new zone's oneadmin is empty or has several lines",
+            resolution="Give zone.credentials.password another source or value.",
+        )
+    script = shell.script("node/config/write_auth.sh")
+    stdin = f"{user}:{password.reveal()}\n"
+    ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
+
+
+class NodeSecrets(OnedService):
+    def read_secrets(self, host: SshTarget) -> bytes:
+        script = shell.script("node/config/pack_secrets.sh")
+        return read_archive(self.ssh, host, script, f"reading the secrets of {host.name}")
+
+    def write_secrets(self, packed: bytes, target: SshTarget) -> str | None:
+        """Unpack an archive of secrets; returns their digest."""
+        names, what = ",".join([target.address, *self._vips.split()]), "installing secrets"
+        script = shell.script("node/config/unpack_secrets.sh", names=names)
+        done = self.ssh.run(target, script, stdin=packed, timeout_s=SECRETS_TIMEOUT_S, what=what)
+        return done.stdout.strip() or None
+
+    def secret_digest(self, host: SshTarget) -> str | None:
+        script = f"{shell.script('node/config/secret_digest.sh')}\nsecret_digest"
+        return self._run(host, script, "reading a digest").strip() or None
+
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
+        packed, digest = self.read_secrets(source), self.secret_digest(source)
+        for target, written in on_all(targets, partial(self.write_secrets, packed)).items():
+            if written != digest:
+                raise StepFailedError(
+                    f"the secrets of {target.name} are not those of {source.name} after copying",
+                    details=["SHA-256 over /var/lib/one/.one differs"],
+                    resolution="Run the same command again. If it fails again, find out what "
+                    "writes to that directory.",
+                )

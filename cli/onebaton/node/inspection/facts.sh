@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# Print what a plan needs to know about a node, as key=value lines.
+#
+# This runs on every machine at each observation, so it starts few processes and queries twice.
+: "${vips:?}" "${database:?}"
+# SQL for the data directory and one key=value a row; and for the log position of the warm
+# database, which only a stand-by has.
+: "${questions:?}" "${sqlite_questions:?}" "${warm_database:?}" "${position:?}"
+source ../service/unit.sh
+source ../config/secret_digest.sh
+source datastores.sh
+source ../database/sqlite.sh
+
+note() {
+  local content=
+  { [ ! -e "$2" ] || content=$(< "$2"); } 2>/dev/null || content=
+  echo "$1=${content//$'\n'/ }"
+}
+shown=$(systemctl show -p ActiveState,LoadState,UnitFileState "$unit")
+echo "$shown"
+if [[ $shown == *=deactivating* ]] && [ -z "$(oned_processes)" ]; then echo ended=yes; fi
+printf 'waiting='; waiting_state; echo
+if [ -e $waiting/outside ]; then echo outside=yes; fi
+if is_outdated; then echo outdated=yes; fi
+if retired; then echo retired=yes; else echo retired=no; fi
+held='' lacking=''
+for one in $vips; do
+  if [ -n "$(ip -o address show to "$one/32")" ]; then held+=" $one"; else lacking+=" $one"; fi
+done
+echo "vips=$held"
+echo "lacks_vips=$lacking"
+echo "package=$({ dpkg-query -W -f='${db:Status-Status} ${source:Upstream-Version}' opennebula ||
+  rpm -q --qf 'installed %{VERSION}' opennebula; } 2>/dev/null || true)"
+echo "secrets=$(secret_digest)"
+note cluster /var/lib/onebaton/cluster
+note parked /var/lib/onebaton/parked
+note known /var/lib/onebaton/known-servers
+note next /var/lib/onebaton/known-servers.next
+echo "config=$(section /etc/one/oned.conf 'FEDERATION|RAFT' | base64 -w 0)"
+if uses_sqlite; then
+  echo "size=$(stat -L -c %s $sqlite_file)"
+  questions=$sqlite_questions
+fi
+said=$(sql <<< "$questions")
+read -r blocks size < <(stat -f -c '%a %S' "${said%%$'\n'*}")
+echo "free=$(( blocks * size ))"
+echo "${said#*$'\n'}"
+# A new node has no database yet, or half of one.
+[[ $said != *position=* ]] || read_storage "$database" 2>/dev/null || true
+directories=$(local_datastores)
+echo "stores=${directories//$'\n'/$'\t'}"
+echo "bound=${bound[*]-}"
+if [ -s /var/lib/onebaton/ahead ]; then
+  note ahead /var/lib/onebaton/ahead
+  echo "warm=$(sql "$warm_database" -e "$position" 2>/dev/null | tr '\t' ' ' || true)"
+fi

@@ -1,0 +1,409 @@
+"""Raft's log in a database: reads its position, ships records, and compares tables.
+
+Each change in a zone is a record of this log. Records are stored and applied as ``oned`` does it
+(docs/opennebula.md, "Raft's log"), with one exception: a record is skipped only if its statement is
+wrong, never because of a full disk or a lock.
+"""
+# ruff: noqa: S608 - statements are put together from numbers and literals alone
+
+import base64
+import binascii
+import struct
+import time
+import zlib
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.model.facts import LogPosition
+from onebaton.model.zone import EMPTY_LOG_INDEX
+from onebaton.node.database.mariadb import (
+    Client,
+    Database,
+    Rows,
+    Session,
+    SqlError,
+    identifiers,
+    literal,
+    sql,
+    whole_timeout_s,
+)
+from onebaton.plural import plural
+
+#: ``oned`` writes "no index" as the largest 64-bit number; a row with this index is no record.
+NO_INDEX = 18446744073709551615
+#: The first record is each server's own: a time stamp without SQL.
+FIRST_INDEX = 0
+#: Records that are shipped in one transaction.
+BATCH_RECORDS = 2000
+#: Classes of SQLSTATE that mean that the statement itself is wrong: number of columns, data that do
+#: not fit, a constraint, syntax or an unknown name. Others come from the server's state and may not
+#: come again: a lock or a full disk (HY), a deadlock (40), the connection (08).
+FAULTY_STATEMENT = "21,22,23,42"
+
+POSITION_SQL = sql("node/raft/position.sql")
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    index: int
+    term: int
+    timestamp: int
+    fed_index: int
+    sqlcmd: str
+
+
+def encode(statement: bytes) -> str:
+    return base64.b64encode(zlib.compress(statement)).decode("ascii") if statement else ""
+
+
+def decode(sqlcmd: str) -> bytes:
+    if not sqlcmd:
+        return b""
+    try:
+        return zlib.decompress(base64.b64decode(sqlcmd, validate=True))
+    except (binascii.Error, zlib.error) as error:
+        raise ValueError(f"not base64(zlib(SQL)): {error}") from None
+
+
+def position(database: Client) -> LogPosition:
+    return position_of(database.rows(POSITION_SQL, what="reading the log position")[0])
+
+
+def position_of(row: Sequence[str]) -> LogPosition:
+    last, applied, term, passed_over = (int(value) for value in row)
+    return LogPosition(last, applied, term, passed_over or None)
+
+
+def ship(
+    source: Client,
+    target: Client,
+    *,
+    warn: Callable[[str], None],
+    progress: Callable[[str], None] = lambda _text: None,
+    up_to: int | None = None,
+    kept_zone: int | None = None,
+    timeout_s: float = 600.0,
+) -> int:
+    """Replay on the target all records that the source has applied and the target has not.
+
+    They begin after the last record that the target has *applied*: a dump also holds records that
+    are only logged, and those would be lost (docs/opennebula.md, "Joining").
+
+    :param warn: called for each record that is skipped because its statement is wrong. Only a
+        comparison of the tables can show whether the source skipped it too.
+    :param up_to: index of the last record to ship; by default all that are applied.
+    :param kept_zone: id of the zone whose server list stays as the target has it.
+    :param timeout_s: for each batch.
+    :returns: number of records shipped.
+    :raises RefusedError: if the records in between are gone or belong to another history, or if
+        ``oned`` runs on the target.
+    """
+    rows = target.rows(sql("node/raft/last_applied.sql"), what="reading the log position")
+    anchor, anchor_term = map(int, rows[0])
+    shipped = 0
+    while True:
+        applied, encoding, records = _read(source, anchor, up_to, timeout_s)
+        if applied < max(anchor, FIRST_INDEX):
+            return shipped
+        records = _after_anchor(source, target, anchor, anchor_term, records)
+        if not records:
+            return shipped
+        behind = plural(applied - anchor, "record")
+        progress(f"transferring the log to {target.place}: {behind} behind, {shipped} transferred")
+        for index, number in _replay(
+            target, replay_script(records, encoding, kept_zone=kept_zone), records, timeout_s
+        ):
+            warn(
+                f"the statement of log record {index} fails on {target.place} (MariaDB error "
+                f"{number}) and is skipped, as oned does"
+            )
+        shipped += len(records)
+        anchor, anchor_term = records[-1].index, records[-1].term
+        if anchor >= applied:
+            return shipped
+
+
+def _read(
+    source: Client, anchor: int, up_to: int | None, timeout_s: float
+) -> tuple[int, str, list[Record]]:
+    """Read in one snapshot: the last index to ship, the character set, and the next records."""
+    statements = sql(
+        "node/raft/read_records.sql",
+        first=max(anchor, FIRST_INDEX),
+        up_to=up_to,
+        limit=BATCH_RECORDS + 1,
+        no_index=NO_INDEX,
+    )
+    rows = source.rows(statements, what="reading the log", timeout_s=timeout_s)
+    applied, encoding = rows[0]
+    records = [
+        Record(int(index), int(term), int(timestamp), int(fed_index), sqlcmd)
+        for index, term, timestamp, fed_index, sqlcmd in rows[1:]
+    ]
+    return int(applied), encoding, records
+
+
+def _reseed_remedy(place: str) -> str:
+    return (
+        f"Run the same command again. If it fails here again, first drop the database on {place} "
+        "to have it reseeded."
+    )
+
+
+def _after_anchor(
+    source: Client, target: Client, anchor: int, anchor_term: int, records: Sequence[Record]
+) -> list[Record]:
+    """The records after the anchor; RefusedError if they do not continue the target's log."""
+    first = max(anchor, FIRST_INDEX)
+    if not records or records[0].index != first:
+        raise RefusedError(
+            f"{target.place} fell out of the log window: {source.place} no longer holds record "
+            f"{first}",
+            details=[
+                f"{source.place} begins at record {records[0].index}" if records
+                else f"{source.place} holds no applied record from there on"
+            ],
+            resolution=_reseed_remedy(target.place),
+        )  # fmt: skip
+    if anchor > EMPTY_LOG_INDEX and records[0].term != anchor_term:
+        raise RefusedError(
+            f"the logs of {source.place} and {target.place} are of different histories",
+            details=[
+                f"record {anchor} is of term {records[0].term} on {source.place} and of "
+                f"term {anchor_term} on {target.place}"
+            ],
+            resolution=_reseed_remedy(target.place),
+        )
+    for before, record in pairwise(records):
+        if record.index != before.index + 1 or record.term < before.term:
+            raise RefusedError(
+                f"the log of {source.place} has a gap after record {before.index}",
+                details=[
+                    f"record {before.index} is of term {before.term}, the next is "
+                    f"{record.index} of term {record.term}"
+                ],
+                resolution=_reseed_remedy(target.place),
+            )
+    return [record for record in records if record.index > anchor]
+
+
+def _replay(target: Client, script: str, records: Sequence[Record], timeout_s: float) -> Rows:
+    """Run and store records; return index and error number of each skipped one."""
+    what = f"replaying records {records[0].index} to {records[-1].index}"
+    try:
+        return target.change(script, what=what, timeout_s=timeout_s)
+    except SqlError as error:
+        failed = _record_at(records, error.line)
+        raise StepFailedError(
+            f"{target.place} cannot replay record {failed}; the log up to "
+            f"{records[0].index - 1} is in place",
+            details=error.details,
+            resolution=_reseed_remedy(target.place),
+        ) from None
+
+
+#: Lines of a replay script before the first record's; each record takes one line.
+_HEAD_LINES = 4
+#: With a lock, because a waiting server replaces its own list when it is ready.
+_HOLD_LIST = " SELECT body INTO @own FROM zone_pool WHERE oid = {} FOR UPDATE;"
+_KEEP_LIST = "UPDATE zone_pool SET body = @own WHERE oid = {}; "
+
+
+def replay_script(records: Sequence[Record], encoding: str, *, kept_zone: int | None = None) -> str:
+    """Statements that run records' SQL and store the records, in one transaction.
+
+    MariaDB unpacks the stored SQL itself, so that no byte depends on the client's character set.
+
+    :param encoding: the database's default character set, which ``oned`` uses too.
+    """
+    hold, keep = (
+        "" if kept_zone is None else s.format(kept_zone) for s in (_HOLD_LIST, _KEEP_LIST)
+    )
+    head = [
+        f"SET NAMES {encoding};",
+        f"SET @sqlcmd = '', @faulty = '{FAULTY_STATEMENT}';",
+        f"START TRANSACTION;{hold}",
+        "DELIMITER $$",
+    ]
+    lines = [*head, *(_statement(record) for record in records), "DELIMITER ;"]
+    last = records[-1]
+    # Later records of an older term can never be committed any more.
+    lines += [
+        f"DELETE FROM logdb WHERE log_index > {last.index} AND log_index <> {NO_INDEX} "
+        f"AND term < {last.term};",
+        f"{keep}COMMIT;",
+        "",
+    ]
+    return "\n".join(lines)
+
+
+def _statement(record: Record) -> str:
+    store = (
+        "REPLACE INTO logdb (log_index, term, sqlcmd, timestamp, fed_index, applied) VALUES "
+        f"({record.index}, {record.term}, @sqlcmd, {record.timestamp}, {record.fed_index}, 1);"
+    )
+    run = ""
+    if record.sqlcmd and record.index != FIRST_INDEX:
+        try:
+            size = len(decode(record.sqlcmd))
+        except ValueError as error:
+            raise StepFailedError(
+                f"record {record.index} of the log is damaged: {error}",
+                resolution="Reseed the server that it was read from: `onebaton park`, drop its "
+                "database, `onebaton unpark`.",
+            ) from None
+        run = sql("node/raft/run_record.sql", index=record.index, size=struct.pack("<I", size))
+        # On one line, so that an error's line number identifies the record.
+        run = f"{' '.join(run.split())}; "
+    return f"BEGIN NOT ATOMIC SET @sqlcmd = {literal(record.sqlcmd)}; {run}{store} END $$"
+
+
+def _record_at(records: Sequence[Record], line: int | None) -> str:
+    place = (line or 0) - _HEAD_LINES - 1
+    return str(records[place].index) if 0 <= place < len(records) else "(unknown)"
+
+
+# Comparing tables. Checksums and the log position are read in one consistent snapshot, so that they
+# belong together during writes (CHECKSUM TABLE uses it too; tried with MariaDB 10.11). But
+# oned runs a record's SQL before it marks the record as applied, and a snapshot may fall between.
+# So equal sums prove equal tables, while different sums prove a difference only in a *settled*
+# snapshot: one in which every record is marked.
+
+#: Tables that are not replicated, and why they differ between nodes.
+LOCAL_TABLES = {
+    "logdb": "its records are equal, the times of their application are not",
+    "db_versioning": "time stamps of each node's own bootstrap or upgrade; the versions themselves "
+    "are compared as facts",
+    "local_db_versioning": "the same, with a row for each `onedb fsck` run there",
+    "host_monitoring": "written by the leader's monitord for itself",
+    "vm_monitoring": "written by the leader's monitord for itself",
+}
+#: This row of ``system_attributes`` is not replicated: a server's term and vote.
+OWN_ATTRIBUTE = "RAFT_STATE"
+#: Seconds to wait for a settled snapshot. Under steady writes a follower is settled for some
+#: milliseconds after each heartbeat (BROADCAST_TIMEOUT_MS, 500 by default).
+PATIENCE_S = 5.0
+#: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
+#: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
+MAX_MISMATCHES = 24
+#: Checksums by table; ``None`` where MariaDB had none.
+Sums = dict[str, int | None]
+
+_TABLES_SQL = """SELECT table_name FROM information_schema.tables
+WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE' ORDER BY table_name"""
+_COLUMNS_SQL = """SELECT table_name, column_name, column_type, is_nullable
+FROM information_schema.columns WHERE table_schema = DATABASE()
+ORDER BY table_name, ordinal_position"""
+_ATTRIBUTES_SQL = f"""SELECT COALESCE(BIT_XOR(CRC32(CONCAT(name, ':', body))), 0)
+FROM system_attributes WHERE name <> '{OWN_ATTRIBUTE}'"""
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """The tables of a database, each by its name: number of rows, checksum, and columns.
+
+    Columns are compared too, because a checksum stays the same if a column is added that is NULL in
+    every row (tried with MariaDB 10.11).
+    """
+
+    rows: Mapping[str, int]
+    sums: Mapping[str, int | None]
+    shapes: Mapping[str, tuple[str, ...]]
+
+
+def contents_of(database: Database) -> Contents:
+    """Read all tables of a database to which nothing writes."""
+    what = "reading the tables of the copy"
+    names = [name for (name,) in database.rows(_TABLES_SQL, what=what)]
+    if not names:
+        return Contents({}, {}, {})
+    timeout_s = whole_timeout_s(database)
+    counting = " UNION ALL ".join(f"SELECT '{n}', COUNT(*) FROM `{n}`" for n in names)
+    rows = database.rows(counting, what=what, timeout_s=timeout_s)
+    sums = _read_sums(database, names, timeout_s)
+    shapes: dict[str, tuple[str, ...]] = dict.fromkeys(names, ())
+    for table, *column in database.rows(_COLUMNS_SQL, what=what):
+        if table in shapes:  # and no view
+            shapes[table] += (" ".join(column),)
+    return Contents(shapes=shapes, rows={name: int(count) for name, count in rows}, sums=sums)
+
+
+def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[LogPosition, Sums]:
+    """Checksums of one database with their log position, settled if possible."""
+    with database.session(timeout_s=whole_timeout_s(database) * deadline_factor) as session:
+        deadline = time.monotonic() + PATIENCE_S * deadline_factor
+        while True:
+            position = _snapshot(session)
+            if _is_settled(position) or time.monotonic() > deadline:
+                return position, _sums(session)
+
+
+def read_checksum_pair(
+    one: Database, other: Database, deadline_factor: float = 1.0
+) -> tuple[tuple[LogPosition, Sums], tuple[LogPosition, Sums]]:
+    """Checksums of two databases at the same log index, while writes continue.
+
+    The database that is behind is polled until it reaches the other's snapshot, because under load
+    a follower may always lag. A table that was equal once is not read again, and keeps those sums.
+    Different sums count if both snapshots are settled, if they differ at many indexes, or if they
+    differ at one index for longer than any record takes to be marked.
+
+    :returns: two different positions without sums, if the indexes were never the same.
+    """
+    timeout_s, settle_s = whole_timeout_s(one) * deadline_factor, PATIENCE_S * deadline_factor
+    with one.session(timeout_s=timeout_s) as ours, other.session(timeout_s=timeout_s) as theirs:
+        deadline = time.monotonic() + settle_s
+        mismatches: dict[int, float] = {}
+        our_sums: Sums = {}
+        their_sums: Sums = {}
+        equal: set[str] = set()
+        here, there = _snapshot(ours), _snapshot(theirs)
+        while True:
+            if here.last_applied != there.last_applied:
+                if time.monotonic() > deadline:
+                    return (here, {}), (there, {})
+                if here.last_applied < there.last_applied:
+                    here = _snapshot(ours, there.last_applied, settle_s)
+                else:
+                    there = _snapshot(theirs, here.last_applied, settle_s)
+                continue
+            our_sums |= _sums(ours, but=equal)
+            their_sums |= _sums(theirs, but=equal)
+            equal = {name for name, _ in our_sums.items() & their_sums.items()}
+            results = (here, our_sums), (there, their_sums)
+            if our_sums == their_sums or (_is_settled(here) and _is_settled(there)):
+                return results
+            now = time.monotonic()
+            first = mismatches.setdefault(here.last_applied, now)
+            if len(mismatches) >= MAX_MISMATCHES or now - first > settle_s:
+                return results
+            # Reading the tables took a while: the next snapshots get the full time again.
+            deadline = now + settle_s
+            here, there = _snapshot(ours), _snapshot(theirs)
+
+
+def _snapshot(session: Session, index: int = FIRST_INDEX, timeout_s: float = 0) -> LogPosition:
+    statements = sql("node/raft/snapshot.sql", index=index, timeout_ms=round(timeout_s * 1000))
+    return position_of(session.rows(statements, what="reading the log position")[-1])
+
+
+def _is_settled(position: LogPosition) -> bool:
+    return position.last_index == position.last_applied
+
+
+def _sums(session: Session, *, but: Collection[str] = ()) -> Sums:
+    what = "comparing tables"
+    names = [name for (name,) in session.rows(_TABLES_SQL, what=what) if name not in but]
+    desired = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
+    sums = _read_sums(session, desired) if desired else {}
+    if "system_attributes" in names:
+        sums["system_attributes"] = int(session.rows(_ATTRIBUTES_SQL, what=what)[0][0])
+    return sums
+
+
+def _read_sums(client: Client, tables: Sequence[str], timeout_s: float = 0) -> Sums:
+    statement = f"CHECKSUM TABLE {identifiers(tables)}"
+    rows = client.rows(statement, what="computing checksums", timeout_s=timeout_s)
+    return {name.rpartition(".")[2]: None if s == "NULL" else int(s) for name, s in rows}

@@ -1,0 +1,265 @@
+"""Starts and stops ``oned`` on front-end machines, over ssh."""
+
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from onebaton import shell
+from onebaton.config.schema import ClusterConfig
+from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
+from onebaton.model.facts import WaitingState
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import GRPC_PORT, Server
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
+from onebaton.node.database import object_xml
+from onebaton.node.database.mariadb import NodeDatabase, sql
+from onebaton.node.raft import raft_log
+from onebaton.node.service.oned_log import hide_secrets
+from onebaton.node.service.start_failure import explain_start
+from onebaton.parallel import on_each
+from onebaton.ports import Clock, Reporter
+from onebaton.process import Input
+from onebaton.waiting import Pending, wait_for
+
+#: On an overloaded machine ``oned`` aborts its start if a driver loads too slowly.
+START_ATTEMPTS = 3
+#: A waiting server that the zone lists admits itself this long after it is ready.
+ADMIT_AFTER_S = 60
+#: This much of a stop's time is reserved for SIGKILL and cleaning up.
+SIGKILL_RESERVE_S = 30.0
+#: Seconds in which a server that is stopped permanently answers requests in progress.
+DRAIN_S = 0.2
+#: Followers wait this long, beyond the drain, for their leader's stop: too short for an election.
+LEADER_STOP_S = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class OnedService:
+    """The part of the port ``FrontEnds`` that controls ``opennebula.service``."""
+
+    ssh: Ssh
+    config: ClusterConfig
+    reporter: Reporter
+    clock: Clock
+
+    @property
+    def _vips(self) -> str:
+        return " ".join(vip.address for vip in self.config.zone.vips)
+
+    def _script(self, name: str, /, **parameters: object) -> str:
+        ports = {"port": self.config.zone.port, "grpc_port": GRPC_PORT}
+        known = {"vips": self._vips, "database": self.config.database.name, **ports}
+        return shell.script(name, known, **parameters)
+
+    def _db(self, host: SshTarget) -> NodeDatabase:
+        return NodeDatabase(self.ssh, host, self.config.database.name)
+
+    # Starting oned
+
+    def start(self, host: SshTarget, *, timeout_s: float) -> None:
+        for attempt in range(1, START_ATTEMPTS + 1):
+            seen = self._try_start(host, timeout_s)
+            if seen is None:
+                return
+            script = self._script("node/service/stop.sh", sigterm_s=1)
+            self._run_slow(host, script, "cleaning up a failed start")
+            if attempt == START_ATTEMPTS:
+                raise self._failed_start(host, seen)
+
+    def _try_start(self, host: SshTarget, timeout_s: float) -> Mapping[str, str] | None:
+        """Start the unit and wait for its API; the unit's state if ``oned`` ends instead."""
+        script = shell.script("node/service/start.sh", address=host.address)
+        self._run_slow(host, script, "starting opennebula.service")
+
+        def poll() -> dict[str, str] | Pending | None:
+            seen = self._read_unit_state(host)
+            if seen["ActiveState"] == "active" and int(seen["listening"]) > 0:
+                return None
+            ended = seen["ActiveState"] == "failed" or seen["SubState"] == "auto-restart"
+            is_idle = seen["ActiveState"] == "inactive" and seen["Job"] in ("", "0")
+            return seen if ended or is_idle or "given_up" in seen else Pending(seen["SubState"])
+
+        what = f"oned on {host.name} to start"
+        try:
+            return wait_for(what, poll, self.clock, self.reporter, timeout_s=timeout_s)
+        except DeadlineError as error:
+            raise self._late_start(host, error.message) from None
+
+    def start_waiting(
+        self, host: SshTarget, server: Server, *, term: int, future: Sequence[Server] = ()
+    ) -> None:
+        database = self._db(host)
+        lists = (future, object_xml.held(server)) if future else ()
+        statements = [
+            object_xml.statement(database, self.config.zone.id, servers, enabled=False)
+            for servers in lists
+        ]
+        keeper = self._script(
+            "node/service/keep_waiting.sh",
+            address=host.address,
+            timeout_ms=f"{(self.config.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
+            attempts=START_ATTEMPTS,
+            patience_s=ADMIT_AFTER_S,
+        )
+        script = self._script(
+            "node/service/start_waiting.sh", address=host.address, term=term, keeper=keeper
+        )
+        stdin = "".join(f"{statement}\n" for statement in statements).encode()
+        self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)
+
+    def wait_admissible(
+        self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
+    ) -> None:
+        script = shell.script("node/service/look_waiting.sh", seconds=3)
+        # The failure of an earlier attempt; the log is rotated at each start.
+        failure = ""
+
+        def poll() -> dict[str, str] | Pending:
+            nonlocal failure
+            try:
+                output = self._run(host, script, "waiting for oned")
+            except DeadlineError as error:  # only that of the whole wait stops oned
+                return Pending(error.message)
+            state, _, logged = (part.strip() for part in output.partition("\n"))
+            if logged and not failure:
+                self.reporter.warn(f"a start of oned on {host.name} failed: {hide_secrets(logged)}")
+            failure = logged or failure
+            if state != "starting":
+                return {"state": state}
+            meanwhile()
+            return Pending("another attempt is running" if failure else "it is loading")
+
+        what = f"oned on {host.name} to start"
+        try:
+            state = wait_for(
+                what, poll, self.clock, self.reporter, timeout_s=timeout_s, interval_s=0.1
+            )["state"]
+        except DeadlineError:
+            self.cut_off_leader(host, drain_s=0.0)
+            message = f"oned on {host.name} did not start within {timeout_s:g} s, and was stopped"
+            raise self._late_start(host, message, failure) from None
+        if state in (WaitingState.READY.value, WaitingState.ADMITTED.value):
+            return
+        seen = self._read_unit_state(host)
+        # A member that has admitted itself has stopped being a waiting server.
+        if state or seen["ActiveState"] != "active":
+            self.cut_off_leader(host, drain_s=0.0)
+            raise self._failed_start(host, seen)
+
+    def admit(self, host: SshTarget, *, term: int) -> None:
+        self._run(
+            host, shell.script("node/service/admit.sh", term=term), "admitting oned to the zone"
+        )
+
+    def restart_alone(self, host: SshTarget, server: Server) -> None:
+        database = self._db(host)
+        alone = object_xml.statement(database, self.config.zone.id, (server,), enabled=False)
+        # The row is for the election. The record comes after any that would list others again.
+        record = sql(
+            "node/raft/append_record.sql",
+            sqlcmd=raft_log.encode(alone.encode()),
+            no_index=raft_log.NO_INDEX,
+        )
+        script = self._script("node/service/lead_alone.sh", server=server.known_as)
+        stdin = f"START TRANSACTION; {alone}; {record}; COMMIT".encode()
+        self._run_slow(host, script, "restarting oned as the only server", stdin=stdin)
+
+    def _read_unit_state(self, host: SshTarget) -> dict[str, str]:
+        script = self._script("node/service/look_start.sh")
+        output = self._run(host, script, "reading the state of opennebula.service")
+        pairs = shell.read_pairs(output)
+        # Older versions of systemd leave out empty values.
+        return {"Job": "", "Result": "", **pairs}
+
+    def _failed_start(self, host: SshTarget, seen: Mapping[str, str]) -> OnebatonError:
+        result = "" if seen["Result"] in ("", "success") else f" ({seen['Result']})"
+        message = f"oned on {host.name} exited during startup{result}"
+        remedy = f"Read /var/log/one/oned.log on {host.name}, then run the command again."
+        return explain_start(host, self._read_log(host), StepFailedError, message, remedy)
+
+    def _late_start(self, host: SshTarget, message: str, earlier: str = "") -> OnebatonError:
+        remedy = (
+            f"Read /var/log/one/oned.log on {host.name}. If the machine is only slow, raise "
+            "rollout.timeouts.start_s. Then run the same command again."
+        )
+        log = f"{self._read_log(host)}\n{earlier}"
+        return explain_start(host, log, DeadlineError, message, remedy)
+
+    def _read_log(self, host: SshTarget) -> str:
+        return self._run(host, shell.script("node/service/start_log.sh"), "reading oned.log")
+
+    # Stopping oned
+
+    def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
+        self.reporter.progress(f"waiting for oned on {host.name} to stop")
+        if mask:
+            self.cut_off_leader(host, drain_s=DRAIN_S)
+        else:
+            sigterm_s = f"{max(timeout_s - SIGKILL_RESERVE_S, timeout_s / 2):.0f}"
+            script = self._script("node/service/stop.sh", sigterm_s=sigterm_s)
+            self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
+
+    def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
+        self._cut_off(host, drain_s, "end_before_election")
+
+    def _cut_off(self, host: SshTarget, drain_s: float, ending: str, *servers: SshTarget) -> None:
+        poll_s = 0.02  # one poll for unanswered requests, with the pause after it
+        script = self._script(
+            "node/service/cut_off.sh",
+            looks=f"{drain_s * 5 / poll_s:.0f}",
+            looks_in_drain=f"{drain_s / poll_s:.0f}",
+            pause_s=poll_s / 2,
+            ending=ending,
+            servers=" ".join(server.address for server in servers),
+        )
+        self.ssh.run(host, script, timeout_s=5 * drain_s + SHORT_TIMEOUT_S, what="stopping oned")
+
+    def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
+        # All scripts start at once, and each ends its server even if this run dies.
+        wait_s = 5 * drain_s + LEADER_STOP_S
+        follower = self._script("node/service/freeze.sh", wait_s=f"{wait_s:.1f}")
+        leader_ended = threading.Event()
+
+        def wait_for_leader() -> bytes:
+            leader_ended.wait(wait_s)
+            return b""
+
+        def end(host: SshTarget) -> None:
+            if host != leader:
+                self._run(host, follower, "stopping oned", stdin=wait_for_leader)
+                return
+            try:
+                self._cut_off(host, drain_s, "end_in_outage", leader, *others)
+            finally:
+                leader_ended.set()
+
+        outcomes = on_each([leader, *others], end)
+        failed = {host.name: error for host, error in outcomes.items() if error is not None}
+        if not failed:
+            return
+        details = [f"{host.name}: stopped" for host in outcomes if host.name not in failed]
+        for name, error in failed.items():
+            details += [f"{name}: {error.message}", *error.details[:3]]
+        if all(isinstance(error, StepFailedError) for error in failed.values()):
+            raise StepFailedError(
+                f"{', '.join(failed)} did not stop",
+                details=details,
+                resolution="Log in there, stop oned, remove the virtual IP, then run the same "
+                "command again.",
+            )
+        raise UnavailableError(
+            f"{', '.join(failed)} may still run",
+            details=details,
+            resolution="Reach the machine and stop oned there, or switch it off; then run the "
+            "same command again.",
+        )
+
+    def _run(self, host: SshTarget, script: str, what: str, *, stdin: Input | None = None) -> str:
+        return self.ssh.run(host, script, stdin=stdin, what=what).stdout
+
+    def _run_slow(
+        self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None
+    ) -> None:
+        """Run a script that reloads systemd, which is slow while a unit is starting."""
+        timeout_s = SHORT_TIMEOUT_S + self.config.timeouts.start_s
+        self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what)
