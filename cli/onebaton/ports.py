@@ -211,6 +211,21 @@ class FrontEnds(Protocol):
     after a crash.
     """
 
+    @property
+    def service(self) -> FrontEndService: ...
+
+    @property
+    def raft(self) -> FrontEndRaft: ...
+
+    @property
+    def database(self) -> FrontEndDatabase: ...
+
+    @property
+    def secrets(self) -> FrontEndSecrets: ...
+
+    @property
+    def configuration(self) -> FrontEndConfiguration: ...
+
     def facts(self, host: SshTarget) -> FrontEndFacts:
         """All that a plan needs to know of a node, in one read-only round trip."""
 
@@ -220,88 +235,6 @@ class FrontEnds(Protocol):
     def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
         """Wait for ssh, the end of the boot and MariaDB; RefusedError for a wrong host key."""
 
-    def secret_digest(self, host: SshTarget) -> str | None:
-        """``FrontEndFacts.secret_digest``, at a fraction of the cost of all facts."""
-
-    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
-        """Give the targets the source's ``/var/lib/one/.one`` and ``/var/lib/one/.ssh``."""
-
-    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
-        """An operator's configuration changes, checked against an archive of an image's files."""
-
-    def inherit_configuration(
-        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
-    ) -> None:
-        """Apply the operator's changes in the source's configuration files to the targets.
-
-        :param accepted: files, or directories, whose changes may be lost.
-        :raises RefusedError: if a change of another file does not fit the targets' image.
-        """
-
-    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
-        """Install the declared items, and each carried file from the first source that has it."""
-
-    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
-        """Dump the source's database once, without locks, into every target at the same time."""
-
-    def log_position(self, host: SshTarget) -> LogPosition: ...
-
-    def ship_log(
-        self,
-        source: SshTarget,
-        target: SshTarget,
-        *,
-        up_to: int | None = None,
-        keep_list: bool = False,
-    ) -> int:
-        """Replay on the target the records that only the source has applied; return their count.
-
-        No ``oned`` may run on the target, except a waiting server that is not admitted yet: that
-        reads its log again when it hears its first leader.
-
-        A source without Raft has no log, and its index never changes. Rows are compared instead,
-        and count as records; ``up_to`` then means that it has stopped. The same holds for
-        :meth:`Copies.follow`.
-
-        :param up_to: last record to ship; by default, the last applied one.
-        :param keep_list: leave the target's server list as it is.
-        :raises RefusedError: if another ``oned`` runs on the target, or the source has purged the
-            records.
-        """
-
-    def stored_zone(self, host: SshTarget) -> Zone:
-        """The zone as the node's database has it, whether or not its ``oned`` answers."""
-
-    def table_checksums(self, host: SshTarget) -> Checksums:
-        """Checksums of the tables that must be equal at this log position, in one snapshot."""
-
-    def checksums_at_equal_index(
-        self, one: SshTarget, other: SshTarget
-    ) -> tuple[Checksums, Checksums]:
-        """Checksums of two nodes under write load; retry if the positions differ."""
-
-    def configure(
-        self,
-        host: SshTarget,
-        *,
-        server_id: int,
-        election_timeout_ms: int,
-        servers: Sequence[Server] = (),
-    ) -> None:
-        """Write ``oned.conf`` (server id, VIP hooks, timeouts, database access).
-
-        :param servers: the zone's servers, which ``oned`` reads at its next start.
-        """
-
-    def create_database(self, host: SshTarget) -> None:
-        """Create a zone's first database, empty; RefusedError if there is one with tables in it."""
-
-    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
-        """Write ``one_auth`` before the first start of a zone's first server.
-
-        If oneadmin has no ssh key, it gets one: the zone needs it for its hypervisors.
-        """
-
     def unreached(
         self, source: SshTarget, target: SshTarget, ports: Sequence[int]
     ) -> tuple[int, ...]:
@@ -310,6 +243,10 @@ class FrontEnds(Protocol):
         The source announces its own address first, because its neighbours may still send to a
         machine that had this address before.
         """
+
+
+class FrontEndService(Protocol):
+    """Starts and stops ``oned``."""
 
     def start(self, host: SshTarget, *, timeout_s: float) -> None:
         """Unmask, enable and start ``opennebula.service``, and wait until its API listens.
@@ -353,15 +290,6 @@ class FrontEnds(Protocol):
         It keeps every record of its log, and applies them when it leads again.
         """
 
-    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
-        """Record on a node which future servers its ``oned`` has known since its start.
-
-        As long as its own server is not among them, it counts as knowing none.
-
-        :param servers: predicted in the current term: an ``oned`` that stands for election forgets
-            the servers that the zone does not list yet.
-        """
-
     def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         """Stop ``oned``, and remove its virtual IP and lock file.
 
@@ -393,6 +321,113 @@ class FrontEnds(Protocol):
         :raises StepFailedError: if ``oned`` or the virtual IP remains on one of them.
         :raises UnavailableError: if one of them cannot be reached; the others are stopped anyway.
         """
+
+
+class FrontEndRaft(Protocol):
+    """Raft's log and server list, as a node has them."""
+
+    def log_position(self, host: SshTarget) -> LogPosition: ...
+
+    def ship_log(
+        self,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        up_to: int | None = None,
+        keep_list: bool = False,
+    ) -> int:
+        """Replay on the target the records that only the source has applied; return their count.
+
+        No ``oned`` may run on the target, except a waiting server that is not admitted yet: that
+        reads its log again when it hears its first leader.
+
+        A source without Raft has no log, and its index never changes. Rows are compared instead,
+        and count as records; ``up_to`` then means that it has stopped. The same holds for
+        :meth:`Copies.follow`.
+
+        :param up_to: last record to ship; by default, the last applied one.
+        :param keep_list: leave the target's server list as it is.
+        :raises RefusedError: if another ``oned`` runs on the target, or the source has purged the
+            records.
+        """
+
+    def stored_zone(self, host: SshTarget) -> Zone:
+        """The zone as the node's database has it, whether or not its ``oned`` answers."""
+
+    def table_checksums(self, host: SshTarget) -> Checksums:
+        """Checksums of the tables that must be equal at this log position, in one snapshot."""
+
+    def checksums_at_equal_index(
+        self, one: SshTarget, other: SshTarget
+    ) -> tuple[Checksums, Checksums]:
+        """Checksums of two nodes under write load; retry if the positions differ."""
+
+    def note_known(self, host: SshTarget, servers: Sequence[Server]) -> None:
+        """Record on a node which future servers its ``oned`` has known since its start.
+
+        As long as its own server is not among them, it counts as knowing none.
+
+        :param servers: predicted in the current term: an ``oned`` that stands for election forgets
+            the servers that the zone does not list yet.
+        """
+
+
+class FrontEndDatabase(Protocol):
+    """Gives a node its database."""
+
+    def create_database(self, host: SshTarget) -> None:
+        """Create a zone's first database, empty; RefusedError if there is one with tables in it."""
+
+    def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
+        """Dump the source's database once, without locks, into every target at the same time."""
+
+
+class FrontEndSecrets(Protocol):
+    """oneadmin's passwords and ssh keys."""
+
+    def secret_digest(self, host: SshTarget) -> str | None:
+        """``FrontEndFacts.secret_digest``, at a fraction of the cost of all facts."""
+
+    def copy_secrets(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
+        """Give the targets the source's ``/var/lib/one/.one`` and ``/var/lib/one/.ssh``."""
+
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
+        """Write ``one_auth`` before the first start of a zone's first server.
+
+        If oneadmin has no ssh key, it gets one: the zone needs it for its hypervisors.
+        """
+
+
+class FrontEndConfiguration(Protocol):
+    """OpenNebula's configuration files, and the items of the inventory."""
+
+    def configure(
+        self,
+        host: SshTarget,
+        *,
+        server_id: int,
+        election_timeout_ms: int,
+        servers: Sequence[Server] = (),
+    ) -> None:
+        """Write ``oned.conf`` (server id, VIP hooks, timeouts, database access).
+
+        :param servers: the zone's servers, which ``oned`` reads at its next start.
+        """
+
+    def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
+        """An operator's configuration changes, checked against an archive of an image's files."""
+
+    def inherit_configuration(
+        self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
+    ) -> None:
+        """Apply the operator's changes in the source's configuration files to the targets.
+
+        :param accepted: files, or directories, whose changes may be lost.
+        :raises RefusedError: if a change of another file does not fit the targets' image.
+        """
+
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
+        """Install the declared items, and each carried file from the first source that has it."""
 
 
 class Hypervisors(Protocol):
@@ -460,7 +495,7 @@ class Copies(Protocol):
         """
 
     def warm_checksums(self, host: SshTarget) -> Checksums:
-        """``CHECKSUM TABLE`` of the warm database, as ``FrontEnds.table_checksums`` has it."""
+        """``CHECKSUM TABLE`` of the warm database, as ``FrontEndRaft.table_checksums``."""
 
     def mark_complete(self, host: SshTarget) -> None:
         """Mark the migrated copy as complete, so that the node counts as seeded."""

@@ -45,9 +45,9 @@ def measure_inventory(lab: Lab) -> tuple[float, float]:
 
 def measure_logins(lab: Lab) -> dict[str, float]:
     front_end, hypervisor = lab.hosts
-    lab.frontends.set_password(front_end, "oneadmin", Secret("unused"))
+    lab.frontends.secrets.set_password(front_end, "oneadmin", Secret("unused"))
     lab.sh(front_end, "echo 'StrictHostKeyChecking accept-new' > /var/lib/one/.ssh/config")
-    lab.frontends.copy_secrets(front_end, [hypervisor])
+    lab.frontends.secrets.copy_secrets(front_end, [hypervisor])
     lab.sh(
         hypervisor,
         "echo 'MaxStartups 200' > /etc/ssh/sshd_config.d/all.conf; systemctl restart ssh",

@@ -143,21 +143,21 @@ class NodeLab(ABC):
 
     def configure(self, host: SshTarget, *servers: Server) -> None:
         """Configure a machine as its :meth:`server`."""
-        self.frontends.configure(
+        self.frontends.configuration.configure(
             host, server_id=self.server(host).id, election_timeout_ms=ELECTION_MS, servers=servers
         )
 
     def bootstrap(self, host: SshTarget) -> None:
         """Make a machine the leader of a new zone."""
         frontends, server = self.frontends, self.server(host)
-        frontends.create_database(host)
-        frontends.set_password(host, "oneadmin", self.password)
-        frontends.configure(host, server_id=-1, election_timeout_ms=ELECTION_MS)
-        frontends.start(host, timeout_s=TIMEOUT_S)
+        frontends.database.create_database(host)
+        frontends.secrets.set_password(host, "oneadmin", self.password)
+        frontends.configuration.configure(host, server_id=-1, election_timeout_ms=ELECTION_MS)
+        frontends.service.start(host, timeout_s=TIMEOUT_S)
         self.api.add_server(server.endpoint, server.name, server.endpoint)
-        frontends.stop(host, mask=False, timeout_s=TIMEOUT_S)
+        frontends.service.stop(host, mask=False, timeout_s=TIMEOUT_S)
         self.configure(host, server)
-        frontends.start(host, timeout_s=TIMEOUT_S)
+        frontends.service.start(host, timeout_s=TIMEOUT_S)
         self.wait_leading(host)
 
     def read_unit(self, host: SshTarget) -> set[str]:

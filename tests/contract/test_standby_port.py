@@ -106,7 +106,7 @@ def new(lab: NodeLab) -> SshTarget:
 
 def seed(lab: NodeLab) -> None:
     old, new = lab.hosts
-    lab.frontends.seed(old, [new], timeout_s=TIMEOUT_S)
+    lab.frontends.database.seed(old, [new], timeout_s=TIMEOUT_S)
     lab.configure(new, lab.server(new))
 
 
@@ -207,11 +207,11 @@ def test_a_bare_machine_has_nothing_to_undo(lab, port, new):
 def test_writes_since_an_index_are_counted_by_table(lab, port, old):
     lab.bootstrap(old)
     lab.create_vm(old, "web")
-    index = lab.frontends.log_position(old).last_index
+    index = lab.frontends.raft.log_position(old).last_index
     assert port.written_since(old, index) == WritesSinceCut(0, None, None, {})
     for _ in range(3):
         lab.write(old)
-    last = lab.frontends.log_position(old).last_index
+    last = lab.frontends.raft.log_position(old).last_index
     written = port.written_since(old, index)
     assert (written.records, written.objects, written.purged) == (last - index, {TABLE: 3}, False)
     assert 0 < written.first_at <= written.last_at
@@ -228,14 +228,14 @@ def test_the_database_of_a_running_server_is_not_migrated(port, old):
 
 def test_a_server_list_is_written_beneath_a_running_server(lab, port, old):
     port.list_alone(old, server=lab.server(old))
-    assert lab.frontends.stored_zone(old).servers == (lab.server(old),)
+    assert lab.frontends.raft.stored_zone(old).servers == (lab.server(old),)
 
 
 # The offline migration
 
 
 def test_a_failed_migration_is_not_continued(lab, port, old, new):
-    lab.frontends.copy_secrets(old, [new])
+    lab.frontends.secrets.copy_secrets(old, [new])
     seed(lab)
     with lab.broken_migrator(new), pytest.raises(StepFailedError):
         port.upgrade(new, timeout_s=TIMEOUT_S)
@@ -249,7 +249,7 @@ def test_a_new_seed_is_migrated(lab, port, old, new):
         assert port.upgrade(new, source=old, timeout_s=TIMEOUT_S).status == 0
     facts = lab.frontends.facts(new)
     assert (facts.schema, facts.ahead) == (SCHEMAS[VERSION], None)
-    assert facts.database == lab.frontends.log_position(old)
+    assert facts.database == lab.frontends.raft.log_position(old)
     assert lab.list_vms(new) == lab.list_vms(old) != []
 
 
@@ -262,7 +262,7 @@ def test_a_migrated_table_with_fewer_rows_than_the_source_is_an_error(lab, port,
 def test_a_server_is_listed_alone(lab, port, new):
     for _ in TWICE:
         port.list_alone(new, server=lab.server(new))
-        zone = lab.frontends.stored_zone(new)
+        zone = lab.frontends.raft.stored_zone(new)
         assert (zone.servers, zone.enabled) == ((lab.server(new),), True)
 
 
@@ -282,11 +282,11 @@ def test_a_start_does_not_wait_for_the_result(lab, port, new):
         port.start(new)
         assert port.held_status(new) is None
         assert lab.frontends.facts(new).oned_enabled
-        lab.frontends.stop(new, mask=True, timeout_s=TIMEOUT_S)
+        lab.frontends.service.stop(new, mask=True, timeout_s=TIMEOUT_S)
 
 
 def test_a_started_server_leads_alone(lab, port, old, new):
-    lab.frontends.freeze(old, [], drain_s=0.0)
+    lab.frontends.service.freeze(old, [], drain_s=0.0)
     for _ in TWICE:
         port.start(new)
     lab.wait_leading(new)
@@ -303,7 +303,7 @@ def test_a_leader_that_keeps_its_virtual_ip_is_not_discarded(lab, port, new):
 
 
 def test_a_discarded_server_is_masked_and_has_no_database(lab, port, new):
-    lab.frontends.note_parked(new, 1234.5)
+    lab.frontends.service.note_parked(new, 1234.5)
     for _ in TWICE:
         port.discard(new)
         facts = lab.frontends.facts(new)
@@ -319,7 +319,7 @@ def test_a_database_that_is_no_seed_is_not_set_aside(lab, port, old):
     lab.wait_frozen(old)
     with pytest.raises(RefusedError, match="no complete seed"):
         port.begin(old, timeout_s=TIMEOUT_S)
-    lab.frontends.start(old, timeout_s=TIMEOUT_S)
+    lab.frontends.service.start(old, timeout_s=TIMEOUT_S)
     lab.wait_leading(old)
 
 
@@ -335,7 +335,7 @@ def test_a_failed_migrator_leaves_a_warm_copy_on_which_nothing_is_held(lab, port
 def test_a_migration_begins_again_from_the_warm_copy_or_a_newer_seed(lab, port, old, new):
     def begin() -> None:
         assert port.begin(new, timeout_s=TIMEOUT_S).status == 0
-        position, checksums = lab.frontends.table_checksums(old)
+        position, checksums = lab.frontends.raft.table_checksums(old)
         facts = lab.frontends.facts(new)
         assert facts.ahead == PremigratedCopy(PremigrationStage.MIGRATED, position)
         assert (facts.schema, facts.database) == (SCHEMAS[VERSION], position)
@@ -348,9 +348,9 @@ def test_a_migration_begins_again_from_the_warm_copy_or_a_newer_seed(lab, port, 
 
 
 def test_each_change_is_brought_over_once(lab, port, old, new):
-    begin = lab.frontends.log_position(old)
+    begin = lab.frontends.raft.log_position(old)
     lab.write(old)
-    middle = lab.frontends.log_position(old)
+    middle = lab.frontends.raft.log_position(old)
     lab.write(old)
     batch = follow(lab, middle.last_applied)
     assert (batch.records, batch.reached) == (middle.last_applied - begin.last_applied, middle)
@@ -368,18 +368,18 @@ def test_the_rows_of_a_failed_batch_come_with_the_next(lab, port, old, new):
     batch = follow(lab)
     assert (batch.records, batch.rows[TABLE]) == (0, 1)
     assert lab.frontends.facts(new).database == batch.reached
-    assert port.warm_checksums(new) == lab.frontends.table_checksums(old)
+    assert port.warm_checksums(new) == lab.frontends.raft.table_checksums(old)
 
 
 def test_a_primed_batch_has_the_rows_from_before_and_after_the_priming(lab, port, old, new):
     lab.write(old)
     with port.prime(old, new, timeout_s=TIMEOUT_S):
-        shipped = lab.frontends.log_position(old)
+        shipped = lab.frontends.raft.log_position(old)
         assert lab.frontends.facts(new).ahead.warm == shipped
         lab.write(old)
         batch = follow(lab)
     assert (batch.records, batch.rows[TABLE]) == (batch.reached.last_index - shipped.last_index, 2)
-    assert lab.frontends.facts(new).database == lab.frontends.log_position(old)
+    assert lab.frontends.facts(new).database == lab.frontends.raft.log_position(old)
 
 
 def test_a_priming_that_is_not_used_loses_no_row(lab, port, old, new):
@@ -439,12 +439,12 @@ def test_a_heartbeat_is_refused_in_an_old_term_and_accepted_in_a_new_one(lab, po
 
 
 def test_a_held_server_keeps_its_server_list_through_a_batch(lab, port, old, new):
-    servers = lab.frontends.stored_zone(new).servers
+    servers = lab.frontends.raft.stored_zone(new).servers
     lab.create_vm(old, "later")
     lab.write(old)
     assert follow(lab).rows[TABLE] == 1
     assert lab.list_vms(new) == lab.list_vms(old) != []
-    assert lab.frontends.stored_zone(new).servers == servers
+    assert lab.frontends.raft.stored_zone(new).servers == servers
     assert not hold(lab)
 
 
@@ -456,7 +456,9 @@ def test_the_copies_of_a_held_server_are_not_removed(port, new):
 
 def test_a_held_server_is_restarted_with_a_changed_configuration(lab, new):
     server, longer = lab.server(new), ELECTION_MS + 1
-    lab.frontends.configure(new, server_id=server.id, election_timeout_ms=longer, servers=[server])
+    lab.frontends.configuration.configure(
+        new, server_id=server.id, election_timeout_ms=longer, servers=[server]
+    )
     assert hold(lab, election_ms=longer)
     assert not hold(lab, election_ms=longer)
 
@@ -495,7 +497,7 @@ def test_an_old_server_that_cannot_ask_the_new_node_reports_it(lab, port, old, n
 
 def test_an_old_server_starts_again_unless_that_was_cancelled(lab, port, old, new):
     host_keys = port.open_decision(new)
-    lab.frontends.freeze(old, [], drain_s=0.0)
+    lab.frontends.service.freeze(old, [], drain_s=0.0)
     for _ in TWICE:
         assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=RETURN_S)
     for _ in TWICE:
@@ -517,7 +519,7 @@ def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new
 
 def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new):
     host_keys = port.open_decision(new)
-    lab.frontends.freeze(old, [], drain_s=0.0)
+    lab.frontends.service.freeze(old, [], drain_s=0.0)
     lab.wait_frozen(old)
     port.pause_election(new, server=lab.server(new))
     port.unfence(new, server=lab.server(new))
@@ -531,7 +533,7 @@ def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new)
     facts = lab.frontends.facts(new)
     assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.RELEASED, False)
     assert facts.known_servers == {lab.server(new).known_as}
-    assert lab.frontends.stored_zone(new).servers == (lab.server(new),)
+    assert lab.frontends.raft.stored_zone(new).servers == (lab.server(new),)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}
     assert (lab.read_unit(old), port.is_abandoned(new)) == ({"masked"}, False)
 
@@ -540,7 +542,7 @@ def test_a_released_server_is_neither_held_nor_migrated_again(lab, port, new):
     with pytest.raises(RefusedError):
         hold(lab)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}
-    lab.frontends.stop(new, mask=True, timeout_s=TIMEOUT_S)
+    lab.frontends.service.stop(new, mask=True, timeout_s=TIMEOUT_S)
     with pytest.raises(RefusedError, match="may have accepted writes"):
         port.begin(new, timeout_s=TIMEOUT_S)
     assert_nothing_is_released(lab, "is not running")

@@ -191,18 +191,18 @@ def front_ends(
 
 def found_zone(lab: Lab, host: SshTarget) -> None:
     """Make a machine the leader of a zone of its own."""
-    lab.frontends.create_database(host)
-    lab.frontends.set_password(host, "oneadmin", Secret(PASSWORD))
-    lab.frontends.configure(host, server_id=-1, election_timeout_ms=1000)
-    lab.frontends.start(host, timeout_s=60)
+    lab.frontends.database.create_database(host)
+    lab.frontends.secrets.set_password(host, "oneadmin", Secret(PASSWORD))
+    lab.frontends.configuration.configure(host, server_id=-1, election_timeout_ms=1000)
+    lab.frontends.service.start(host, timeout_s=60)
     wait_for(lambda: bool(lab.call(host, "one.zone.raftstatus")[0]), "the solo server")
     server = f'SERVER=[NAME="{host.name}",ENDPOINT="{endpoint(host)}"]'
     assert lab.call(host, "one.zone.addserver", 0, server)[0]
-    lab.frontends.stop(host, mask=False, timeout_s=60)
-    lab.frontends.configure(
+    lab.frontends.service.stop(host, mask=False, timeout_s=60)
+    lab.frontends.configuration.configure(
         host, server_id=0, election_timeout_ms=1000, servers=[Server(0, host.name, endpoint(host))]
     )
-    lab.frontends.start(host, timeout_s=60)
+    lab.frontends.service.start(host, timeout_s=60)
     wait_for(lambda: lab.raft(host)["STATE"] == 3, "the server to lead")
 
 

@@ -27,21 +27,21 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         for host in lab.hosts:
             lab.frontends.wait_ready(host, timeout_s=60)
         found_zone(lab, first)
-        lab.frontends.copy_secrets(first, rest)
-        lab.frontends.seed(first, rest, timeout_s=60)
+        lab.frontends.secrets.copy_secrets(first, rest)
+        lab.frontends.database.seed(first, rest, timeout_s=60)
         for number, host in enumerate(rest, start=1):
             server = f'SERVER=[NAME="{host.name}",ENDPOINT="{endpoint(host)}"]'
             assert lab.call(first, "one.zone.addserver", 0, server)[0]
-            lab.frontends.configure(host, server_id=number, election_timeout_ms=5000)
-            lab.frontends.ship_log(first, host)
-            lab.frontends.start(host, timeout_s=60)
+            lab.frontends.configuration.configure(host, server_id=number, election_timeout_ms=5000)
+            lab.frontends.raft.ship_log(first, host)
+            lab.frontends.service.start(host, timeout_s=60)
             wait_for(lambda h=host: lab.raft(h)["STATE"] == 2, "a follower")
         yield lab
 
 
 def restart(lab: Lab) -> None:
     for host in lab.hosts:
-        lab.frontends.start(host, timeout_s=60)
+        lab.frontends.service.start(host, timeout_s=60)
     # Steered: the first one's timeout is the shortest.
     wait_for(lambda: lab.raft(lab.hosts[0])["STATE"] == 3, "the first one to lead")
     wait_for(lambda: lab.frontends.facts(lab.hosts[0]).holds_vip, "the virtual IP")
@@ -60,7 +60,7 @@ def freeze(lab: Lab) -> float:
     # As a step does: connections stand when time begins to count.
     lab.frontends.facts_of(lab.hosts)
     began = time.monotonic()
-    lab.frontends.freeze(first, rest, drain_s=DRAIN_S)
+    lab.frontends.service.freeze(first, rest, drain_s=DRAIN_S)
     return time.monotonic() - began
 
 
@@ -90,8 +90,8 @@ def test_what_was_acknowledged_is_in_the_leaders_database(lab):
     sys.stdout.write(f"frozen in {took:.2f} s under {len(acknowledged)} writes\n")
     for host in lab.hosts:
         assert_stopped(lab, host)
-    applied = lab.frontends.log_position(first).last_applied
-    assert all(lab.frontends.log_position(host).last_applied <= applied for host in lab.hosts)
+    applied = lab.frontends.raft.log_position(first).last_applied
+    assert all(lab.frontends.raft.log_position(host).last_applied <= applied for host in lab.hosts)
     held = lab.sh(first, "mariadb -N opennebula -e 'SELECT oid FROM document_pool'").split()
     assert len(acknowledged) > 20
     assert {str(number) for number in acknowledged} <= set(held)
@@ -112,14 +112,14 @@ def test_one_that_is_not_reached_does_not_keep_the_others_running(lab):
     first, second, third = lab.hosts
     gone = SshTarget("gone", first.address.rsplit(".", 1)[0] + ".99")
     with pytest.raises(UnavailableError, match="gone may still run") as caught:
-        lab.frontends.freeze(first, [second, gone, third], drain_s=DRAIN_S)
+        lab.frontends.service.freeze(first, [second, gone, third], drain_s=DRAIN_S)
     assert f"{second.name}: stopped" in caught.value.details
     for host in lab.hosts:
         assert_stopped(lab, host)
     # The leader's own machine may be the one.
     restart(lab)
     with pytest.raises(UnavailableError, match="gone may still run"):
-        lab.frontends.freeze(gone, lab.hosts, drain_s=DRAIN_S)
+        lab.frontends.service.freeze(gone, lab.hosts, drain_s=DRAIN_S)
     for host in lab.hosts:
         assert_stopped(lab, host)
 
@@ -144,9 +144,9 @@ def test_clients_wait_while_the_virtual_ip_is_on_nobody(lab):
 def test_clients_of_the_virtual_ip_wait_for_the_next_leader_without_an_error(lab):
     first, second, _ = lab.hosts
     restart(lab)
-    lab.frontends.stop(second, mask=False, timeout_s=60)
-    lab.frontends.configure(second, server_id=1, election_timeout_ms=1000)
-    lab.frontends.start(second, timeout_s=60)
+    lab.frontends.service.stop(second, mask=False, timeout_s=60)
+    lab.frontends.configuration.configure(second, server_id=1, election_timeout_ms=1000)
+    lab.frontends.service.start(second, timeout_s=60)
 
     def is_level() -> bool:
         if lab.raft(second)["LOG_INDEX"] == lab.raft(first)["LOG_INDEX"]:
@@ -177,7 +177,7 @@ def test_clients_of_the_virtual_ip_wait_for_the_next_leader_without_an_error(lab
         clients = [pool.submit(write) for _ in range(8)]
         time.sleep(1)
         cut_at = time.monotonic()
-        lab.frontends.cut_off_leader(first, drain_s=0.2)
+        lab.frontends.service.cut_off_leader(first, drain_s=0.2)
         wait_for(lambda: lab.raft(second)["STATE"] == 3, "the second one to lead")
         time.sleep(1)
         stop.set()
@@ -187,12 +187,12 @@ def test_clients_of_the_virtual_ip_wait_for_the_next_leader_without_an_error(lab
 
 def test_a_call_that_takes_longer_than_the_drain_is_answered(lab):
     first = lab.hosts[0]
-    lab.frontends.start(first, timeout_s=60)
+    lab.frontends.service.start(first, timeout_s=60)
     with ThreadPoolExecutor() as pool:
         lab.sh(first, "pkill -STOP mariadbd")
         slow = pool.submit(lab.call, first, "one.documentpool.info", -2, -1, -1, 200)
         time.sleep(0.5)
-        cutting = pool.submit(lab.frontends.cut_off_leader, first, drain_s=1.0)
+        cutting = pool.submit(lab.frontends.service.cut_off_leader, first, drain_s=1.0)
         wait_for(lambda: "onebaton" in lab.sh(first, "nft list tables"), "the drain")
         time.sleep(1.5)
         lab.sh(first, "pkill -CONT mariadbd")
@@ -203,7 +203,7 @@ def test_a_call_that_takes_longer_than_the_drain_is_answered(lab):
 
 def test_a_record_on_its_way_over_grpc_is_waited_for(lab):
     first, second, _ = lab.hosts
-    lab.frontends.start(first, timeout_s=60)
+    lab.frontends.service.start(first, timeout_s=60)
     hold = "systemd-run --unit held python3 -c 'import socket, time; s = {}; time.sleep(120)'"
     address = f'("{second.address}", 2634)'
     lab.sh(second, hold.format(f"socket.create_server({address})"))
@@ -211,7 +211,7 @@ def test_a_record_on_its_way_over_grpc_is_waited_for(lab):
     lab.sh(first, hold.format(f"socket.create_connection({address})"))
     wait_for(lambda: lab.sh(first, "ss -Htn dport = :2634"), "the leader's connection")
     with ThreadPoolExecutor() as pool:
-        cutting = pool.submit(lab.frontends.cut_off_leader, first, drain_s=30.0)
+        cutting = pool.submit(lab.frontends.service.cut_off_leader, first, drain_s=30.0)
         wait_for(lambda: "onebaton" in lab.sh(first, "nft list tables"), "the drain")
         time.sleep(1)
         assert lab.sh(first, "pgrep -x oned", check=False)
@@ -224,7 +224,7 @@ def test_a_record_on_its_way_over_grpc_is_waited_for(lab):
 def test_the_successor_does_not_wait_for_the_clean_up_by_systemd(lab):
     """Its request for a vote is refused, not dropped, and it is alone with the virtual IP."""
     first = lab.hosts[0]
-    lab.frontends.start(first, timeout_s=60)
+    lab.frontends.service.start(first, timeout_s=60)
     spy = "/usr/local/sbin/systemctl"
     lab.sh(
         first,
@@ -232,7 +232,7 @@ def test_the_successor_does_not_wait_for_the_clean_up_by_systemd(lab):
         "'[ $1 != kill ] || { nft list tables; ip -o address; } >> /tmp/at-clean-up' "
         f"""'exec /bin/systemctl "$@"' > {spy}; chmod +x {spy}""",
     )
-    lab.frontends.cut_off_leader(first, drain_s=DRAIN_S)
+    lab.frontends.service.cut_off_leader(first, drain_s=DRAIN_S)
     seen = lab.sh(first, f"rm {spy}; cat /tmp/at-clean-up")
     assert first.address in seen
     assert "onebaton_cut" not in seen

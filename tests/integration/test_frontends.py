@@ -108,9 +108,9 @@ def test_no_password_leaves_with_the_facts(lab, one):
 
 
 def test_a_password_once_made_is_kept(lab, two):
-    lab.frontends.configure(two, server_id=1, election_timeout_ms=5000)
+    lab.frontends.configuration.configure(two, server_id=1, election_timeout_ms=5000)
     first = lab.sh(two, "cat /var/lib/onebaton/db-password")
-    lab.frontends.configure(two, server_id=2, election_timeout_ms=6000)
+    lab.frontends.configuration.configure(two, server_id=2, election_timeout_ms=6000)
     assert lab.sh(two, "cat /var/lib/onebaton/db-password") == first
     facts = lab.frontends.facts(two)
     assert (facts.server_id, facts.election_timeout_ms) == (2, 6000)
@@ -120,15 +120,15 @@ def test_a_password_once_made_is_kept(lab, two):
 
 def test_what_must_not_be_touched_is_refused(lab, one):
     with pytest.raises(RefusedError, match="has a database 'opennebula' with tables"):
-        lab.frontends.create_database(one)
+        lab.frontends.database.create_database(one)
     with pytest.raises(RefusedError, match="oned runs on"):
-        lab.frontends.seed(one, [one], timeout_s=30)
+        lab.frontends.database.seed(one, [one], timeout_s=30)
 
 
 def test_secrets_arrive_and_the_old_ones_are_kept_aside(lab, one, two):
     before = lab.frontends.facts(two).secret_digest
     lab.sh(one, "echo extra > /var/lib/one/.one/sunstone_auth")
-    lab.frontends.copy_secrets(one, [two])
+    lab.frontends.secrets.copy_secrets(one, [two])
     ours, theirs = (lab.frontends.facts(host).secret_digest for host in (one, two))
     assert ours == theirs != before
     assert lab.sh(two, "cat /var/lib/one/.one/one_auth") == f"oneadmin:{PASSWORD}"
@@ -136,16 +136,16 @@ def test_secrets_arrive_and_the_old_ones_are_kept_aside(lab, one, two):
     assert modes.split("\n") == ["oneadmin:oneadmin 700", *["oneadmin:oneadmin 600"] * 2]
     if before is not None:
         assert lab.sh(two, "stat -c %a /var/lib/one/.onebaton-aside/.one") == "700"
-    lab.frontends.copy_secrets(one, [two])
+    lab.frontends.secrets.copy_secrets(one, [two])
 
 
 def test_secrets_are_never_missing_while_they_are_replaced(lab, one, two):
-    lab.frontends.copy_secrets(one, [two])
+    lab.frontends.secrets.copy_secrets(one, [two])
     lab.sh(two, "cd /var/lib/one/.one; touch stale_auth .stale; mkdir stale")
     watch = "while [ -s /var/lib/one/.one/one_auth ]; do :; done"
     lab.sh(two, f"systemd-run --quiet --collect --unit watch timeout 120 sh -c '{watch}'")
     for _ in range(3):
-        lab.frontends.copy_secrets(one, [two])
+        lab.frontends.secrets.copy_secrets(one, [two])
     assert lab.sh(two, "systemctl is-active watch; systemctl stop watch || true") == "active"
     listing = "ls -A /var/lib/one/.one"
     assert lab.sh(two, listing) == lab.sh(one, listing)
@@ -162,16 +162,16 @@ def test_a_network_file_system_is_mounted_on_new_machines_too(lab, one, two):
     for host in (one, two):
         lab.sh(host, pack)
     for _ in range(2):
-        lab.frontends.inherit_configuration(one, [two], accepted=())
+        lab.frontends.configuration.inherit_configuration(one, [two], accepted=())
         assert lab.sh(two, f"findmnt -n -o SOURCE,FSTYPE {place}").split() == ["nas:/one", "tmpfs"]
         assert lab.sh(two, "grep -c nas: /etc/fstab") == "1"
     lab.sh(one, f"sed -i 's/tmpfs/nfs/; s,{place},{place}/9,' /etc/fstab; mkdir {place}/9")
     lab.ssh.run(one, f"mount -t tmpfs nas:/9 {place}/9", timeout_s=10, what="mounting")
     with pytest.raises(StepFailedError, match="cannot mount") as caught:
-        lab.frontends.inherit_configuration(one, [two], accepted=())
+        lab.frontends.configuration.inherit_configuration(one, [two], accepted=())
     assert "nfs-common" in (caught.value.resolution or "")
     assert lab.sh(two, "grep -c nas: /etc/fstab") == "1"
-    lab.frontends.inherit_configuration(one, [two], accepted=("/etc/fstab",))
+    lab.frontends.configuration.inherit_configuration(one, [two], accepted=("/etc/fstab",))
     for host in (one, two):
         lab.ssh.run(host, f"umount -R {place}", timeout_s=10, what="unmounting")
         lab.sh(host, f"sed -i /nas:/d /etc/fstab; rm {IMAGE_ARCHIVE}")
@@ -181,16 +181,16 @@ def test_a_new_zone_has_a_way_to_its_hypervisors(lab, one, two):
     # No image holds what the packages made.
     lab.sh(one, "rm -r /var/lib/one/.ssh; mkdir -p /usr/share/one/ssh")
     lab.sh(one, "echo 'StrictHostKeyChecking accept-new' > /usr/share/one/ssh/config")
-    lab.frontends.set_password(one, "oneadmin", Secret(PASSWORD))
+    lab.frontends.secrets.set_password(one, "oneadmin", Secret(PASSWORD))
     look = (
         "cd /var/lib/one/.ssh; stat -c '%U %a %n' id_rsa config; ssh-keygen -l -f id_rsa; "
         "cat authorized_keys"
     )
     made = lab.sh(one, look)
     assert made.startswith("oneadmin 600 id_rsa\noneadmin 600 config\n3072 ")
-    lab.frontends.set_password(one, "oneadmin", Secret(PASSWORD))
+    lab.frontends.secrets.set_password(one, "oneadmin", Secret(PASSWORD))
     assert lab.sh(one, look) == made
-    lab.frontends.copy_secrets(one, [two])
+    lab.frontends.secrets.copy_secrets(one, [two])
     login = f"runuser -u oneadmin -- ssh -n -o BatchMode=yes {one.address} id -un"
     assert lab.sh(two, login) == "oneadmin"
 
@@ -238,10 +238,10 @@ def test_mariadb_gets_a_buffer_for_the_database_that_it_is_seeded_with(lab, one,
             # A quarter of this is less than the database.
             pretend = f"echo {576 << 20} > /run/limit; mount --bind /run/limit {limit}"
             lab.ssh.run(two, pretend, timeout_s=10, what="mounting")
-            lab.frontends.seed(one, [two], timeout_s=120)
+            lab.frontends.database.seed(one, [two], timeout_s=120)
             lab.ssh.run(two, f"umount {limit}", timeout_s=10, what="unmounting")
             assert 144 <= int(lab.sh(two, buffer)) < 160, "the container's limit was ignored"
-        lab.frontends.seed(one, [two], timeout_s=120)
+        lab.frontends.database.seed(one, [two], timeout_s=120)
     finally:
         lab.sh(one, "mariadb opennebula -e 'DROP TABLE large'")
     assert int(lab.sh(two, buffer)) >= 160
@@ -257,7 +257,7 @@ def test_a_dump_that_breaks_off_is_not_accepted(lab, one, two, status):
     )
     try:
         with pytest.raises(StepFailedError, match="could not be seeded") as caught:
-            lab.frontends.seed(one, [two], timeout_s=30)
+            lab.frontends.database.seed(one, [two], timeout_s=30)
         assert f"{two.name}: the dump is truncated" in caught.value.details[0]
         assert len(caught.value.details) == 1 + status
     finally:
@@ -269,7 +269,7 @@ def test_a_dump_that_breaks_off_is_not_accepted(lab, one, two, status):
 def test_one_lost_target_does_not_keep_the_other_from_being_seeded(lab, one, two):
     gone = SshTarget("gone", two.address.rsplit(".", 1)[0] + ".99")
     with pytest.raises(UnavailableError, match="gone"):
-        lab.frontends.seed(one, [gone, two], timeout_s=30)
+        lab.frontends.database.seed(one, [gone, two], timeout_s=30)
     # Found out before anything was changed.
     assert lab.frontends.facts(two).database is None
 
@@ -288,30 +288,30 @@ def test_a_node_joins_while_the_zone_writes_and_nothing_is_lost(lab, one, two):
     writer.start()
     try:
         time.sleep(0.5)
-        fe.seed(one, [two], timeout_s=60)
+        fe.database.seed(one, [two], timeout_s=60)
         assert '"last_applied": ' in lab.sh(two, "cat /var/lib/onebaton/seed.json")
         assert any("MiB sent" in text for text in lab.reporter.waits)
         time.sleep(0.3)
-        assert fe.ship_log(one, two) > 0
-        position, ours = fe.table_checksums(one)
-        fe.ship_log(one, two, up_to=position.last_applied)
-        reached, theirs = fe.table_checksums(two)
+        assert fe.raft.ship_log(one, two) > 0
+        position, ours = fe.raft.table_checksums(one)
+        fe.raft.ship_log(one, two, up_to=position.last_applied)
+        reached, theirs = fe.raft.table_checksums(two)
         assert reached.last_applied == position.last_applied
         assert ours == theirs
         assert "document_pool" in ours
         server = f'SERVER=[NAME="{two.name}",ENDPOINT="{endpoint(two)}"]'
         assert lab.call(one, "one.zone.addserver", 0, server)[0]
         servers = [Server(i, host.name, endpoint(host)) for i, host in enumerate((one, two))]
-        fe.configure(two, server_id=1, election_timeout_ms=5000, servers=servers)
-        fe.ship_log(one, two)
+        fe.configuration.configure(two, server_id=1, election_timeout_ms=5000, servers=servers)
+        fe.raft.ship_log(one, two)
         # Another machine had this address, and the leader has spoken to it.
         another = f"{two.address} dev eth0 lladdr 02:00:00:00:00:01"
         lab.sh(one, f"ip neighbour replace {another} nud reachable")
-        fe.start(two, timeout_s=60)
+        fe.service.start(two, timeout_s=60)
         assert "02:00:00:00:00:01" not in lab.sh(one, f"ip neighbour show {two.address}")
         wait_for(lambda: lab.raft(two)["STATE"] == 2, "the new node to follow")
         time.sleep(0.5)
-        (here, ours), (there, theirs) = fe.checksums_at_equal_index(one, two)
+        (here, ours), (there, theirs) = fe.raft.checksums_at_equal_index(one, two)
         assert here.last_applied == there.last_applied
         assert ours == theirs
     finally:
@@ -330,18 +330,18 @@ def test_stop_with_a_mask_lasts_and_start_takes_it_back(lab, two):
     fe = lab.frontends
     # Asked kindly, it would never end.
     lab.sh(two, "kill -STOP $(systemctl show -p MainPID --value opennebula)")
-    fe.stop(two, mask=True, timeout_s=60)
+    fe.service.stop(two, mask=True, timeout_s=60)
     facts = fe.facts(two)
     assert facts.oned_masked
     assert not facts.oned_active
     assert "masked" in lab.sh(two, "systemctl start opennebula 2>&1", check=False)
-    fe.stop(two, mask=True, timeout_s=60)
-    fe.start(two, timeout_s=60)
+    fe.service.stop(two, mask=True, timeout_s=60)
+    fe.service.start(two, timeout_s=60)
     facts = fe.facts(two)
     assert facts.oned_active
     assert facts.oned_enabled
     assert not facts.oned_masked
-    fe.start(two, timeout_s=60)
+    fe.service.start(two, timeout_s=60)
 
 
 def test_who_does_not_reach_whom_is_seen(lab, one, two):
@@ -359,12 +359,12 @@ def test_who_does_not_reach_whom_is_seen(lab, one, two):
     assert fe.unreached(two, one, [2633]) == ()
     lab.sh(two, "nft delete table inet fault")
     # A machine that refuses is there, and one that had its address before is forgotten.
-    fe.stop(two, mask=False, timeout_s=60)
+    fe.service.stop(two, mask=False, timeout_s=60)
     another = f"{two.address} dev eth0 lladdr 02:00:00:00:00:01"
     lab.sh(one, f"ip neighbour replace {another} nud reachable")
     assert fe.unreached(two, one, [2633]) == ()
     assert fe.unreached(one, two, [2633]) == ()
-    fe.start(two, timeout_s=60)
+    fe.service.start(two, timeout_s=60)
 
 
 def test_the_web_services_of_a_node_start_with_its_oned(lab, two):
@@ -373,8 +373,8 @@ def test_the_web_services_of_a_node_start_with_its_oned(lab, two):
     for name in names:
         lab.sh(two, f"printf '{unit}' > /lib/systemd/system/{name}.service")
     lab.sh(two, "systemctl daemon-reload; systemctl enable opennebula-fireedge")
-    lab.frontends.stop(two, mask=False, timeout_s=60)
-    lab.frontends.start(two, timeout_s=60)
+    lab.frontends.service.stop(two, mask=False, timeout_s=60)
+    lab.frontends.service.start(two, timeout_s=60)
     states = [lab.sh(two, f"systemctl is-active {name}", check=False) for name in names]
     assert states == ["active", "inactive"]
     lab.sh(two, "systemctl disable --now opennebula-fireedge; rm /lib/systemd/system/*sunstone*")
@@ -404,19 +404,19 @@ def test_services_of_the_leader_go_with_it(lab, two):
     lab.sh(two, "systemctl stop opennebula-hem")
     wait_for(lambda: active() == ["inactive", "active", "inactive"], "opennebula-ks to end")
     lab.sh(two, "systemctl start opennebula-hem")
-    lab.frontends.stop(two, mask=False, timeout_s=60)
+    lab.frontends.service.stop(two, mask=False, timeout_s=60)
     wait_for(lambda: active() == ["inactive"] * 3, "the leader's services to end")
     lab.sh(two, "rm -r /etc/systemd/system/opennebula-hem.service.d")
     for name in names:
         lab.sh(two, f"systemctl disable {name}; rm /lib/systemd/system/{name}.service")
     lab.sh(two, "systemctl daemon-reload")
-    lab.frontends.start(two, timeout_s=60)
+    lab.frontends.service.start(two, timeout_s=60)
 
 
 def test_an_oned_that_does_not_stop_kindly_is_killed(lab, two):
     lab.sh(two, "pid=$(systemctl show -p MainPID --value opennebula); kill -STOP $pid")
     started = time.monotonic()
-    lab.frontends.stop(two, mask=False, timeout_s=4)
+    lab.frontends.service.stop(two, mask=False, timeout_s=4)
     # A kind stop of a process that hears nothing would take systemd's 180 s.
     assert time.monotonic() - started < 180
     assert not lab.frontends.facts(two).oned_active
@@ -427,24 +427,24 @@ def test_a_unit_of_the_administrators_own_is_kept_from_starting_too(lab, two):
     fe = lab.frontends
     lab.sh(two, "cp /lib/systemd/system/opennebula.service /etc/systemd/system/")
     lab.sh(two, "systemctl daemon-reload")
-    fe.stop(two, mask=True, timeout_s=60)
+    fe.service.stop(two, mask=True, timeout_s=60)
     assert fe.facts(two).oned_masked
     lab.sh(two, "systemctl start opennebula", check=False)
     assert not fe.facts(two).oned_active
     # The file is still the administrator's.
     assert "ExecStart" in lab.sh(two, "cat /etc/systemd/system/opennebula.service")
-    fe.start(two, timeout_s=60)
+    fe.service.start(two, timeout_s=60)
     facts = fe.facts(two)
     assert facts.oned_active
     assert not facts.oned_masked
-    fe.stop(two, mask=False, timeout_s=60)
+    fe.service.stop(two, mask=False, timeout_s=60)
     lab.sh(two, "rm /etc/systemd/system/opennebula.service; systemctl daemon-reload")
 
 
 def test_a_start_that_fails_tells_why_without_secrets(lab, two):
     lab.sh(two, "mariadb opennebula -e \"UPDATE local_db_versioning SET version = '5.0.0'\"")
     with pytest.raises(StepFailedError, match="exited during startup") as caught:
-        lab.frontends.start(two, timeout_s=60)
+        lab.frontends.service.start(two, timeout_s=60)
     told = "\n".join(caught.value.details)
     assert "Database version mismatch" in told
     assert "bake --force" in str(caught.value.resolution)
@@ -456,11 +456,11 @@ def test_a_start_that_fails_tells_why_without_secrets(lab, two):
 
 def test_a_log_that_was_purged_asks_for_a_new_seed(lab, one, two):
     fe = lab.frontends
-    at = fe.log_position(two).last_applied
+    at = fe.raft.log_position(two).last_applied
     lab.sh(two, f"mariadb opennebula -e 'DELETE FROM logdb WHERE log_index > {at - 5}'")
     lab.sh(one, f"mariadb opennebula -e 'DELETE FROM logdb WHERE log_index < {at - 2}'")
     with pytest.raises(RefusedError, match="fell out of the log window"):
-        fe.ship_log(one, two)
+        fe.raft.ship_log(one, two)
 
 
 #: Takes calls on port 2634, any number over one connection, each a line; answers after a second.
@@ -498,7 +498,9 @@ def test_a_leader_is_cut_off_at_once_and_for_good(lab, one):
     lab.sh(one, "setsid /tmp/oned /tmp/s > /tmp/heard 2>&1 < /dev/null &")
     wait_for(lambda: "2634" in lab.sh(one, "ss -Hltn"), "the port of gRPC")
     kept = socket.create_connection((one.address, 2634), timeout=10)
-    cutting = threading.Thread(target=fe.cut_off_leader, args=(one,), kwargs={"drain_s": 4.0})
+    cutting = threading.Thread(
+        target=fe.service.cut_off_leader, args=(one,), kwargs={"drain_s": 4.0}
+    )
     kept.sendall(b"in flight\n")
     cutting.start()
     wait_for(lambda: "psh" in lab.sh(one, "nft list ruleset"), "the drain")
@@ -523,8 +525,8 @@ def test_a_leader_is_cut_off_at_once_and_for_good(lab, one):
     # RestartSec is 5 s: nothing revives it.
     time.sleep(5.5)
     assert not fe.facts(one).oned_active
-    fe.cut_off_leader(one, drain_s=0.0)
-    fe.start(one, timeout_s=60)
+    fe.service.cut_off_leader(one, drain_s=0.0)
+    fe.service.start(one, timeout_s=60)
     wait_for(lambda: "STATE" in lab.raft(one), "the server to answer again")
 
 
@@ -571,4 +573,4 @@ def test_a_machine_of_ours_has_to_show_the_host_key_that_its_platform_tells(lab,
 
 def test_a_password_of_several_lines_is_refused(lab, two):
     with pytest.raises(RefusedError, match="several lines"):
-        lab.frontends.set_password(two, "oneadmin", Secret("a\nb"))
+        lab.frontends.secrets.set_password(two, "oneadmin", Secret("a\nb"))

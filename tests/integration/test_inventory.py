@@ -156,7 +156,7 @@ def test_carried_and_declared_items_arrive(lab, old, new, inventory, tmp_path):
         readlink /var/lib/one/datastores/1; findmnt -n -o SOURCE '/mnt/shared disks'
         getent hosts hyper1; ip route show 198.51.100.0/24"""
     for _ in range(2):
-        with_fates(lab, fates).apply_inventory([old], [new])
+        with_fates(lab, fates).configuration.apply_inventory([old], [new])
         assert lab.sh(new, look) == lab.sh(old, look)
         assert lab.sh(new, "grep -c hyper1 /etc/hosts; grep -c shared /etc/fstab") == "1\n1"
     resolver = lab.sh(new, "cat /etc/resolv.conf")
@@ -174,7 +174,7 @@ def test_hooks_their_programs_and_ldap_are_compared(lab, old, new):
     probe = Probe(lab.ssh, lab.frontends.config)
     hooks = {"billing": "billing.sh", "tcl": "/usr/local/bin/in-tcl arg", "gone": "nowhere.sh"}
     targets = Targets({}, (), (), (), {}, {}, hooks)
-    lab.frontends.inherit_configuration(old, [new], accepted=("/etc/fstab",))
+    lab.frontends.configuration.inherit_configuration(old, [new], accepted=("/etc/fstab",))
     lab.sh(
         new, "printf '#!/usr/bin/env own-tcl\\n' > /usr/local/bin/in-tcl; chmod +x /usr/local/bin/*"
     )
@@ -195,7 +195,7 @@ def test_links_and_settings_of_opennebula_arrive_but_not_one_servers_name(lab, n
         "/var/lib/one/remotes/auth/ldap",
         "../tweaks.available/boot.py",
     ]
-    lab.frontends.configure(new, server_id=0, election_timeout_ms=5000)
+    lab.frontends.configuration.configure(new, server_id=0, election_timeout_ms=5000)
     conf = lab.sh(new, "grep -E 'HOSTNAME|CONNECTIONS|LOG_PURGE|ENCODING' /etc/one/oned.conf")
     assert re.findall(r'^ *(\w+) *= *"?([\w.]+)', conf, re.MULTILINE) == [
         ("ENCODING", "utf8mb4"),
@@ -238,8 +238,8 @@ def test_a_front_end_with_rpm_is_inventoried_and_its_changes_arrive(lab, old, ne
     assert (tmp_path / "etc/cron.d/added-later").read_text() == "@daily root true\n"
     # These machines are not baked, so the certificate is carried instead.
     frontends = with_fates(lab, InventoryConfig(carried=(*section.carried, *copied)))
-    frontends.apply_inventory([old], [new])
-    frontends.inherit_configuration(old, [new], accepted=())
+    frontends.configuration.apply_inventory([old], [new])
+    frontends.configuration.inherit_configuration(old, [new], accepted=())
     assert lab.sh(new, "cat /var/spool/cron/crontabs/root") == "@daily true"
     assert lab.sh(new, "openssl verify /usr/local/share/ca-certificates/office.pem.crt").endswith(
         "OK"

@@ -163,8 +163,8 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
     with front_ends(folder, 2, versions=("7.0.2",), subnet="10.201.31") as lab:
         node, source = lab.hosts
         found_zone(lab, source)
-        lab.frontends.stop(source, mask=True, timeout_s=60)
-        lab.frontends.configure(node, server_id=1, election_timeout_ms=1000)
+        lab.frontends.service.stop(source, mask=True, timeout_s=60)
+        lab.frontends.configuration.configure(node, server_id=1, election_timeout_ms=1000)
         lab.sh(node, "echo MIGRATE_ROW_MS=0.2 >> /etc/one/standin.conf")
         nodes = NewNodes(lab.ssh, DatabaseConfig(), lab.vip.address, 2633, 22)
         ahead, strict = (
@@ -196,7 +196,7 @@ def test_nothing_is_begun_without_a_complete_seed(road):
 
 
 def test_the_seed_is_set_aside_and_its_copy_migrated_whole(road):
-    road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
+    road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
     begin = time.monotonic()
     run = road.ahead.begin(road.node, timeout_s=120)
     road.reports.append(f"begin: {time.monotonic() - begin:.2f} s, onedb {run.seconds:.2f} s")
@@ -404,7 +404,7 @@ def test_what_was_written_is_told_from_the_log(road):
 
 
 def test_warm_sums_are_those_of_the_source(road):
-    there = road.lab.frontends.table_checksums(road.source)
+    there = road.lab.frontends.raft.table_checksums(road.source)
     here = road.ahead.warm_checksums(road.node)
     assert here[0] == there[0]
     assert here[1] == there[1]
@@ -436,7 +436,7 @@ def test_what_only_the_way_needed_goes(road):
 
 
 def test_the_plain_way_migrates_the_nodes_own_database(road):
-    road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
+    road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
     road.ahead.list_alone(road.node, server=road.own)
     good = 'row["resched"] = '
     bad = f'int("no number" if row["oid"] == 40 else "0"); {good}'
@@ -449,7 +449,7 @@ def test_the_plain_way_migrates_the_nodes_own_database(road):
     # What it left is not migrated a second time.
     with pytest.raises(RefusedError, match="did not complete"):
         road.ahead.upgrade(road.node, timeout_s=60)
-    road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
+    road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
     assert road.ahead.upgrade(road.node, timeout_s=60).status == 0
     # The same again, after a run that was killed: it is migrated already.
     with pytest.raises(StepFailedError, match="loses rows of document_pool"):
@@ -469,7 +469,7 @@ def migrations(road: Road) -> Migrations:
 def _prove(road: Road, migrations: Migrations) -> PremigrationProof:
     """What a rehearsal does, with writes meanwhile."""
     migrations.clear(road.node)
-    road.lab.frontends.seed(road.source, [road.node], timeout_s=60)
+    road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
     assert migrations.migrate_ahead(road.node, timeout_s=120) > 300
     held_back = road.sql(road.node, "opennebula_ahead", "SELECT COUNT(*) FROM vm_pool")
     assert int(held_back[0][0]) < VMS - 100
@@ -481,7 +481,7 @@ def _prove(road: Road, migrations: Migrations) -> PremigrationProof:
         "DELETE FROM history WHERE vid = 60",
         _history(60, 0),
     )
-    road.lab.frontends.ship_log(road.source, road.node)
+    road.lab.frontends.raft.ship_log(road.source, road.node)
     migrations.copy(road.node, timeout_s=60)
     assert migrations.upgrade(road.node, timeout_s=120).status == 0
     return migrations.verify_premigration(road.node, timeout_s=120)

@@ -57,18 +57,18 @@ def sides(lab: Lab, nodes: NewNodes) -> Sides:
     call(lab, old, "vm.allocate", f"NAME = before\n{VM}", True)
     for name in ("kept", "deleted"):
         call(lab, old, "template.allocate", f"NAME = {name}")
-    frontends.stop(old, mask=True, timeout_s=60)
-    frontends.copy_secrets(old, [new])
-    frontends.seed(old, [new], timeout_s=60)
+    frontends.service.stop(old, mask=True, timeout_s=60)
+    frontends.secrets.copy_secrets(old, [new])
+    frontends.database.seed(old, [new], timeout_s=60)
     server = Server(1, new.name, endpoint(new))
-    frontends.configure(new, server_id=1, election_timeout_ms=1000, servers=[server])
+    frontends.configuration.configure(new, server_id=1, election_timeout_ms=1000, servers=[server])
     nodes.write_list(new, [server], enabled=True)
     nodes.upgrade(new, "opennebula", way="alone", timeout_s=60)
     start(lab, new)
     call(lab, new, "template.delete", 1)
     facts = frontends.facts(old)
     record = CutoverRecord(
-        *(frontends.stored_zone(old), 0, new.name, facts.schema, "6.10.5", "", "plain"),
+        *(frontends.raft.stored_zone(old), 0, new.name, facts.schema, "6.10.5", "", "plain"),
         *(CutoverPhase.SERVED, 1.0, facts.database.last_applied),
     )
     return Sides(record, (old,), (new,), "7.0.0")
@@ -81,7 +81,7 @@ def call(lab: Lab, host: SshTarget, method: str, *arguments: object):
 
 
 def start(lab: Lab, host: SshTarget) -> None:
-    lab.frontends.start(host, timeout_s=60)
+    lab.frontends.service.start(host, timeout_s=60)
     wait_for(lambda: lab.raft(host)["STATE"] == 3, "the server to lead")
 
 
@@ -91,7 +91,7 @@ def ask(lab: Lab, host: SshTarget, statement: str) -> str:
 
 def read_old(lab: Lab) -> tuple:
     old = lab.hosts[0]
-    return lab.frontends.table_checksums(old), lab.sh(old, f"cat {SECRET_FILE}")
+    return lab.frontends.raft.table_checksums(old), lab.sh(old, f"cat {SECRET_FILE}")
 
 
 @pytest.mark.parametrize("is_thorough", [False, True])
@@ -146,7 +146,7 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
         converting.follow(new, timeout_s=60)
         last = call(lab, new, "template.allocate", f"<T><NAME>last</NAME><A>{TEXT}</A></T>")
         call(lab, new, "vm.action", "terminate", 0)
-        lab.frontends.stop(new, mask=True, timeout_s=60)
+        lab.frontends.service.stop(new, mask=True, timeout_s=60)
         converting.follow(new, is_last=True, timeout_s=60)
         assert read_old(lab) == before
         converting.activate(new)
@@ -156,7 +156,7 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     assert ask(lab, old, "SELECT name FROM template_pool").split() == ["renamed", "last"]
     assert call(lab, old, "template.allocate", "NAME = next") == last + 1
     assert read_old(lab)[1] == "serveradmin:rotated"
-    lab.frontends.stop(old, mask=True, timeout_s=60)
+    lab.frontends.service.stop(old, mask=True, timeout_s=60)
 
     # As a backup does: the database of the cut, and the log since, give the same tables.
     ask(lab, old, "CREATE DATABASE replayed CHARACTER SET utf8mb4")

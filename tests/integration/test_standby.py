@@ -63,7 +63,7 @@ def server(host: SshTarget) -> Server:
 
 
 def configure(lab: Lab, new: SshTarget) -> None:
-    lab.frontends.configure(
+    lab.frontends.configuration.configure(
         new, server_id=NEW_ID, election_timeout_ms=TIMEOUT_MS, servers=[server(new)]
     )
 
@@ -109,8 +109,8 @@ def test_a_zone_serves_and_a_copy_of_it_is_migrated(lab, standby, old, new):
     found_zone(lab, old)
     for number in range(5):
         lab.write(old, f"d{number}")
-    lab.frontends.copy_secrets(old, [new])
-    lab.frontends.seed(old, [new], timeout_s=60)
+    lab.frontends.secrets.copy_secrets(old, [new])
+    lab.frontends.database.seed(old, [new], timeout_s=60)
     configure(lab, new)
     with pytest.raises(RefusedError, match="no migrated copy"):
         hold(standby, lab)
@@ -122,7 +122,7 @@ def test_a_zone_serves_and_a_copy_of_it_is_migrated(lab, standby, old, new):
 
 
 def test_a_configuration_that_is_not_the_one_to_be_held_is_refused(lab, standby, new):
-    lab.frontends.configure(new, server_id=7, election_timeout_ms=TIMEOUT_MS)
+    lab.frontends.configuration.configure(new, server_id=7, election_timeout_ms=TIMEOUT_MS)
     with pytest.raises(StepFailedError, match="the stand-by's settings") as caught:
         hold(standby, lab)
     assert "SERVER_ID 7 instead of 1" in caught.value.details
@@ -170,7 +170,7 @@ def test_the_secrets_are_copied_anew_and_what_the_migrator_made_stays(lab, stand
     before = pid(lab, new)
     lab.sh(old, "cp -p /var/lib/one/.one/one_auth /var/lib/one/.one/later_auth")
     lab.sh(new, "echo made > /var/lib/one/.one/oneform_auth")
-    lab.frontends.copy_secrets(old, [new])
+    lab.frontends.secrets.copy_secrets(old, [new])
     assert lab.sh(new, "cat /var/lib/one/.one/oneform_auth") == "made"
     one_auth = lab.sh(old, "cat /var/lib/one/.one/one_auth")
     assert lab.sh(new, "cat /var/lib/one/.one/later_auth") == one_auth
@@ -354,7 +354,7 @@ def test_an_old_server_is_prepared_anew_while_it_still_is(lab, standby, old, new
 
 def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, standby, old, new):
     arm_auto_restart(standby, old, new)
-    lab.frontends.freeze(old, [], drain_s=0.05)
+    lab.frontends.service.freeze(old, [], drain_s=0.05)
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
     assert standby.is_abandoned(new)
     with pytest.raises(RefusedError, match="was aborted"):
@@ -368,7 +368,7 @@ def test_an_old_server_that_cannot_ask_the_new_one_stays_down(lab, standby, old,
     lab.sh(
         new, "systemctl stop ssh.socket ssh; sleep 1; (sleep 12; systemctl start ssh) >&- 2>&- &"
     )
-    lab.frontends.freeze(old, [], drain_s=0.05)
+    lab.frontends.service.freeze(old, [], drain_s=0.05)
     time.sleep(RETURN_S + 3)
     assert not lab.frontends.facts(old).oned_active
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
@@ -384,7 +384,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     lab.frontends.facts_of([old, new])
     standby.pause_election(new, server=server(new))
     began = time.monotonic()
-    lab.frontends.freeze(old, [], drain_s=0.05)
+    lab.frontends.service.freeze(old, [], drain_s=0.05)
     frozen = time.monotonic()
     # In a cut these two are done at the same time: the migrator must find no lock.
     standby.unfence(new, server=server(new))
@@ -457,8 +457,8 @@ def test_thrown_away_nothing_of_it_is_left(lab, standby, new):
 
 
 def test_thrown_away_while_held_nothing_of_it_is_left(lab, standby, old, new):
-    lab.frontends.seed(old, [new], timeout_s=60)
-    lab.frontends.configure(new, server_id=NEW_ID, election_timeout_ms=TIMEOUT_MS)
+    lab.frontends.database.seed(old, [new], timeout_s=60)
+    lab.frontends.configuration.configure(new, server_id=NEW_ID, election_timeout_ms=TIMEOUT_MS)
     standby.begin(new, timeout_s=120)
     hold(standby, lab)
     standby.discard(new)

@@ -56,13 +56,17 @@ def start(lab: Lab, *, start_s: int = 1, term: int = 0, timeout_s: float = 60) -
     """Start the new one; with a term, as a server that the zone lists."""
     new, servers = lab.hosts[1], zone_to_be(lab)
     lab.sh(new, f"sed -i 's/^START_DELAY_S=.*/START_DELAY_S={start_s}/' /etc/one/standin.conf")
-    lab.frontends.configure(new, server_id=1, election_timeout_ms=TIMEOUT_MS, servers=servers)
-    lab.frontends.start_waiting(new, servers[1], term=term or 1, future=() if term else servers)
-    lab.frontends.wait_admissible(new, timeout_s=timeout_s)
+    lab.frontends.configuration.configure(
+        new, server_id=1, election_timeout_ms=TIMEOUT_MS, servers=servers
+    )
+    lab.frontends.service.start_waiting(
+        new, servers[1], term=term or 1, future=() if term else servers
+    )
+    lab.frontends.service.wait_admissible(new, timeout_s=timeout_s)
 
 
 def listed(lab: Lab, host: SshTarget) -> list[str]:
-    return [server.endpoint for server in lab.frontends.stored_zone(host).servers]
+    return [server.endpoint for server in lab.frontends.raft.stored_zone(host).servers]
 
 
 def stored_term(lab: Lab, host: SshTarget) -> int:
@@ -84,8 +88,8 @@ def test_after_a_slow_start_it_waits_where_nobody_reaches_it(lab, leader, new):
     # The leader's term is above the one in which the new server waits.
     OneZone(Secret(f"oneadmin:{PASSWORD}")).heartbeat(endpoint(leader), 5)
     wait_for(lambda: lab.raft(leader)["STATE"] == LEADER, "it to lead again")
-    lab.frontends.copy_secrets(leader, [new])
-    lab.frontends.seed(leader, [new], timeout_s=60)
+    lab.frontends.secrets.copy_secrets(leader, [new])
+    lab.frontends.database.seed(leader, [new], timeout_s=60)
     start(lab, start_s=SLOW_START_S)
     facts = lab.frontends.facts(new)
     assert (facts.waiting, facts.has_no_voting_peers) == (WaitingState.READY, True)
@@ -103,12 +107,12 @@ def test_admitted_and_listed_it_follows_without_an_election(lab, leader, new):
     term = lab.raft(leader)["TERM"]
     for number in range(20):
         lab.write(leader, f"before-{number}")
-    assert lab.frontends.ship_log(leader, new, keep_list=True) >= 20
+    assert lab.frontends.raft.ship_log(leader, new, keep_list=True) >= 20
     assert endpoint(leader) not in listed(lab, new)
-    lab.frontends.admit(new, term=term)
+    lab.frontends.service.admit(new, term=term)
     assert f"3@10.201.36.13#{term}" in lab.frontends.facts(new).known_servers
     with pytest.raises(RefusedError, match="oned runs"):
-        lab.frontends.ship_log(leader, new, keep_list=True)
+        lab.frontends.raft.ship_log(leader, new, keep_list=True)
     raft = lab.raft(new)
     assert (raft["STATE"], raft["TERM"], raft["SERVER_ID"]) == (CANDIDATE, 1, 1)
     server = f'SERVER=[NAME="{new.name}",ENDPOINT="{endpoint(new)}"]'
@@ -122,7 +126,7 @@ def test_admitted_and_listed_it_follows_without_an_election(lab, leader, new):
     assert lab.frontends.facts(new).oned_enabled
     assert_nothing_left(lab, new)
     for _ in range(2):
-        lab.frontends.note_known(new, zone_to_be(lab)[:2])
+        lab.frontends.raft.note_known(new, zone_to_be(lab)[:2])
     assert f"1@{new.address}" in lab.frontends.facts(new).known_servers
 
 
@@ -130,7 +134,7 @@ def test_a_member_that_starts_slowly_does_not_depose_its_leader(lab, leader, new
     term = lab.raft(leader)["TERM"]
     start(lab, start_s=SLOW_START_S, term=term)
     assert not lab.frontends.facts(new).has_no_voting_peers
-    lab.frontends.admit(new, term=term)
+    lab.frontends.service.admit(new, term=term)
     wait_released(lab, new)
     lab.write(leader, "with both again")
     said = [lab.raft(host) for host in lab.hosts]
@@ -139,11 +143,11 @@ def test_a_member_that_starts_slowly_does_not_depose_its_leader(lab, leader, new
 
 def test_a_leader_without_a_quorum_is_restarted_alone_with_all_of_its_log(lab, leader, new):
     acknowledged = lab.write(leader, "acknowledged")
-    lab.frontends.cut_off_leader(new, drain_s=0.0)
+    lab.frontends.service.cut_off_leader(new, drain_s=0.0)
     # Never committed, and applied after the restart: it must not list anybody again.
     with pytest.raises(TimeoutError):
         lab.call(leader, "one.zone.addserver", 0, 'SERVER=[NAME="x",ENDPOINT="y"]', timeout_s=1)
-    lab.frontends.restart_alone(leader, zone_to_be(lab)[0])
+    lab.frontends.service.restart_alone(leader, zone_to_be(lab)[0])
     wait_for(lambda: lab.raft(leader)["STATE"] == LEADER, "it to lead again")
     wait_for(lambda: lab.call(leader, "one.document.allocate", "NAME=b", 200)[0], "a write")
     assert lab.call(leader, "one.document.info", acknowledged, False)[0]
@@ -154,7 +158,7 @@ def test_a_member_never_goes_back_to_an_earlier_term(lab, new):
     stored = stored_term(lab, new)
     assert stored > 1
     start(lab, term=1)
-    lab.frontends.admit(new, term=1)
+    lab.frontends.service.admit(new, term=1)
     assert lab.raft(new)["TERM"] == stored
 
 
@@ -165,7 +169,7 @@ def test_one_that_loses_its_lock_is_stopped(lab, new):
     wait_released(lab, new)
     assert lab.frontends.facts(new).oned_masked
     with pytest.raises(StepFailedError, match="is not ready to be admitted"):
-        lab.frontends.admit(new, term=1)
+        lab.frontends.service.admit(new, term=1)
 
 
 def test_one_whose_keeper_was_killed_stays_fenced_until_it_is_stopped(lab, new):
@@ -173,7 +177,7 @@ def test_one_whose_keeper_was_killed_stays_fenced_until_it_is_stopped(lab, new):
     lab.sh(new, "kill -KILL $(cat /run/onebaton-waiting/pid)")
     wait_for(lambda: lab.frontends.facts(new).waiting is WaitingState.ABANDONED, "its end")
     assert "onebaton_waiting" in lab.sh(new, "nft list tables")
-    lab.frontends.stop(new, mask=False, timeout_s=60)
+    lab.frontends.service.stop(new, mask=False, timeout_s=60)
     assert not lab.frontends.facts(new).oned_active
     assert_nothing_left(lab, new)
 
@@ -198,13 +202,13 @@ def test_a_start_that_fails_once_is_repeated(lab, new):
 
 @pytest.mark.parametrize("waits", [True, False], ids=["waiting", "plain"])
 def test_a_start_that_oned_gave_up_without_ending_is_repeated(lab, new, waits):
-    lab.frontends.stop(new, mask=False, timeout_s=60)
+    lab.frontends.service.stop(new, mask=False, timeout_s=60)
     lab.sh(new, f"mv /usr/bin/oned /usr/bin/oned.real; cat > /usr/bin/oned <<'SH'\n{GIVES_UP}SH")
     lab.sh(new, "chmod 755 /usr/bin/oned; rm -rf /run/one/gave-up")
     if waits:
         start(lab)
     else:
-        lab.frontends.start(new, timeout_s=60)
+        lab.frontends.service.start(new, timeout_s=60)
     assert "gave-up" in lab.sh(new, "mv /usr/bin/oned.real /usr/bin/oned; ls /run/one")
 
 

@@ -187,7 +187,7 @@ class BackupTaker:
             PLACE_FILE: File(place.encode()),
         }
         # The dump holds at least these records; what follows them is stored after it.
-        first = self.frontends.log_position(source).last_applied
+        first = self.frontends.raft.log_position(source).last_applied
         tags = {NAME: name, SCHEMA: schema_of(member), VERSION: str(member.version)}
         script = dump_script(self._database, "none", pace_mib_s=self.pace_mib_s)
         self.restic.save_large(DATABASE, self._dump(source, script), at=begin, tags=tags)
@@ -237,7 +237,7 @@ class BackupTaker:
 
         def poll() -> int | Pending:
             nonlocal before
-            reached = self.frontends.log_position(source).last_applied
+            reached = self.frontends.raft.log_position(source).last_applied
             if reached >= desired:
                 return reached
             if reached == before:

@@ -125,9 +125,11 @@ class CloudGuard:
         """The operator may have changed the old servers, or cluster.yaml, since the seed."""
         ctx, leader = self.ctx, leader_of(world).host
         ctx.reporter.progress(f"copying secrets, files and configuration from {leader.name}")
-        ctx.frontends.copy_secrets(leader, nodes)
-        ctx.frontends.apply_inventory(inventory_sources(world, nodes), nodes)
-        ctx.frontends.inherit_configuration(leader, nodes, accepted=ctx.accepted.items)
+        ctx.frontends.secrets.copy_secrets(leader, nodes)
+        ctx.frontends.configuration.apply_inventory(inventory_sources(world, nodes), nodes)
+        ctx.frontends.configuration.inherit_configuration(
+            leader, nodes, accepted=ctx.accepted.items
+        )
         single = Situation(desired, world).single
         if single is not None and single.facts is not None and single.facts.local_datastores:
             ImageCopy(ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()

@@ -64,7 +64,7 @@ class CutMethod(ABC):
         """After the downtime."""
 
     def discard(self) -> None:
-        on_each(self.others, partial(self.ctx.frontends.cut_off_leader, drain_s=0.0))
+        on_each(self.others, partial(self.ctx.frontends.service.cut_off_leader, drain_s=0.0))
         forget(self.ctx, [self.new.host])
 
     @abstractmethod
@@ -79,7 +79,7 @@ class CutMethod(ABC):
             compare(self.ctx, self.old.source, self.new.host)
         # Passwords may have changed since the new nodes were seeded, and the other servers reject a
         # leader that uses an old one.
-        self.ctx.frontends.copy_secrets(self.old.source, [self.new.host, *self.others])
+        self.ctx.frontends.secrets.copy_secrets(self.old.source, [self.new.host, *self.others])
 
     def _copy_last_images(self) -> None:
         if self.images is not None:

@@ -69,7 +69,7 @@ class NewLeader:
         with self.downtime.timed("new server started"):
             self.ctx.require_lock()
             self.ctx.standby.start(self.host)
-            self.ctx.frontends.start(self.host, timeout_s=self.ctx.timeouts.start_s)
+            self.ctx.frontends.service.start(self.host, timeout_s=self.ctx.timeouts.start_s)
             own = self.ctx.api.raft_status(self.server.endpoint)
             if own.state is RaftState.FOLLOWER:
                 self.ctx.api.heartbeat(self.server.endpoint, own.term + 1)
@@ -153,7 +153,7 @@ def stop_and_mask_all(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
     """
     # cut_off_leader itself checks that oned and the virtual IP are gone. The facts are only a
     # second check, because they need MariaDB, which may be what has failed.
-    on_all(hosts, lambda host: ctx.frontends.cut_off_leader(host, drain_s=0.0))
+    on_all(hosts, lambda host: ctx.frontends.service.cut_off_leader(host, drain_s=0.0))
     for host, facts in on_each(hosts, ctx.frontends.facts).items():
         if isinstance(facts, FrontEndFacts):
             require_stopped_and_masked(host, facts)

@@ -32,8 +32,8 @@ class OfflineCut(CutMethod):
         # A killed run may have migrated it.
         if self.new.read_facts().schema == self.downtime.record.schema:
             with self.downtime.timed("last records shipped"):
-                ctx.frontends.ship_log(self.old.source, self.new.host, up_to=index)
-                reached = ctx.frontends.log_position(self.new.host).last_applied
+                ctx.frontends.raft.ship_log(self.old.source, self.new.host, up_to=index)
+                reached = ctx.frontends.raft.log_position(self.new.host).last_applied
                 require_reached(self.new.host, reached, index)
             ctx.databases.list_alone(self.new.host, server=self.new.server)
         with self.downtime.timed("database migrated"):

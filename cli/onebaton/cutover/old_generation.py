@@ -44,7 +44,7 @@ class OldGeneration:
         """From here on no write is acknowledged."""
         others = tuple(host for host in self.hosts if host != self.source)
         with downtime.timed("old servers stopped and masked"):
-            self.ctx.frontends.freeze(self.source, others, drain_s=DRAIN_S)
+            self.ctx.frontends.service.freeze(self.source, others, drain_s=DRAIN_S)
 
     def record_last_index(self, downtime: Downtime) -> int:
         with downtime.timed("last record known"):
@@ -54,7 +54,7 @@ class OldGeneration:
 
     def _last_index(self) -> int:
         """Index of the old leader's last applied record, which covers all acknowledged writes."""
-        found = on_all(self.hosts, self.ctx.frontends.log_position)
+        found = on_all(self.hosts, self.ctx.frontends.raft.log_position)
         ours = found[self.source]
         ahead = [
             f"{host.name}: index {theirs.last_applied} applied, term {theirs.term}"

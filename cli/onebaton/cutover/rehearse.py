@@ -216,7 +216,7 @@ class Rehearsal:
                 f"{', '.join(down)} is not running: the platform is left unchanged, and "
                 f"{spec.name} stays until the next rehearsal"
             )
-        self.ctx.frontends.stop(host, mask=True, timeout_s=self.ctx.timeouts.stop_s)
+        self.ctx.frontends.service.stop(host, mask=True, timeout_s=self.ctx.timeouts.stop_s)
         self.migrations.clear(host)
         self.ctx.reporter.note(f"{spec.name} is kept; its oned is stopped and masked")
 
@@ -256,7 +256,7 @@ class Rehearsal:
             image_digest=image.digest,
             from_schema=str(schema),
             to_schema=str(image.schema),
-            log_index=self.ctx.frontends.log_position(host).last_applied,
+            log_index=self.ctx.frontends.raft.log_position(host).last_applied,
             began_at=began_at,
             source=source.host.name,
             node=host.name,
@@ -277,9 +277,9 @@ class Rehearsal:
         # Production's writes in the meantime have to be transferred in batches.
         self._catch_up(source.host, host, "log shipped again until in sync")
         begin = ctx.clock.monotonic()
-        ctx.frontends.ship_log(source.host, host)
+        ctx.frontends.raft.ship_log(source.host, host)
         records_s = ctx.clock.monotonic() - begin
-        log_index = ctx.frontends.log_position(host).last_applied
+        log_index = ctx.frontends.raft.log_position(host).last_applied
         begin = ctx.clock.monotonic()
         ctx.reporter.progress("copying the database beside the warm one")
         migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
@@ -418,7 +418,7 @@ class Rehearsal:
         begin = ctx.clock.monotonic()
         pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
         self.watch.since(begin, f"{len(pools)} pools read")
-        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+        ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         return start_s, pools
 
     def _require_migrated(self, run: OnedbRun, view: RehearsalView) -> None:

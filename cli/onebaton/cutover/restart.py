@@ -20,7 +20,7 @@ def start_servers(
     """Returns those that run, which are a majority."""
     answers = on_each(
         list(servers.values()),
-        lambda host: ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s),
+        lambda host: ctx.frontends.service.start(host, timeout_s=ctx.timeouts.start_s),
     )
     problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
     started = {server: host for server, host in servers.items() if host not in problems}

@@ -24,7 +24,9 @@ class StandbyCut(CutMethod):
         ctx, old, new, others = self.ctx, self.old, self.new, self.others
         self._make_equal(require_warm_parity)
         start_followers(ctx, new.server, others)
-        on_all(others, partial(ctx.frontends.wait_admissible, timeout_s=ctx.timeouts.start_s))
+        on_all(
+            others, partial(ctx.frontends.service.wait_admissible, timeout_s=ctx.timeouts.start_s)
+        )
         if ctx.tracks_changes and old.leader.is_solo:
             ctx.single.track_changes(old.source, is_on=True)
             # The last round that reads all rows. The rounds below take what was written meanwhile.

@@ -65,7 +65,7 @@ class NewGeneration:
         """``sources`` have its database, the newest first."""
         listed: Sequence[Server] = ()
         with suppress(OnebatonError):
-            listed = ctx.frontends.stored_zone(sources[0]).servers if sources else ()
+            listed = ctx.frontends.raft.stored_zone(sources[0]).servers if sources else ()
         # A stand-by lists servers that do not exist.
         return cls(
             ctx, (*hosts,), (*(s for s in listed if s.endpoint not in UNREACHABLE_ENDPOINTS),)
@@ -92,14 +92,14 @@ class NewGeneration:
         if self.hosts:
             first = leader or self.hosts[0]
             others = [host for host in self.hosts if host != first]
-            self.ctx.frontends.freeze(first, others, drain_s=DRAIN_S)
+            self.ctx.frontends.service.freeze(first, others, drain_s=DRAIN_S)
 
     def find_complete(self, preferred: SshTarget | None) -> SshTarget | None:
         """Of the stopped servers, one whose tables hold every acknowledged write.
 
         A leader acknowledges a write once a majority has logged it, and it has applied it itself.
         """
-        answers = on_each([*self.members.values()], self.ctx.frontends.log_position)
+        answers = on_each([*self.members.values()], self.ctx.frontends.raft.log_position)
         logs = {host: log for host, log in answers.items() if isinstance(log, LogPosition)}
         if len(logs) < majority(len(self.servers)):
             return None

@@ -208,9 +208,9 @@ class BootstrapFirstServer(Step):
         endpoint, facts = ctx.endpoint(host.address), ctx.frontends.facts(host)
         server_id = facts.server_id
         if facts.database is None:
-            ctx.frontends.apply_inventory((), [host])
-            ctx.frontends.create_database(host)
-            ctx.frontends.set_password(host, *ctx.credentials())
+            ctx.frontends.configuration.apply_inventory((), [host])
+            ctx.frontends.database.create_database(host)
+            ctx.frontends.secrets.set_password(host, *ctx.credentials())
             server_id = None
         if server_id is None or server_id == SOLO_ID:
             _start_as(ctx, host, SOLO_ID)
@@ -221,7 +221,7 @@ class BootstrapFirstServer(Step):
             )
         if ctx.frontends.facts(host).server_id != server_id:
             # A server that was started alone becomes a member only by a restart.
-            ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
+            ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
         _start_as(ctx, host, server_id, Server(server_id, self.node, endpoint))
 
     def verify(self, ctx: StepContext, world: World) -> None:
@@ -232,4 +232,4 @@ def _start_as(ctx: StepContext, host: SshTarget, server_id: int, *servers: Serve
     if not ctx.frontends.facts(host).oned_active:
         ctx.configure(host, server_id, servers)
     # An interrupted run may have begun the start.
-    ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s)
+    ctx.frontends.service.start(host, timeout_s=ctx.timeouts.start_s)

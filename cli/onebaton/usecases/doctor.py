@@ -117,6 +117,6 @@ def _find_changed_files(
     if files is None:
         return Unknown(f"{image.short} was baked by an earlier onebaton: bake again with --force")
     try:
-        return context.frontends.changed_configuration(source.host, files)
+        return context.frontends.configuration.changed_configuration(source.host, files)
     except OnebatonError as error:
         return (unread(error),)

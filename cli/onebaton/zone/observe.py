@@ -232,7 +232,7 @@ class Observer:
             if not (may_lead or may_start):
                 continue
             try:
-                zone = self.frontends.stored_zone(node.host)
+                zone = self.frontends.raft.stored_zone(node.host)
             except OnebatonError:
                 continue
             listed = {server.address for server in zone.servers}

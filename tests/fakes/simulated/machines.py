@@ -303,6 +303,8 @@ class FakeFrontEnds:
         self.before = before
         self._started = started
         self._ended = ended
+        # One object plays all parts of the port.
+        self.service = self.raft = self.database = self.secrets = self.configuration = self
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
         machine = self._asked("facts", host)

@@ -10,15 +10,15 @@ from onebaton.model.facts import ConfigChange
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
+from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import configuration, inherited, onecfg
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
-from onebaton.node.service.service import OnedService
 
 ONECFG_TIMEOUT_S = 300.0
 
 
-class NodeChanges(OnedService):
+class NodeChanges(NodeAdapter):
     def read_changes(self, host: SshTarget) -> bytes:
         script = self._script("node/config/changed_configuration.sh")
         return read_archive(

@@ -9,7 +9,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.archives import read_archive
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.service.service import OnedService
+from onebaton.node.adapter import NodeAdapter
 from onebaton.parallel import on_all
 
 SECRETS_TIMEOUT_S = 60.0
@@ -27,7 +27,7 @@ def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
     ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
 
 
-class NodeSecrets(OnedService):
+class NodeSecrets(NodeAdapter):
     def read_secrets(self, host: SshTarget) -> bytes:
         script = shell.script("node/config/pack_secrets.sh")
         return read_archive(self.ssh, host, script, f"reading the secrets of {host.name}")
@@ -53,3 +53,6 @@ class NodeSecrets(OnedService):
                     resolution="Run the same command again. If it fails again, find out what "
                     "writes to that directory.",
                 )
+
+    def set_password(self, host: SshTarget, user: str, password: Secret) -> None:
+        write_auth(self.ssh, host, user, password)

@@ -1,4 +1,4 @@
-"""Prepares a node for ``oned``: its database, the database's user, and its configuration."""
+"""Prepares a node for ``oned``: its configuration, its database user, and the inventory."""
 
 import base64
 from collections.abc import Sequence
@@ -8,39 +8,23 @@ from pathlib import PurePosixPath
 from secrets import token_hex
 
 from onebaton import shell
-from onebaton.errors import RefusedError
 from onebaton.model.facts import HOOKS
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
-from onebaton.node.config import oned_conf
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S
+from onebaton.node.config import carried, oned_conf
+from onebaton.node.config.declared import apply_declared
+from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.database.mariadb import NodeDatabase, literal
-from onebaton.node.service.service import OnedService
+from onebaton.parallel import on_all
 
 
 @dataclass(frozen=True)
-class NodeSetup(OnedService):
+class NodeSetup(NodeChanges):
     """Without a password for the database's user, each node gets a random one."""
 
     password: Secret | None
-
-    def create_database(self, host: SshTarget) -> None:
-        database, name = self._db(host), self.config.database.name
-        tables = database.administer(
-            f"SELECT COUNT(*) FROM information_schema.tables "  # noqa: S608 - a checked name
-            f"WHERE table_schema = '{name}'",
-            what="checking for a database",
-        )
-        if tables != [("0",)]:
-            raise RefusedError(
-                f"{host.name} has a database {name!r} with tables already",
-                resolution="A new zone begins with an empty one. If nothing of it is needed, run "
-                f"there: mariadb -e 'DROP DATABASE {name}'",
-            )
-        database.administer(
-            f"CREATE DATABASE IF NOT EXISTS `{name}` CHARACTER SET utf8mb4",
-            what="creating the database",
-        )
 
     def configure(
         self,
@@ -79,6 +63,20 @@ class NodeSetup(OnedService):
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
+
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
+        archive = carried.read_carried(self.ssh, sources, self.config.fates)
+        on_all(targets, partial(self.write_inventory, archive, [s.name for s in sources]))
+
+    def write_inventory(self, archive: bytes, origins: Sequence[str], target: SshTarget) -> None:
+        # The files come first: a mount may need its credentials.
+        if archive:
+            carried.write_carried(self.ssh, target, archive, self.config.fates, origins)
+        apply_declared(self.ssh, target, self.config.fates.declared)
+        if units := self.config.fates.baked_names("unit"):
+            script = shell.script("node/config/start_failed.sh", units="\n".join(units))
+            timeout_s = SHORT_TIMEOUT_S * (1 + len(units))
+            self.ssh.run(target, script, timeout_s=timeout_s, what="starting the baked units")
 
 
 def _grant_access(database: NodeDatabase, name: str, password: Secret) -> None:

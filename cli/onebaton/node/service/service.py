@@ -2,23 +2,20 @@
 
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.config.schema import ClusterConfig
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.facts import WaitingState
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import GRPC_PORT, Server
-from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
+from onebaton.model.zone import Server
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S
+from onebaton.node.adapter import NodeAdapter
 from onebaton.node.database import object_xml
-from onebaton.node.database.mariadb import NodeDatabase, sql
+from onebaton.node.database.mariadb import sql
 from onebaton.node.raft import raft_log
 from onebaton.node.service.oned_log import hide_secrets
 from onebaton.node.service.start_failure import explain_start
 from onebaton.parallel import on_each
-from onebaton.ports import Clock, Reporter
-from onebaton.process import Input
 from onebaton.waiting import Pending, wait_for
 
 #: On an overloaded machine ``oned`` aborts its start if a driver loads too slowly.
@@ -33,26 +30,8 @@ DRAIN_S = 0.2
 LEADER_STOP_S = 3.0
 
 
-@dataclass(frozen=True, slots=True)
-class OnedService:
-    """The part of the port ``FrontEnds`` that controls ``opennebula.service``."""
-
-    ssh: Ssh
-    config: ClusterConfig
-    reporter: Reporter
-    clock: Clock
-
-    @property
-    def _vips(self) -> str:
-        return " ".join(vip.address for vip in self.config.zone.vips)
-
-    def _script(self, name: str, /, **parameters: object) -> str:
-        ports = {"port": self.config.zone.port, "grpc_port": GRPC_PORT}
-        known = {"vips": self._vips, "database": self.config.database.name, **ports}
-        return shell.script(name, known, **parameters)
-
-    def _db(self, host: SshTarget) -> NodeDatabase:
-        return NodeDatabase(self.ssh, host, self.config.database.name)
+class OnedService(NodeAdapter):
+    """Implements ``FrontEndService`` with ``opennebula.service``."""
 
     # Starting oned
 
@@ -254,8 +233,9 @@ class OnedService:
             "same command again.",
         )
 
-    def _run(self, host: SshTarget, script: str, what: str, *, stdin: Input | None = None) -> str:
-        return self.ssh.run(host, script, stdin=stdin, what=what).stdout
+    def note_parked(self, host: SshTarget, at: float | None) -> None:
+        script = shell.script("node/service/note_parked.sh", at="" if at is None else f"{at:.3f}")
+        self._run(host, script, "noting that it is parked")
 
     def _run_slow(
         self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None

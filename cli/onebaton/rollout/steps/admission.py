@@ -25,7 +25,7 @@ def start_outside(
 ) -> None:
     """Begin to start an unlisted waiting server; ``servers`` is the list after all joins."""
     ctx.configure(host, server.id, servers, steered=steered)
-    ctx.frontends.start_waiting(host, server, term=FIRST_TERM, future=servers)
+    ctx.frontends.service.start_waiting(host, server, term=FIRST_TERM, future=servers)
 
 
 def is_waiting_as(
@@ -56,7 +56,7 @@ def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Serve
     """
     ctx.role.prepare_addition(leader)
     term = require_leads(ctx, leader.server).term
-    ctx.frontends.admit(host, term=term)
+    ctx.frontends.service.admit(host, term=term)
     try:
         require_reached_now(ctx, leader.host, host, server)
         _require_ready(ctx, server, term)
@@ -68,7 +68,7 @@ def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Serve
                 resolution="The server was stopped. Run the same command again to resume.",
             )
     except StepFailedError:
-        ctx.frontends.cut_off_leader(host, drain_s=0.0)
+        ctx.frontends.service.cut_off_leader(host, drain_s=0.0)
         raise
 
 

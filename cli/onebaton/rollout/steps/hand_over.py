@@ -142,7 +142,7 @@ class HandOver(Step):
                 timeout_s=ctx.timeouts.catch_up_s,
                 interval_s=0.1,
             )
-            ctx.frontends.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
+            ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)
@@ -167,7 +167,7 @@ class HandOver(Step):
         else:
             ctx.reporter.warn(f"no server leads: {self.from_server.name} is started again")
             old = host_of(world, self.from_server)
-            ctx.frontends.start(old, timeout_s=ctx.timeouts.start_s)
+            ctx.frontends.service.start(old, timeout_s=ctx.timeouts.start_s)
 
 
 def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str | None:
@@ -181,19 +181,19 @@ def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str 
         later rollout destroys its machine.
     """
     try:
-        last = ctx.frontends.log_position(old).last_applied
-        reached = ctx.frontends.log_position(new).last_applied
+        last = ctx.frontends.raft.log_position(old).last_applied
+        reached = ctx.frontends.raft.log_position(new).last_applied
         details = [f"{old.name} applied record {last}, {new.name} only {reached}"]
         if reached >= last:
             # There is nothing to ship, but this is refused if the new leader has another record.
-            ctx.frontends.ship_log(new, old, up_to=last)
+            ctx.frontends.raft.ship_log(new, old, up_to=last)
             return "no acknowledged write lost"
     except (UnavailableError, DeadlineError) as error:
         ctx.reporter.warn(f"it is not known whether a write was lost: {error.message}")
         return None
     except RefusedError as error:
         details = [error.message, *error.details]
-    ctx.frontends.note_parked(old, ctx.clock.now())
+    ctx.frontends.service.note_parked(old, ctx.clock.now())
     raise StepFailedError(
         f"{new.name} lacks writes that {old.name} had acknowledged",
         details=details,

@@ -135,8 +135,8 @@ class Join(Step):
         if not is_waiting_as(ctx, host, own, servers, steered=self.steered):
             self._start_together(ctx, world, listed, coming)
         # The records of a slow start are shipped during it. A failure shows in the node's own join.
-        ship = partial(ctx.frontends.ship_log, source, keep_list=True)
-        ctx.frontends.wait_admissible(
+        ship = partial(ctx.frontends.raft.ship_log, source, keep_list=True)
+        ctx.frontends.service.wait_admissible(
             host,
             timeout_s=ctx.timeouts.start_s,
             meanwhile=partial(on_each, self._starting(world), ship),
@@ -204,7 +204,7 @@ class Join(Step):
         def prepare(host: SshTarget) -> None:
             # An interrupted run may have left it running.
             if ctx.frontends.facts(host).oned_active:
-                ctx.frontends.cut_off_leader(host, drain_s=0.0)
+                ctx.frontends.service.cut_off_leader(host, drain_s=0.0)
             prepare_start(ctx, leading, source, host, by_name[host.name], outside=True)
 
         def start(host: SshTarget) -> None:
@@ -254,7 +254,7 @@ def _others_listed(ctx: StepContext, leader: Member, host: SshTarget) -> tuple[S
     servers = ctx.api.zone(leader.server.endpoint).servers
     unheard = [peer for peer in servers if peer.endpoint == ctx.endpoint(host.address)]
     for server in unheard:
-        ctx.frontends.cut_off_leader(host, drain_s=0.0)
+        ctx.frontends.service.cut_off_leader(host, drain_s=0.0)
         ctx.role.delete_server(leader, server.id)
     return tuple(server for server in servers if server not in unheard)
 
@@ -287,7 +287,7 @@ def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
     term = require_leads(ctx, leader).term
     servers = ctx.api.zone(leader.endpoint).servers
     listed = [replace(server, foreseen_in=term) for server in servers]
-    ctx.frontends.note_known(host, listed)
+    ctx.frontends.raft.note_known(host, listed)
     own = next(server for server in listed if server.address == host.address)
     for member in world.members:
         known = member.facts.known_servers if member.facts is not None else frozenset()
@@ -295,7 +295,7 @@ def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
             continue
         wait_listed_by(ctx, member.host, own)
         if ctx.api.raft_status(ctx.endpoint(member.host.address)).term == term:
-            ctx.frontends.note_known(member.host, [own])
+            ctx.frontends.raft.note_known(member.host, [own])
 
 
 @dataclass(frozen=True, slots=True)
@@ -359,23 +359,23 @@ class Restart(FollowerStep):
             in_time = has_timeout or (one_is_down and not self.steered)
             if not is_ours or (knows and in_time and not facts.is_outdated):
                 return
-            ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
+            ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
         else:
             if facts.waiting is not None:
-                ctx.frontends.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
+                ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
             prepare_start(ctx, leader.host, source, host, self.server)
         if is_ours:
             ctx.configure(host, self.server.id, servers, steered=self.steered)
         # A server that was just listed must get the record that lists it with the log. Without it,
         # it would still vote, and could elect a leader together with a source that is cut off.
         wait_listed_by(ctx, source, self.server)
-        ctx.frontends.ship_log(source, host)
+        ctx.frontends.raft.ship_log(source, host)
         term = require_leads(ctx, leader.server).term
-        ctx.frontends.start_waiting(host, self.server, term=term)
-        ctx.frontends.wait_admissible(host, timeout_s=ctx.timeouts.start_s)
+        ctx.frontends.service.start_waiting(host, self.server, term=term)
+        ctx.frontends.service.wait_admissible(host, timeout_s=ctx.timeouts.start_s)
         ship_until_caught_up(ctx, source, host)
         ctx.api.reset_server(leader.server.endpoint, self.server.id)
-        ctx.frontends.admit(host, term=term)
+        ctx.frontends.service.admit(host, term=term)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
@@ -384,7 +384,7 @@ class Restart(FollowerStep):
         require_parity_or_stop(ctx, host_named(world, self.source), host)
         wait_until_released(ctx, host)
         if ctx.frontends.facts(host).parked_at is not None:
-            ctx.frontends.note_parked(host, None)
+            ctx.frontends.service.note_parked(host, None)
 
 
 @dataclass(frozen=True, slots=True)

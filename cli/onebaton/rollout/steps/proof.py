@@ -268,7 +268,7 @@ def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
 
 def require_same_secrets(ctx: StepContext, source: SshTarget, *targets: SshTarget) -> None:
     """A listed server with other secrets deposes the leader (docs/opennebula.md, "Secrets")."""
-    digests = on_all([source, *targets], ctx.frontends.secret_digest)
+    digests = on_all([source, *targets], ctx.frontends.secrets.secret_digest)
     for target in targets:
         if digests[source] is None or digests[target] != digests[source]:
             raise StepFailedError(
@@ -308,7 +308,7 @@ def require_parity(
     """
 
     def poll() -> bool | Pending:
-        (source_at, ours), (target_at, theirs) = ctx.frontends.checksums_at_equal_index(
+        (source_at, ours), (target_at, theirs) = ctx.frontends.raft.checksums_at_equal_index(
             source, target
         )
         if source_at.last_applied != target_at.last_applied:
@@ -344,7 +344,7 @@ def require_parity_or_stop(ctx: StepContext, source: SshTarget, host: SshTarget)
     try:
         require_parity(ctx, source, host)
     except TablesDifferError:
-        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+        ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         raise
 
 
@@ -370,7 +370,7 @@ def require_parity_after_catch_up(
     """
     equal = {*but}
     for attempt in range(MAX_COMPARISONS):
-        position, ours = ctx.frontends.table_checksums(source)
+        position, ours = ctx.frontends.raft.table_checksums(source)
         bring(position.last_applied)
         reached, theirs = read()
         if reached.last_applied != position.last_applied:
@@ -455,7 +455,7 @@ def ship_until_caught_up(
 
     def ship() -> int:
         nonlocal total
-        shipped = ctx.frontends.ship_log(source, host, keep_list=outside)
+        shipped = ctx.frontends.raft.ship_log(source, host, keep_list=outside)
         total += shipped
         ctx.reporter.progress(f"{plural(shipped, 'change')} transferred to {host.name}")
         return shipped
@@ -477,8 +477,10 @@ def require_parity_before_start(
         ctx,
         source,
         host.name,
-        bring=lambda index: ctx.frontends.ship_log(source, host, up_to=index, keep_list=outside),
-        read=lambda: ctx.frontends.table_checksums(host),
+        bring=lambda index: ctx.frontends.raft.ship_log(
+            source, host, up_to=index, keep_list=outside
+        ),
+        read=lambda: ctx.frontends.raft.table_checksums(host),
         but={"zone_pool"} if outside else (),
         resolution=(
             "The server is not running, so the zone is unaffected. Drop its database, then run the "

@@ -108,13 +108,15 @@ class Seed(Step):
             if facts.ahead is not None:
                 ctx.copies.discard(target)
             elif facts.oned_active:
-                ctx.frontends.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
+                ctx.frontends.service.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
         ctx.reporter.progress(f"copying secrets, files and configuration from {source.name}")
-        ctx.frontends.copy_secrets(source, targets)
-        ctx.frontends.apply_inventory(inventory_sources(world, targets), targets)
-        ctx.frontends.inherit_configuration(source, targets, accepted=ctx.accepted.items)
+        ctx.frontends.secrets.copy_secrets(source, targets)
+        ctx.frontends.configuration.apply_inventory(inventory_sources(world, targets), targets)
+        ctx.frontends.configuration.inherit_configuration(
+            source, targets, accepted=ctx.accepted.items
+        )
         ctx.dumps.copy_dumps(source, targets)
-        ctx.frontends.seed(source, targets, timeout_s=ctx.seed_s(source))
+        ctx.frontends.database.seed(source, targets, timeout_s=ctx.seed_s(source))
 
     def verify(self, ctx: StepContext, world: World) -> None:
         """Compare the digests of the secrets: a server with other ones deposes the leader."""

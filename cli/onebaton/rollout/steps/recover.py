@@ -84,26 +84,26 @@ class Recover(Step):
         is_stopped = False
         if failed.facts is not None:
             with suppress(OnebatonError):
-                ctx.frontends.cut_off_leader(failed.host, drain_s=0.0)
+                ctx.frontends.service.cut_off_leader(failed.host, drain_s=0.0)
                 is_stopped = True
         ctx.require_lock()
-        ctx.frontends.restart_alone(host_of(world, self.server), self.server)
+        ctx.frontends.service.restart_alone(host_of(world, self.server), self.server)
         if not is_stopped:
             ctx.platform.apply(desired_nodes(ctx.platform.nodes(), gone={failed.host.name}))
 
     def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
-        ctx.frontends.start(host, timeout_s=ctx.timeouts.start_s)
+        ctx.frontends.service.start(host, timeout_s=ctx.timeouts.start_s)
         wait_leads_alone(ctx, host)
         ctx.role.announce()
 
 
 def _is_stalled(ctx: StepContext, leader: SshTarget) -> bool:
     """Whether the leader's database has records that it does not apply, after a test write."""
-    before = ctx.frontends.log_position(leader)
+    before = ctx.frontends.raft.log_position(leader)
     if before.last_index == before.last_applied:
         with suppress(OnebatonError):
             write_once(ctx, ctx.vip_endpoint)
     ctx.clock.sleep(STALLED_S * ctx.deadline_factor)
-    after = ctx.frontends.log_position(leader)
+    after = ctx.frontends.raft.log_position(leader)
     return before.last_applied == after.last_applied < after.last_index

@@ -65,7 +65,7 @@ class Retire(FollowerStep):
         # The hand-over has stopped the old leader already.
         is_stopped = any(m.host == host and is_stopped_and_masked(m) for m in world.members)
         if not is_stopped or host.name in world.vip_holders:
-            ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+            ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         require_stopped_and_masked(host, ctx.frontends.facts(host))
         require_leads(ctx, leader)
         ctx.role.delete_server(leader_of(world), self.server.id)
@@ -189,8 +189,8 @@ class Park(FollowerStep):
         _wait_held_by_others(ctx, leader_of(world).server, self.server)
         # An interrupted run may have noted the time already.
         since = ctx.frontends.facts(host).parked_at
-        ctx.frontends.note_parked(host, since if since is not None else ctx.clock.now())
-        ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+        ctx.frontends.service.note_parked(host, since if since is not None else ctx.clock.now())
+        ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         host = host_of(world, self.server)
@@ -230,7 +230,7 @@ class Swap(FollowerStep):
         host = host_of(world, self.server)
         _wait_held_by_others(ctx, leader_of(world).server, self.server)
         try:
-            ctx.frontends.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
+            ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
             require_stopped_and_masked(host, ctx.frontends.facts(host))
         except UnavailableError:
             if any(m.host == host and m.facts is not None for m in world.members):

@@ -131,7 +131,7 @@ class StepContext:
         steered: bool = False,
     ) -> None:
         """Write ``oned.conf``; ``steered`` sets the shorter election timeout, to win next."""
-        self.frontends.configure(
+        self.frontends.configuration.configure(
             host,
             server_id=server_id,
             election_timeout_ms=self.timeout_ms(steered=steered),
