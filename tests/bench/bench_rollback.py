@@ -33,6 +33,8 @@ def fill(estate: Estate, machines: int) -> None:
     copies = "".join((HERE / name).read_text() for name in ("copy_machine.sql", "copy_history.sql"))
     for address in estate.addresses(HAND_BUILT):
         estate.sh(address, f"mariadb opennebula <<'SQL'\nSET @machines = {machines};\n{copies}SQL")
+        # Only the rows are needed. The VM's disk on one front-end would block a rollout.
+        estate.sh(address, "rm -rf /var/lib/one/datastores/0/*")
 
 
 def take_turn(
