@@ -16,7 +16,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.bench.bench_single import find_packages_or_skip, say
+from tests.bench.bench_single import NODE_MIB, find_packages_or_skip, say
 from tests.e2e.conftest import wait_whole
 from tests.e2e.lab import ROOT
 from tests.real.administrator import Administrator
@@ -58,6 +58,7 @@ def adopt_without_checks(administrator: Administrator) -> None:
         # These checks come after the downtime, and take minutes.
         settings["inventory"]["dropped"].append("monitoring:*")
         del settings["verify"]
+        settings["platform"]["memory_mib"] = NODE_MIB
     administrator.onebaton("bake")
     administrator.onebaton("rehearse", "--keep")
 
