@@ -4,12 +4,15 @@
 # A driver's command outlives its oned. It is in an ssh session that has lost its sshd, or that came
 # from another front-end. A session of idle shells has nothing left to do.
 : "${front_ends?}"  # the addresses of all but the leader, separated by blanks
+source ../node/access/processes.sh
+
 set -euo pipefail
 
 own_session=$(ps -o sid= -p $$)
 table=$(ps -ww -U "$(id -u)" -o sid=,pid=,ppid=,comm=,args=)
 while read -r session process parent name rest; do
   [[ $session == "$process" && $session != "${own_session// /}" ]] || continue
+  ! is_in_container "$process" || continue
   # Daemons that a driver has started.
   [[ $name != ssh && $name != ssh-agent && ! $rest =~ monitord-client|tproxy ]] || continue
   variables=$(tr '\0' '\n' 2>/dev/null < "/proc/$process/environ") || continue

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Functions for the databases on a new node.
 source ../database/sql.sh
+source ../access/processes.sh
 
 # put FILE: replace a file by standard input, durably.
 put() {
@@ -15,7 +16,7 @@ put() {
 end_work() {
   local id listed
   listed=$(printf "'%s', " "$@")
-  pkill -KILL -u oneadmin -f /usr/bin/onedb || true
+  kill_matching -u oneadmin -f /usr/bin/onedb
   for id in $(sql -e "SELECT id FROM information_schema.processlist
     WHERE db IN (${listed%, }) AND id <> CONNECTION_ID()"); do
     sql -e "KILL $id" 2>/dev/null || true

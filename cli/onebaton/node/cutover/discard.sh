@@ -9,7 +9,7 @@ mask_unit
 end_at_once
 give_up
 # A migrator that hangs would keep the run waiting, long after the cut-over was rolled back.
-pkill -KILL -u oneadmin -f '/onedb upgrade ' || true
+kill_matching -u oneadmin -f '/onedb upgrade '
 drop_databases "$user" "$warm" "$notes" "$batch"
 # The user keeps its permissions on this database, as they belong to the node's configuration.
 end_work "$database"

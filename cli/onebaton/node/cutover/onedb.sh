@@ -19,7 +19,7 @@ source databases.sh
 half=/var/lib/onebaton/half-migrated
 if [ "$way" = beside ]; then
   # Without an oned its lock file is left over; that of a held oned has another name.
-  pgrep -x oned >/dev/null || rm -f /var/lock/one/one
+  [ -n "$(oned_processes)" ] || rm -f /var/lock/one/one
   # A waiting server gets its own back when it is admitted.
   if [ -d $waiting ] && [ -e /var/lock/one/one ]; then mv -f /var/lock/one/one $waiting/one; fi
   # Nothing listens on port 1.

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Idempotent functions for opennebula.service on a front-end.
 source waiting.sh
+source ../access/processes.sh
 
 unit=opennebula.service
 own=/etc/systemd/system/$unit
@@ -60,7 +61,7 @@ oned_processes() {
   for comm in /proc/[0-9]*/comm; do
     name=
     { read -r name < "$comm"; } 2>/dev/null || true
-    [ "$name" != oned ] || echo "${comm%/comm}"
+    [ "$name" != oned ] || is_in_container "${comm//[^0-9]/}" || echo "${comm%/comm}"
   done
 }
 

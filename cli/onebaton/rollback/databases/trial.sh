@@ -2,13 +2,14 @@
 # On an old server: a directory, and a MariaDB user that reaches only one database of the rollback.
 # Both are removed when the script ends. Those of a killed run are removed first.
 source ../../node/access/errors.sh
+source ../../node/access/processes.sh
 source places.sh
 
 home=/var/tmp/onebaton-trial
 account="'onebaton_trial'@'localhost'"
 
 end_trial() {
-  pkill -KILL -u oneadmin -f "^$home/" || true
+  kill_matching -u oneadmin -f "^$home/"
   rm -rf $home
   if ! uses_sqlite; then
     drop "$trial"
