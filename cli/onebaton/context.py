@@ -320,7 +320,7 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def platform(self) -> Platform:
-        return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh)
+        return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh, self)
 
     @cached_property
     def ssh(self) -> Ssh:
@@ -329,6 +329,7 @@ class Context(contextlib.ExitStack):
             self.config.ssh,
             known_hosts=known_hosts,
             host_key=self.platform.host_key,
+            node_user="root" if self.config.podman_hosts else None,
             deadline_factor=self.config.deadline_factor,
             resolve=self.server_names.resolve,
         )

@@ -1,13 +1,13 @@
 # One node is one system container. The scripts start podman by the environment variables
 # PODMAN (default: podman) and CONTAINERS_CONF: these reach the removal of nodes too, which
-# variables of the module would not.
+# variables of the module would not. scripts/on-host.sh names those for other hosts.
 
 terraform {
   required_version = ">= 1.5"
 }
 
 resource "terraform_data" "network" {
-  count = length(var.nodes) > 0 ? 1 : 0
+  count = length(var.nodes) > 0 && length(var.hosts) == 0 ? 1 : 0
 
   input            = { cluster = var.cluster, network = var.network }
   triggers_replace = { network = var.network, subnet = var.subnet }
@@ -46,14 +46,14 @@ resource "terraform_data" "specification" {
 resource "terraform_data" "node" {
   for_each = var.nodes
 
-  input = merge(each.value, { name = each.key })
+  input = merge(each.value, { name = each.key }, { for name, host in var.hosts : "host" => host if name == each.key })
 
   lifecycle {
     replace_triggered_by = [terraform_data.specification[each.key]]
   }
 
   provisioner "local-exec" {
-    interpreter = ["/bin/sh"]
+    interpreter = ["/bin/sh", "scripts/on-host.sh"]
     command     = "scripts/create-node.sh"
     environment = {
       CLUSTER         = var.cluster
@@ -68,15 +68,20 @@ resource "terraform_data" "node" {
       MEMORY_MIB      = var.memory_mib
       VOLUMES         = join("\n", var.volumes)
       AUTHORIZED_KEYS = var.authorized_keys
+      HOST            = try(self.input.host, "")
+      PROGRAM         = try(var.machines[each.key].program, "")
+      RUNTIME         = try(var.machines[each.key].runtime, "")
+      OPTIONS         = join("\n", try(var.machines[each.key].options, []))
     }
   }
 
   # Selects by instance, so a foreign container with the same name stays.
   provisioner "local-exec" {
     when        = destroy
-    interpreter = ["/bin/sh"]
+    interpreter = ["/bin/sh", "scripts/on-host.sh"]
     command     = "scripts/remove-node.sh"
     environment = {
+      HOST     = try(self.input.host, "")
       INSTANCE = self.id
     }
   }

@@ -45,3 +45,19 @@ variable "authorized_keys" {
   description = "Public keys that may log in to a new node (an authorized_keys file)."
   type        = string
 }
+
+variable "hosts" {
+  description = "The host of each node, by its name. Without any, the nodes run on this machine."
+  type        = map(string)
+  default     = {}
+}
+
+variable "machines" {
+  description = "What each new node needs on its host, by its name."
+  type = map(object({
+    program = string       # of its systemd unit
+    runtime = string       # that program's directory
+    options = list(string) # of podman create
+  }))
+  default = {}
+}

@@ -31,8 +31,15 @@ def running_containers(cluster: str = "") -> dict[str, int]:
             )
             # A program that was started in a container later has a session of its own.
             if container == session and desired.fullmatch(name):
-                found[name] = int(Path(pid_file).read_text())
+                found[name] = _find_first_process(entry.parent, pid_file)
     return dict(sorted(found.items()))
+
+
+def _find_first_process(conmon: Path, pid_file: str) -> int:
+    if (conmon / "ns/pid").samefile("/proc/self/ns/pid"):
+        return int(Path(pid_file).read_text())
+    # In a container that is a podman host, the file has another namespace's number.
+    return int((conmon / "task" / conmon.name / "children").read_text().partition(" ")[0])
 
 
 def run_in(

@@ -15,6 +15,7 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
 from onebaton.config import schema
+from onebaton.config.podman import PodmanConfig
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
 from onebaton.platform.podman import PodmanPlatform
@@ -78,7 +79,7 @@ class PodmanLab:
                 subnet=self.subnet,
                 generations={"a": (self._address(11),), "b": (self._address(21),)},
             ),
-            settings=schema.PodmanConfig(memory_mib=256),
+            settings=PodmanConfig(memory_mib=256),
             state=self.state,
             authorized_key=KEY,
             podman=self.podman,

@@ -15,6 +15,7 @@ import pytest
 from tests.fakes.reporter import ListReporter
 
 from onebaton.config import schema
+from onebaton.config.podman import PodmanConfig
 from onebaton.context import SystemClock
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.image.bake import PackerBuilder, TrialFailedError, bake_image
@@ -63,7 +64,7 @@ class Bakery:
                     "b": (IPv4Address("10.213.250.21"),),
                 },
             ),
-            settings=schema.PodmanConfig(),
+            settings=PodmanConfig(),
             state=state,
             authorized_key="",
             podman=self.podman,

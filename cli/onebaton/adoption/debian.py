@@ -109,6 +109,13 @@ is_hypervisor_package = _name_matcher(
     openvswitch-switch"""
 )
 HYPERVISOR_UNITS = ("opennebula-libvirt-exporter.service",)
+#: Of a front-end that hosts nodes, these stay with the host.
+is_podman_file = _matcher(*_below("/etc", "containers cni"))
+is_podman_package = _name_matcher(
+    """podman* crun runc conmon netavark aardvark-dns containernetworking-plugins containers-*
+    container-selinux golang-github-containers-* buildah catatonit criu* passt* slirp4netns
+    fuse-overlayfs uidmap"""
+)
 #: Replaced by ``declared.time_servers``.
 is_time_file = _matcher(*_below("/etc", "chrony* ntp* systemd/timesyncd.conf*"))
 #: An error in these locks onebaton out of a node, or stops its database.

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from onebaton.adoption import network
+from onebaton.adoption import debian, network
 from onebaton.adoption.files import Files
 from onebaton.adoption.interpreters import find_mismatch, fit_to_system
 from onebaton.adoption.item import Item
@@ -14,7 +14,8 @@ from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.packages import is_removed
-from onebaton.config.schema import ClusterConfig, PodmanConfig
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
 from onebaton.image import baked
 from onebaton.lists import grouped, name_some
@@ -92,11 +93,19 @@ def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
     if kind == "package" and name in (*config.image.packages, *fates.packages):
         return "baked"
     is_gone = kind == "package" and is_removed(name, config.image.version)
+    is_gone |= bool(config.podman_hosts) and belongs_to_host(item)
     if is_gone or (item.package and fates.fate_of(item.package) == "dropped"):
         return "dropped"
     if kind == "unit" and item.package.removeprefix("package:") in fates.packages:
         return "baked"  # Debian enables a package's units
     return "declared" if _is_given_elsewhere(item, config) else None
+
+
+def belongs_to_host(item: Item) -> bool:
+    """Whether an item is part of podman, which a front-end needs only to host nodes."""
+    packages = (name for name in (item.id, item.package) if name.startswith("package:"))
+    names = (name.removeprefix("package:").rpartition("/")[2] for name in packages)
+    return debian.is_podman_file(item.id) or any(map(debian.is_podman_package, names))
 
 
 def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
@@ -106,7 +115,7 @@ def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
     if kind == "nameserver":
         return name in map(str, config.network.nameservers)
     if kind == "interface":
-        links = platform.interfaces if isinstance(platform, KvmConfig) else ()
+        links = platform.interfaces if isinstance(platform, KvmConfig | PodmanConfig) else ()
         subnets = {str(address.network) for link in links for address in link.addresses.a}
         return item.value in subnets or name in {vip.interface for vip in config.zone.vips}
     if isinstance(platform, KvmConfig):

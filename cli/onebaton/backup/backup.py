@@ -15,7 +15,8 @@ from onebaton import shell
 from onebaton.backup.restic import Restic, Snapshot, Source
 from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
-from onebaton.config.schema import ModuleConfig, PlatformConfig, PodmanConfig
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import ModuleConfig, PlatformConfig
 from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
@@ -277,8 +278,8 @@ def place_of(platform: PlatformConfig) -> str:
             return " ".join([*sorted(hosts), *([here] if local else [])])
         case ModuleConfig(inventory=inventory, settings=settings):
             return json.dumps([inventory, settings], sort_keys=True, default=str)
-        case PodmanConfig():
-            return here
+        case PodmanConfig(hosts=hosts):
+            return " ".join(sorted(hosts)) or here
 
 
 def schema_of(member: Member) -> str:

@@ -17,7 +17,8 @@ from pydantic import TypeAdapter
 from onebaton.clone.isolation import CloneNodes, list_endpoints
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.config.aws import AwsConfig
-from onebaton.config.schema import ClusterConfig, PodmanConfig
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.lists import name_some
@@ -148,7 +149,10 @@ def derive_config(
         "apart_from": [str(production.network.subnet)],
     }
     if isinstance(platform, PodmanConfig):
-        del data["platform"]["volumes"]
+        # Only this machine's private network can be fenced.
+        data["platform"] = {"kind": platform.kind, "memory_mib": platform.memory_mib}
+        if platform.hosts:
+            data["ssh"]["user"] = "root"
     if isinstance(platform, AwsConfig):
         del data["image"]["base"]  # platform.source_ami takes its place
         _move_on_aws(data, platform, clone)

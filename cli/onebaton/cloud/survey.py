@@ -19,6 +19,7 @@ from onebaton.model.survey import (
 )
 from onebaton.model.world import Member
 from onebaton.zone.api import OneZone
+from onebaton.zone.datastores import find_container_obstacles
 
 #: STATE of a host.
 _MONITORED, _OFFLINE = "2", "8"
@@ -43,8 +44,8 @@ def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) 
         except ElementTree.ParseError as error:
             raise StepFailedError(f"the answer to one.{method} is not XML: {error}") from None
 
-    hosts = read("hostpool.info")
-    users = (*_list_users(hosts, read("datastorepool.info"), read("vnpool.info", *_ALL)),)
+    hosts, datastores = read("hostpool.info"), read("datastorepool.info")
+    users = (*_list_users(hosts, datastores, read("vnpool.info", *_ALL)),)
     machines = {host.findtext("NAME", ""): host for host in filter(is_machine, hosts)}
     states = {name: host.findtext("STATE") for name, host in machines.items()}
     behind = frozenset(
@@ -62,7 +63,8 @@ def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) 
     # An offline host need not answer.
     answered = (name for name in names if states[name] != _OFFLINE or answers[name][0] == 0)
     software = tuple((name, parse_software(*answers[name])) for name in answered)
-    return CloudSurvey(users, software, tuple(map(_read_memory, hosts)), behind)
+    obstacles = tuple(find_container_obstacles(datastores))
+    return CloudSurvey(users, software, tuple(map(_read_memory, hosts)), behind, obstacles)
 
 
 def _read_memory(host: ElementTree.Element) -> HostMemory:

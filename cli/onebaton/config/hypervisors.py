@@ -9,12 +9,12 @@ from onebaton.config.types import ExistingFile, Many, Port, Seconds, Section, Te
 
 
 class HostSshConfig(Section):
-    """Root access to the hypervisors, where it differs from the section `ssh`."""
+    """Root access to the hosts, where it differs from the section `ssh`."""
 
     user: UserName | None = None
     """root, or a user with sudo without a password."""
     port: Port | None = None
-    """Port of sshd on the hypervisors."""
+    """Port of sshd on the hosts."""
     key: ExistingFile | None = None
     """Private key."""
 

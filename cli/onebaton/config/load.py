@@ -12,10 +12,11 @@ import pydantic
 
 from onebaton.config.aws import AwsConfig
 from onebaton.config.aws_rules import AWS_RULES
+from onebaton.config.host_rules import KVM_RULES, PODMAN_RULES
 from onebaton.config.json_schema import schema
 from onebaton.config.kvm import KvmConfig
-from onebaton.config.kvm_rules import KVM_RULES
 from onebaton.config.messages import translate
+from onebaton.config.podman import PodmanConfig
 from onebaton.config.rules import RULES, Conflict, find_examples
 from onebaton.config.schema import RETIRED_SETTINGS, ClusterConfig
 from onebaton.config.types import (
@@ -183,6 +184,8 @@ def _find_conflicts(config: ClusterConfig, *, examples: bool) -> Iterator[Confli
             checks += [rule(config, config.platform) for rule in AWS_RULES]
         if isinstance(config.platform, KvmConfig):
             checks += [rule(config, config.platform) for rule in KVM_RULES]
+        if isinstance(config.platform, PodmanConfig):
+            checks += [rule(config, config.platform) for rule in PODMAN_RULES]
     for check in checks:
         with suppress(InvalidSettingError):
             yield from check

@@ -12,7 +12,8 @@ from typing import TypeVar
 from onebaton.config.aws import AwsConfig
 from onebaton.config.distributions import named_by_base, system_of_repository
 from onebaton.config.packages import describe_removal, is_removed
-from onebaton.config.schema import ClusterConfig, NetworkConfig, PodmanConfig
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import ClusterConfig, NetworkConfig
 from onebaton.model.federation import MASTER_ID
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.

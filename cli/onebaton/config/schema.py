@@ -20,6 +20,7 @@ from onebaton.config.distributions import Distribution, named_by_base
 from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
+from onebaton.config.podman import PodmanConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.types import (
     Address,
@@ -47,7 +48,6 @@ from onebaton.config.types import (
     Text,
     UserName,
     Version,
-    Volume,
     XmlRpcUrl,
     ZoneSize,
     absolute,
@@ -184,18 +184,6 @@ class ImageConfig(Section):
         return self
 
 
-class PodmanConfig(Section):
-    """Nodes are system containers on this machine."""
-
-    kind: Literal["podman"] = "podman"
-    """The platform: podman, aws, kvm or module."""
-    memory_mib: int = Field(default=1024, ge=256)
-    """Memory of a node, in MiB."""
-    volumes: Many[Volume] = ()
-    """Local directories that all nodes share, as DIRECTORY:MOUNT_POINT, because containers cannot
-    mount network file systems. Clones do not get them."""
-
-
 class ModuleConfig(Section):
     """Your own Terraform module creates the nodes. docs/platforms.md has its contract."""
 
@@ -235,14 +223,19 @@ class NetworkConfig(Section):
     subnet: Subnet
     """The subnet of all nodes and of the virtual IP."""
     gateway: Address | None = None
-    """Gateway of nodes that are virtual machines. Default: the subnet's first address."""
+    """Gateway of nodes on hosts or of a module. Default: the subnet's first address."""
     nameservers: Many[Address] = ()
-    """Name servers of nodes that are virtual machines."""
+    """Name servers of nodes on hosts or of a module. Default on podman: those of the host."""
     generations: GenerationsConfig
 
     @property
     def gateway_address(self) -> IPv4Address:
         return self.gateway or self.subnet.network_address + 1
+
+    @property
+    def places(self) -> dict[str, int]:
+        """The position of each address in its generation."""
+        return {str(a): i for _, group in self.generations for i, a in enumerate(group)}
 
 
 class SshConfig(Section):
@@ -717,6 +710,10 @@ class ClusterConfig(Section):
         if value is None and "://" in info.data.get("state", ""):
             value = DEFAULT_STATE
         return value if value is None else absolute(value, info)
+
+    @property
+    def podman_hosts(self) -> tuple[str, ...]:
+        return self.platform.hosts if isinstance(self.platform, PodmanConfig) else ()
 
     @property
     def deadline_factor(self) -> float:

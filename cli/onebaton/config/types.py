@@ -214,6 +214,7 @@ _REGION = "must be the name of a region, such as eu-central-1"
 _AWS_ID = "must be an AWS id, such as vpc-0a1b2c3d4e5f67890"
 _INSTANCE_TYPE = "must be an instance type, such as m6i.large"
 _AWS_OWNER = "must be an account id (12 digits), self or amazon"
+_HOST = "must be a host name or an IPv4 address; the user and the port go into platform.ssh"
 _TAG = "must be a tag key: up to 128 letters, digits and _.:/=+@-"
 _DATABASE = _match(r"^[A-Za-z0-9_]+$", "must contain only letters, digits and underscores")
 
@@ -223,6 +224,7 @@ Version = Annotated[str, _match(r"^\d+\.\d+\.\d+(\.\d+)?$", "must be a full vers
 Package = Annotated[str, _match(r"^[a-z0-9][a-z0-9+.-]+$", _PACKAGE)]
 UserName = Annotated[str, _match(r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}$", "must be a user name")]
 DeviceName = Annotated[str, _match(r"^[A-Za-z0-9._-]{1,15}$", _DEVICE)]
+HostName = Annotated[str, _match(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$", _HOST)]
 DatabaseName = Annotated[str, _DATABASE, Field(max_length=64)]
 DatabaseUser = Annotated[str, _DATABASE, Field(max_length=32)]
 HookWord = Annotated[str, _match(r'^[^\s"\\]+$', _HOOK_WORD)]

@@ -1,4 +1,4 @@
-"""The doctor's checks of the hosts that nodes are virtual machines on.
+"""The doctor's checks of the hosts that nodes are virtual machines or containers on.
 
 They yield nothing on a platform without hosts.
 """
@@ -21,7 +21,7 @@ def _judge(placement: Placement, requirement: Requirement) -> Iterator[Finding]:
         yield seen(f"checked on {list_values(placement.hostnames)}")
 
 
-@check("host-access", because="a node is created through its host's libvirt")
+@check("host-access", because="a node is created through its host's libvirt or podman")
 def host_access(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts of new nodes answer."""
     yield from _judge(case.placement, Requirement.ACCESS)
@@ -30,18 +30,35 @@ def host_access(case: DoctorInputs) -> Iterator[Finding]:
 @check("host-kvm", because="libvirt refuses to start a machine that the host cannot run")
 def host_kvm(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts can run the nodes' type of virtual machine."""
-    yield from _judge(case.placement, Requirement.KVM)
+    if not case.placement.has_containers:
+        yield from _judge(case.placement, Requirement.KVM)
+
+
+@check("host-podman", because="a node is a system container, which systemd starts")
+def host_podman(case: DoctorInputs) -> Iterator[Finding]:
+    """The hosts can run the nodes' containers."""
+    if case.placement.has_containers:
+        yield from _judge(case.placement, Requirement.PODMAN)
+
+
+@check("host-mounts", because="a container gets shared storage only from its host")
+def host_mounts(case: DoctorInputs) -> Iterator[Finding]:
+    """The hosts have the nodes' volumes, and no datastore needs more than those."""
+    if case.placement.has_containers:
+        if isinstance(survey := case.checkup.survey, CloudSurvey):
+            yield from survey.container_obstacles
+        yield from _judge(case.placement, Requirement.MOUNTS)
 
 
 @check("host-pool", because="a node cannot start without its disk, and stops on a full one")
 def host_pool(case: DoctorInputs) -> Iterator[Finding]:
-    """The hosts have a usable storage pool with enough space."""
+    """The hosts have usable storage with enough space."""
     yield from _judge(case.placement, Requirement.POOL)
 
 
 @check("host-network", because="the nodes and the virtual IP must share one network segment")
 def host_network(case: DoctorInputs) -> Iterator[Finding]:
-    """The hosts have the nodes' bridges."""
+    """The hosts can connect the nodes to their networks."""
     yield from _judge(case.placement, Requirement.NETWORK)
 
 

@@ -1,4 +1,4 @@
-"""The hosts that nodes are virtual machines on."""
+"""The hosts that nodes are virtual machines or containers on."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -13,6 +13,8 @@ class Requirement(StrEnum):
 
     ACCESS = "access"
     KVM = "kvm"
+    PODMAN = "podman"
+    MOUNTS = "mounts"
     POOL = "pool"
     NETWORK = "network"
     MEMORY = "memory"
@@ -39,6 +41,7 @@ class Placement:
     hostnames: Mapping[str, str] = field(default_factory=dict)
     memory_mib: int = 0
     problems: tuple[Finding, ...] = ()
+    has_containers: bool = False
 
     def count_by_host(self, nodes: Iterable[str]) -> Counter[str]:
         return Counter(self.host_of[name] for name in nodes if name in self.host_of)

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from onebaton.model.facts import Unknown
+from onebaton.model.finding import Finding
 from onebaton.model.zone import version_key
 
 DriverKind = Literal["host", "datastore", "network"]
@@ -79,6 +80,7 @@ class CloudSurvey:
     software: tuple[tuple[str, HostSoftware | Unknown], ...] = ()
     memory: tuple[HostMemory, ...] = ()
     behind: frozenset[str] = frozenset()
+    container_obstacles: tuple[Finding, ...] = ()
 
 
 def is_older_series(release: str, other: str) -> bool:

@@ -1,17 +1,20 @@
 """Builds the configured platform, and its part of a bake."""
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
-from onebaton.config.schema import ClusterConfig, ModuleConfig, PodmanConfig
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import ClusterConfig, ModuleConfig
 from onebaton.node.access.ssh import Ssh
 from onebaton.platform.disk_trial import Qemu
 from onebaton.platform.disks import DIRECTORY, DiskBuild
 from onebaton.platform.kvm import KvmPlatform
 from onebaton.platform.module import ModulePlatform
 from onebaton.platform.podman import PodmanPlatform
+from onebaton.platform.podman_hosts.adapter import HostedPodmanPlatform
 from onebaton.platform.podman_images import Podman, PodmanBuild
 from onebaton.platform.terraform import S3Backend
 from onebaton.ports import Clock, Platform, Reporter
@@ -21,17 +24,36 @@ if TYPE_CHECKING:
 
 
 def make_platform(
-    config: ClusterConfig, reporter: Reporter, clock: Clock, ssh: Callable[[], Ssh]
+    config: ClusterConfig,
+    reporter: Reporter,
+    clock: Clock,
+    ssh: Callable[[], Ssh],
+    connections: ExitStack,
 ) -> Platform:
+    """``ssh`` reaches the nodes; the platform's own connections end with ``connections``."""
     settings, clone = config.platform, config.clone
     fence = clone if clone is not None and clone.fence == "platform" else None
     if isinstance(settings, PodmanConfig):
-        return PodmanPlatform(
-            network=config.network,
-            settings=settings,
-            podman=Podman(config.local_directory / "podman"),
-            fenced=fence is not None,
+        common: dict[str, Any] = {
+            "network": config.network,
+            "settings": settings,
+            "podman": Podman(config.local_directory / "podman"),
             **_common_arguments(config, reporter, clock),
+        }
+        if not settings.hosts:
+            return PodmanPlatform(fenced=fence is not None, **common)
+        to_hosts = Ssh(
+            config.ssh.model_copy(update=settings.ssh.model_dump(exclude_none=True)),
+            known_hosts=config.local_directory / "known_podman_hosts",
+            host_key=str,
+            deadline_factor=config.deadline_factor,
+        )
+        return HostedPodmanPlatform(
+            ssh=connections.enter_context(to_hosts),
+            api_port=config.zone.port,
+            vip_interfaces=[vip.interface for vip in config.zone.vips],
+            backend=_choose_backend(config, settings.kind),
+            **common,
         )
     if not isinstance(settings, AwsConfig):
         return make_module_platform(config, settings, reporter, clock)

@@ -5,27 +5,33 @@ describes their machines to that module.
 """
 
 import contextlib
-import hashlib
 import shlex
 import threading
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton import process
 from onebaton.config import schema
 from onebaton.config.kvm import KvmConfig, KvmShare, host_name
-from onebaton.errors import ConfigError, OnebatonError, RefusedError, UnavailableError
+from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.parallel import call_each
 from onebaton.platform import seed_disk
+from onebaton.platform.kvm_preflight import Preflight
 from onebaton.platform.libvirt import LABELS, HostFacts, Libvirt
 from onebaton.platform.module import ModulePlatform, Seen
 from onebaton.platform.nodes import Difference, Inventory
-from onebaton.platform.placement import Preflight, choose_hosts
+from onebaton.platform.placement import (
+    check_vip_interfaces,
+    choose_hosts,
+    derive_mac,
+    further_address,
+    require_placeable,
+)
 from onebaton.platform.seed_disk import FirstBoot, Link
 from onebaton.templates import part, render_template
 
@@ -33,7 +39,7 @@ HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def render_domain(
-    settings: KvmConfig, cluster: str, spec: NodeSpec, directory: str, host: str = ""
+    settings: KvmConfig, cluster: str, spec: NodeSpec, directory: str, created_at: float = 0
 ) -> str:
     """libvirt's XML of a node whose disks are in ``directory`` on a host."""
     variables = {
@@ -43,18 +49,13 @@ def render_domain(
         "generation": spec.generation,
         "directory": directory,
         "macs": [
-            _derive_mac(cluster, spec.address, host, name) for name in settings.interface_names
+            derive_mac(spec.address, n, created_at) for n in range(len(settings.interface_names))
         ],
         "shares": _tag_shares(settings),
         "labels": LABELS,
         "seed_serial": seed_disk.SERIAL,
     }
     return render_template("kvm/domain.xml.j2", variables)
-
-
-def _derive_mac(*parts: str) -> str:
-    """A replacement on the same host keeps the MAC address that neighbours remember."""
-    return f"52:{hashlib.sha256(' '.join(parts).encode()).digest()[:5].hex(':')}"
 
 
 def _tag_shares(settings: KvmConfig) -> dict[str, KvmShare]:
@@ -134,7 +135,7 @@ class KvmPlatform(ModulePlatform):
         uri_of, names = self._recorded_hosts(), {spec.name for spec in desired}
         nodes = [machine.node for name, machine in inventory.machines.items() if name in names]
         existing = {node.spec: uri_of[node.spec.name] for node in nodes}
-        chosen = choose_hosts(self.kvm.hosts, existing, new, self._places)
+        chosen = choose_hosts(self.kvm.hosts, existing, new, self.network.places)
         running = (n.spec for n in nodes if n.state is NodeState.RUNNING)
         replaced = Counter(existing[spec] for spec in running if spec.name in chosen)
         added = Counter(chosen.values())
@@ -143,7 +144,9 @@ class KvmPlatform(ModulePlatform):
                 {uri: partial(self._libvirt(uri).survey, self.kvm) for uri in added}
             )
         facts = {uri: found for uri, found in answers.items() if isinstance(found, HostFacts)}
-        problems = [*self._check_interfaces()] if new else []
+        problems = [
+            *check_vip_interfaces(self.vip_interfaces if new else (), len(self.kvm.interfaces))
+        ]
         for uri, found in answers.items():
             if isinstance(found, OnebatonError):
                 problems.append(_no_access(uri, found))
@@ -166,28 +169,13 @@ class KvmPlatform(ModulePlatform):
         }
         return placement, machines
 
-    def _check_interfaces(self) -> Iterator[Finding]:
-        names = self.kvm.interface_names
-        for missing in sorted({*self.vip_interfaces} - {*names}):
-            yield Requirement.NETWORK.unmet(
-                "vip-interface",
-                f"new nodes have no interface {missing} for a virtual IP",
-                f"they have {', '.join(names)}",
-                "Correct `interface` in zone.vip and zone.more_vips, or add platform.interfaces.",
-            )
-
     def _difference(
         self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()
     ) -> tuple[Inventory, Difference]:
         inventory, todo = super()._difference(desired, recreate)
         new = [spec for spec in desired if spec.name in todo.made]
         placement, self._new_machines = self._place(inventory, desired, new)
-        if blockers := [problem for problem in placement.problems if problem.blocks]:
-            raise RefusedError(
-                "the hosts cannot run the new nodes; nothing was created",
-                details=[f"{problem.what}: {problem.evidence}" for problem in blockers],
-                resolution=" ".join(dict.fromkeys(problem.remedy for problem in blockers)),
-            )
+        require_placeable(placement)
         return inventory, replace(todo, hosts={n: placement.host_of[n] for n in placement.new})
 
     def _describe_machine(self, spec: NodeSpec, uri: str, facts: HostFacts) -> object:
@@ -201,7 +189,7 @@ class KvmPlatform(ModulePlatform):
             "directory": own_directory,
             "owner": facts.qemu_ids[0],
             "group": facts.qemu_ids[1],
-            "domain": render_domain(self.kvm, self.cluster, spec, directory, uri),
+            "domain": render_domain(self.kvm, self.cluster, spec, directory, self.clock.now()),
         }
 
     @property
@@ -222,19 +210,10 @@ class KvmPlatform(ModulePlatform):
         # An existing node needs no data, and may be at an address that is no longer configured.
         if spec.name in self._new_machines:
             for name, link in zip(settings.interface_names[1:], settings.interfaces, strict=True):
-                addresses = dict(link.addresses)[self._generation_at(spec.address)]
-                links.append(Link(name, str(addresses[self._places[spec.address]]), mtu=link.mtu))
+                address = further_address(self.network, link.addresses, spec.address)
+                links.append(Link(name, str(address), mtu=link.mtu))
         shares = {tag: share.path for tag, share in _tag_shares(settings).items()}
         return replace(basic, links=links, shares=shares)
-
-    def _generation_at(self, address: str) -> str:
-        for name, addresses in self.network.generations:
-            if address in map(str, addresses):
-                return name
-        raise ConfigError(
-            f"platform.interfaces has no addresses for the node at {address}",
-            resolution=f"Add {address} to network.generations, and an address to each interface.",
-        )
 
     def _recorded_hosts(self) -> dict[str, str]:
         """The URI of each node's host, by the node's name."""
@@ -270,8 +249,8 @@ class KvmPlatform(ModulePlatform):
         """A host that was given up has returned, with a node that has been replaced since."""
         commands = f"destroy {machine.instance}; undefine {machine.instance}"
         self.reporter.warn(
-            f"{host_name(uri)} has a former machine of {name}, which can take its address and "
-            f"disturb the zone. Remove it: {shlex.join(['virsh', '-c', uri, commands])}"
+            f"{host_name(uri)} has a former machine of {name}, which was replaced. "
+            f"Remove it: {shlex.join(['virsh', '-c', uri, commands])}"
         )
 
     def _remove_shared(self) -> None:

@@ -275,10 +275,6 @@ class ModulePlatform(TerraformPlatform):
     def _variables(self) -> dict[str, object]:
         return {"settings": self.settings.model_dump(mode="json")["settings"]}
 
-    @property
-    def _places(self) -> dict[str, int]:
-        return {str(a): i for _, group in self.network.generations for i, a in enumerate(group)}
-
     def _first_boot(self, spec: NodeSpec) -> FirstBoot:
         network = self.network
         gateway = network.gateway_address
@@ -291,7 +287,7 @@ class ModulePlatform(TerraformPlatform):
             **asdict(spec),
             "address": first_boot.links[0].address,
             "image": spec.image if is_named else str(self._images / spec.image),
-            "place": self._places.get(spec.address, 0),
+            "place": self.network.places.get(spec.address, 0),
             "user_data": first_boot.user_data,
             "network_data": first_boot.network_data,
         }

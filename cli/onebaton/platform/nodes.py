@@ -342,6 +342,9 @@ class TerraformPlatform(ABC):
     def _variables(self) -> dict[str, object]:
         """Return the variables that only this platform's module has."""
 
+    def _prepare_machines(self) -> None:  # noqa: B027 - the module mostly does
+        """Provide what the new nodes of the latest difference need, before Terraform runs."""
+
     def _remove_leftover(self, identity: str) -> None:  # noqa: B027 - Terraform mostly does
         """Remove a lost node's leftover, if it exists."""
 
@@ -373,7 +376,7 @@ class TerraformPlatform(ABC):
         with self._planned(inventory, desired, todo) as plan:
             return Preview(todo.lines(), plan.changes)
 
-    def place(self, desired: Sequence[NodeSpec]) -> Placement:  # noqa: ARG002 - only kvm has hosts
+    def place(self, desired: Sequence[NodeSpec]) -> Placement:  # noqa: ARG002 - not all have hosts
         return Placement()
 
     def recorded(self) -> StateIdentity | None:
@@ -401,6 +404,7 @@ class TerraformPlatform(ABC):
         if todo.lines():
             with self._planned(inventory, desired, todo) as plan:
                 self._require_as_announced(plan, inventory, todo)
+                self._prepare_machines()
                 self._remove_leftovers(inventory)
                 self._terraform.apply(plan, timeout_s=self._apply_s)
         if not desired:

@@ -1,30 +1,41 @@
-"""The ``podman`` platform: each node is a container with systemd on this machine."""
+"""The ``podman`` platform: each node is a container with systemd.
+
+The nodes run on this machine, unless ``podman_hosts/`` places them on others.
+"""
 
 import contextlib
 import json
 import os
 import secrets
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from onebaton.config import schema
+from onebaton.config.podman import PodmanConfig
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.image import Image
-from onebaton.model.node import Node, NodeSpec, NodeState
+from onebaton.model.node import Node, NodeSpec
 from onebaton.platform.nodes import (
     Difference,
     Inventory,
-    Machine,
     TerraformPlatform,
-    address_of,
-    node_of,
     require_addresses,
-    spec_from,
 )
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, Podman
+from onebaton.platform.podman_inventory import (
+    LABEL,
+    Container,
+    PodmanNetwork,
+    is_ours,
+    list_recorded,
+    parse_containers,
+    parse_networks,
+    take_inventory,
+)
 from onebaton.platform.terraform import Resource
+from onebaton.process import Completed
 
 APPLY_TIMEOUT_S = 900.0
 BOOT_TIMEOUT_S = 120.0
@@ -32,130 +43,7 @@ BOOT_TIMEOUT_S = 120.0
 LIFETIME_S = 1800
 
 ROUTES = Path("/proc/net/route")
-
-LABEL = "onebaton."
-PARTS = ("terraform_data.node",)
-NETWORK = "terraform_data.network[0]"
-#: States in which podman has never started a container.
-NEVER_STARTED = frozenset({"created", "configured", "initialized"})
-
-
-@dataclass(frozen=True, slots=True)
-class Container:
-    id: str
-    name: str
-    state: str
-    labels: Mapping[str, str]
-    networks: tuple[str, ...]
-
-    @property
-    def node(self) -> Node:
-        state = NodeState.RUNNING if self.state == "running" else NodeState.STOPPED
-        return Node(spec_from(self.labels, LABEL), state, self.labels.get(f"{LABEL}instance", ""))
-
-
-@dataclass(frozen=True, slots=True)
-class PodmanNetwork:
-    """A podman network; an ``internal`` one has no egress."""
-
-    name: str
-    interface: str
-    subnets: tuple[IPv4Network, ...]
-    labels: Mapping[str, str]
-    internal: bool = False
-
-
-def take_inventory(
-    resources: Iterable[Resource],
-    containers: Iterable[Container],
-    networks: Iterable[PodmanNetwork],
-    *,
-    cluster: str,
-) -> Inventory:
-    """Combine Terraform's state with podman's containers and networks.
-
-    They are matched by the id that Terraform gives each container: a foreign one may have any name.
-    """
-    recorded: dict[str, Resource] = {}
-    lost: dict[str, Node] = {}
-    for resource in resources:
-        # Terraform stores an input of any type as an object with ``value`` and ``type``.
-        given = (resource.values.get("input") or {}).get("value")
-        recorded[resource.address] = resource
-        if resource.address.startswith(f"{PARTS[0]}["):
-            if isinstance(given, Mapping):
-                keys = ("address", "image", "image_digest", "generation")
-                spec = NodeSpec(node_of(resource.address), *(given[key] for key in keys))
-                lost[spec.name] = Node(spec, NodeState.VANISHED, resource.values["id"])
-            else:
-                # An import was interrupted: repeat it.
-                recorded[resource.address] = replace(resource, values={}, tainted=False)
-    machines: dict[str, Machine] = {}
-    leftovers: dict[str, str] = {}
-    foreign_networks: set[str] = set()
-    for container in containers:
-        if not is_ours(container.labels, cluster):
-            foreign_networks.update(container.networks)
-            continue
-        node, name = container.node, container.node.spec.name
-        address = address_of(PARTS[0], name)
-        known = recorded.get(address)
-        has_started = bool(node.instance) and container.state not in NEVER_STARTED
-        is_recorded = known is not None and known.holds(node.instance)
-        if is_recorded or (has_started and (known is None or not known.tainted)):
-            lost.pop(name, None)
-            machines[name] = Machine(node, {address: node.instance})
-        else:
-            lost.setdefault(name, node)
-            leftovers[name] = container.id
-    network = recorded.get(NETWORK)
-    ours = [item.name for item in networks if is_ours(item.labels, cluster)]
-    return Inventory(
-        parts=PARTS,
-        sees_losses=False,
-        machines=machines,
-        lost=lost,
-        leftovers=leftovers,
-        recorded=recorded,
-        shared=tuple(f"network {name}" for name in ours if name not in foreign_networks),
-        missing=(NETWORK,) if network is not None and not network.tainted and not ours else (),
-    )
-
-
-def is_ours(labels: Mapping[str, str], cluster: str) -> bool:
-    return labels.get(f"{LABEL}cluster") == cluster
-
-
-def parse_containers(text: str) -> tuple[Container, ...]:
-    """Parse ``podman ps --all --format json``."""
-    return tuple(
-        Container(
-            id=item["Id"],
-            name=item["Names"][0],
-            state=item["State"],
-            labels=item.get("Labels") or {},
-            networks=tuple(item.get("Networks") or ()),
-        )
-        for item in json.loads(text or "[]") or ()
-    )
-
-
-def parse_networks(text: str) -> tuple[PodmanNetwork, ...]:
-    """Parse ``podman network ls --format json``, without IPv6 subnets."""
-    return tuple(
-        PodmanNetwork(
-            name=item["name"],
-            interface=item.get("network_interface") or "",
-            subnets=tuple(
-                IPv4Network(subnet["subnet"])
-                for subnet in item.get("subnets") or ()
-                if ":" not in subnet["subnet"]
-            ),
-            labels=item.get("labels") or {},
-            internal=bool(item.get("internal")),
-        )
-        for item in json.loads(text or "[]") or ()
-    )
+HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def parse_routes(text: str) -> tuple[tuple[str, IPv4Network], ...]:
@@ -300,7 +188,7 @@ class PodmanPlatform(TerraformPlatform):
     _apply_s = APPLY_TIMEOUT_S
 
     network: schema.NetworkConfig
-    settings: schema.PodmanConfig
+    settings: PodmanConfig
     podman: Podman
     fenced: bool = False
 
@@ -319,13 +207,15 @@ class PodmanPlatform(TerraformPlatform):
         _ = self.podman.version
         super().check()
 
-    def host_key(self, machine: str) -> str:
+    def _read_host_key(self, machine: str) -> tuple[str, Completed]:
+        """The name of a machine's container, and the attempt to read its key."""
         by_instance = f"label={LABEL}instance={machine}"
         listed = ["ps", "--all", "--format={{.Names}}", "--filter", by_instance]
         name = self.podman.run(listed).stdout.strip()
-        shown = self.podman.run(
-            ["exec", name, "cat", "/etc/ssh/ssh_host_ed25519_key.pub"], check=False
-        )
+        return name, self.podman.run(["exec", name, "cat", HOST_KEY], check=False)
+
+    def host_key(self, machine: str) -> str:
+        name, shown = self._read_host_key(machine)
         if shown.status != 0:
             raise UnavailableError(
                 f"{name or machine} has no ssh host key yet",
@@ -381,6 +271,18 @@ class PodmanPlatform(TerraformPlatform):
             "volumes": list(self.settings.volumes),
         }
 
+    def _resources(self) -> tuple[Resource, ...]:
+        """Terraform's state. Nodes that these settings cannot reach must not count as lost."""
+        resources = self._terraform.resources()
+        for container in list_recorded(resources, self.cluster):
+            if bool(container.host) != bool(self.settings.hosts):
+                raise RefusedError(
+                    "platform.hosts cannot be added or removed while the zone has nodes",
+                    details=[f"{container.name} is on {container.host or 'this machine'}"],
+                    resolution="Change platform.hosts back.",
+                )
+        return resources
+
     def _containers(self) -> tuple[Container, ...]:
         return parse_containers(self.podman.run(["ps", "--all", "--format", "json"]).stdout)
 
@@ -389,12 +291,12 @@ class PodmanPlatform(TerraformPlatform):
 
     def nodes(self) -> tuple[Node, ...]:
         # Every observation calls this, and needs no networks.
-        resources, containers = self._terraform.resources(), self._containers()
+        resources, containers = self._resources(), self._containers()
         return take_inventory(resources, containers, (), cluster=self.cluster).nodes()
 
     def _inventory(self) -> Inventory:
         return take_inventory(
-            self._terraform.resources(),
+            self._resources(),
             self._containers(),
             self._networks(),
             cluster=self.cluster,
@@ -426,14 +328,7 @@ class PodmanPlatform(TerraformPlatform):
                 has_nodes=bool(inventory.nodes()),
             )
         foreign = [c for c in containers if not is_ours(c.labels, self.cluster)]
-        for container in foreign:
-            if container.name in todo.made:
-                raise RefusedError(
-                    f"a container named {container.name} exists and does not belong to this "
-                    "cluster",
-                    details=[f"container {container.id[:12]} is {container.state}"],
-                    resolution="Rename or remove it, then run the same command again.",
-                )
+        self._require_free_names(foreign, todo)
         guests = [c for c in foreign if self._network.name in c.networks]
         taken = self._addresses_on_network(guests)
         for spec in desired:
@@ -442,6 +337,16 @@ class PodmanPlatform(TerraformPlatform):
                     f"the address {spec.address} of node {spec.name} is in use",
                     details=[f"container {taken[spec.address]} holds it"],
                     resolution="Stop that container, then run the same command again.",
+                )
+
+    def _require_free_names(self, containers: Iterable[Container], todo: Difference) -> None:
+        for container in containers:
+            if container.name in todo.made and not is_ours(container.labels, self.cluster):
+                raise RefusedError(
+                    f"a container named {container.name} exists and does not belong to this "
+                    "cluster",
+                    details=[f"container {container.id[:12]} is {container.state}"],
+                    resolution="Rename or remove it, then run the same command again.",
                 )
 
     def _addresses_on_network(self, guests: Sequence[Container]) -> dict[str, str]:

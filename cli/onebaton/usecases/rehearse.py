@@ -10,12 +10,14 @@ from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model.facts import Examination
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import ClonePhase, SshTarget
-from onebaton.rollout.steps.step import Stopwatch
+from onebaton.rollout.steps.step import Stopwatch, leader_of
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
+from onebaton.usecases.observation import observe
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView
+from onebaton.zone.datastores import read_container_obstacles
 
 #: Name of a clone that is created for one rehearsal.
 TEMPORARY = "for-rehearsal"
@@ -45,8 +47,17 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
     with begin_change(context, "rehearse") as change:
         ctx, retry = make_step_context(context), change.resume_command
         _require_storable(context, retry)
+        if context.config.podman_hosts:
+            _require_container_storage(context, retry)
         rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry, Stopwatch(ctx))
         return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
+
+
+def _require_container_storage(context: Context, retry: str) -> None:
+    """A rollout gets this refusal from the doctor."""
+    endpoint = leader_of(observe(context)).server.endpoint
+    obstacles = read_container_obstacles(context.open_api(60.0), endpoint)
+    refuse_if_any(context.config.zone.name, obstacles, again=retry)
 
 
 def _require_storable(context: Context, retry: str) -> None:

@@ -7,7 +7,7 @@ set -eu
 if ! there=$(virsh list --all --uuid); then
     # An unreachable host that was removed from platform.hosts counts as permanently lost.
     case " ${KVM_HOSTS:-$HOST} " in *" $HOST "*) exit 1 ;; esac
-    echo "$HOST is given up. Before it returns to the network: virsh undefine $INSTANCE"
+    echo "$HOST is abandoned. If it returns, remove the machine there: virsh undefine $INSTANCE"
     exit 0
 fi
 if echo "$there" | grep -qx "$INSTANCE"; then

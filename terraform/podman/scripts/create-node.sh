@@ -1,9 +1,18 @@
 #!/bin/sh
 # Boots one node. Safe to rerun after an interruption: it first removes an earlier run's leftovers,
-# and cleans up after itself on failure.
+# and cleans up after itself on failure. For a HOST, on-host.sh provides two functions.
 set -eu
 
 podman=${PODMAN:-podman}
+
+remove_container() {
+    if [ -n "${HOST:-}" ]; then
+        remove_instance "$("$podman" container inspect \
+            --format '{{ index .Config.Labels "onebaton.instance" }}' "$1")"
+    else
+        "$podman" rm --force --volumes --time 0 "$1"
+    fi >/dev/null
+}
 
 if "$podman" container exists "$NODE"; then
     owner=$("$podman" container inspect \
@@ -12,12 +21,14 @@ if "$podman" container exists "$NODE"; then
         echo "a container named $NODE exists and is not this cluster's" >&2
         exit 1
     fi
-    "$podman" rm --force --volumes --time 0 "$NODE" >/dev/null
+    remove_container "$NODE"
 fi
 
 # A name can be moved to other content; the digest identifies the content. It is either
 # the image's id or its manifest's digest.
-found=$("$podman" image inspect --format '{{ .Id }} {{ .Digest }}' "$IMAGE")
+image=$IMAGE
+[ -z "${HOST:-}" ] || image=$IMAGE_DIGEST
+found=$("$podman" image inspect --format '{{ .Id }} {{ .Digest }}' "$image")
 case " sha256:$found " in
     *" $IMAGE_DIGEST "*) ;;
     *)
@@ -32,7 +43,7 @@ finish() {
     status=$?
     rm -rf "$files"
     if [ "$status" -ne 0 ] && [ -n "$made" ]; then
-        "$podman" rm --force --volumes --time 0 "$made" >/dev/null || true
+        remove_container "$made" || true
     fi
     exit "$status"
 }
@@ -50,7 +61,21 @@ if [ "${MEMORY_MIB:-0}" -gt 0 ]; then
     memory="--memory=${MEMORY_MIB}m"
 fi
 
-set --
+if [ -n "${HOST:-}" ]; then
+    set -- "--volume=onebaton-database-$INSTANCE:/var/lib/mysql"
+    # podman wants the sources to exist now; the unit mounts them at each start.
+    mkdir -p "$RUNTIME"
+    touch "$RUNTIME/net"
+    while IFS= read -r option; do
+        set -- "$@" "$option"
+        value=${option#*=}
+        case $option in --volume=*) mkdir -p "${value%%:*}" ;; esac
+    done <<OPTIONS
+$OPTIONS
+OPTIONS
+else
+    set -- --network "$NETWORK" --ip "$ADDRESS"
+fi
 while IFS= read -r volume; do
     [ -z "$volume" ] || set -- "$@" --volume "$volume"
 done <<VOLUMES
@@ -60,7 +85,6 @@ VOLUMES
 # NET_ADMIN and NET_RAW are for the hook that takes the virtual address and announces it.
 # shellcheck disable=SC2086 # no argument at all without a limit
 made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
-    --network "$NETWORK" --ip "$ADDRESS" \
     --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares "$@" \
     --label "onebaton.cluster=$CLUSTER" \
     --label "onebaton.node=$NODE" \
@@ -69,7 +93,7 @@ made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
     --label "onebaton.generation=$GENERATION" \
     --label "onebaton.image=$IMAGE" \
     --label "onebaton.image-digest=$IMAGE_DIGEST" \
-    "$IMAGE" /sbin/init)
+    "$image" /sbin/init)
 
 # Copied, not mounted: the node depends on no directory of this machine.
 umask 022
@@ -78,7 +102,13 @@ printf 'NODE_NAME=%s\n' "$NODE" >"$files/onebaton/first-boot.env"
 printf '%s\n' "$AUTHORIZED_KEYS" >"$files/onebaton/authorized_keys"
 "$podman" cp "$files/onebaton" "$made:/etc/"
 
-"$podman" start "$made" >/dev/null
+if [ -n "${HOST:-}" ]; then
+    printf '127.0.0.1\tlocalhost\n::1\tlocalhost\n%s\t%s\n' "$ADDRESS" "$NODE" >"$files/hosts"
+    "$podman" cp "$files/hosts" "$made:/etc/"
+    start_unit
+else
+    "$podman" start "$made" >/dev/null
+fi
 
 # An internal network's bridge may have no address, so this machine takes the gateway's to reach the
 # nodes. They have no route through it, and even with one this machine would forward nothing.

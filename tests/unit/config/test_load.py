@@ -10,7 +10,7 @@ from onebaton.config import load as module
 from onebaton.config.aws import AwsConfig
 from onebaton.config.inventory import DeclaredConfig
 from onebaton.config.load import load, schema
-from onebaton.config.schema import PodmanConfig
+from onebaton.config.podman import PodmanConfig
 from onebaton.config.types import secrets_in
 from onebaton.errors import ConfigError, Status
 

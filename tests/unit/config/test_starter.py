@@ -9,6 +9,7 @@ from ruamel.yaml import YAML
 from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.load import load
+from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import (
     ClusterConfig,
     DatabaseConfig,
@@ -16,7 +17,6 @@ from onebaton.config.schema import (
     ModuleConfig,
     NotifyConfig,
     OnedConfig,
-    PodmanConfig,
     ProbeConfig,
     RolloutConfig,
     S3Config,

@@ -8,8 +8,9 @@ import pytest
 from onebaton import shell
 from onebaton.config.kvm import KvmConfig
 from onebaton.model.node import NodeSpec
+from onebaton.platform.kvm_preflight import Preflight
 from onebaton.platform.libvirt import Bridge, HostFacts, Network, Pool
-from onebaton.platform.placement import Preflight, choose_hosts
+from onebaton.platform.placement import choose_hosts
 
 PLACES = {f"{slot}{number}": number - 1 for slot in "ab" for number in range(1, 6)}
 POOL = Pool("default", "dir", True, "/images", 1 << 40, (0, 0, 0o711))

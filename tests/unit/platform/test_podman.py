@@ -8,9 +8,10 @@ import pytest
 
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.model.node import NodeSpec, NodeState
-from onebaton.platform import podman
+from onebaton.platform import podman, podman_inventory
 from onebaton.platform.nodes import Difference, Inventory, difference
-from onebaton.platform.podman import Container, DesiredNetwork, PodmanNetwork
+from onebaton.platform.podman import DesiredNetwork
+from onebaton.platform.podman_inventory import Container, PodmanNetwork
 from onebaton.platform.terraform import Resource
 
 SUBNET = IPv4Network("10.0.0.0/24")
@@ -58,7 +59,7 @@ def holding(
     containers: Sequence[Container] = (),
     networks: Sequence[PodmanNetwork] = (),
 ) -> Inventory:
-    return podman.take_inventory(records, containers, networks, cluster="lab")
+    return podman_inventory.take_inventory(records, containers, networks, cluster="lab")
 
 
 def to_do(world: Inventory, *desired: NodeSpec) -> Difference:
@@ -177,12 +178,12 @@ def test_joins_state_and_containers_by_label():
 
 
 def test_reads_podmans_lists():
-    (found,) = podman.parse_containers(
+    (found,) = podman_inventory.parse_containers(
         '[{"Id": "x", "Names": ["n1"], "State": "running", "Labels": null, "Networks": null}]'
     )
     assert found == Container("x", "n1", "running", {}, ())
-    assert podman.parse_containers("") == podman.parse_containers("null") == ()
-    (network,) = podman.parse_networks(
+    assert podman_inventory.parse_containers("") == podman_inventory.parse_containers("null") == ()
+    (network,) = podman_inventory.parse_networks(
         '[{"name": "n", "network_interface": "br0", "labels": {"a": "b"},'
         ' "subnets": [{"subnet": "10.0.0.0/24"}, {"subnet": "fd00::/64"}]}]'
     )

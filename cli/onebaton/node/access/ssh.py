@@ -19,7 +19,7 @@ import stat
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Self
@@ -58,6 +58,7 @@ class Ssh:
     :param host_key: returns a machine's public host key by its identity; empty if unknown.
     :param deadline_factor: multiplies the deadline of :meth:`run`, and those of the connection.
     :param resolve: returns the address to connect to for a host name.
+    :param node_user: the user on the machines that onebaton created, if not the configured one.
     """
 
     def __init__(
@@ -68,6 +69,7 @@ class Ssh:
         host_key: Callable[[str], str],
         deadline_factor: float = 1.0,
         resolve: Callable[[str], str] = str,
+        node_user: str | None = None,
     ) -> None:
         process.require_program("ssh", package="the Debian package openssh-client")
         self._config = config
@@ -77,7 +79,7 @@ class Ssh:
         self._known_hosts = known_hosts.absolute()
         self._host_key = host_key
         self.resolve = resolve
-        self._sudo = [] if config.user == "root" else ["sudo", "-n"]
+        self._node_user = node_user or config.user
         # A short directory, because a socket's path may have 107 bytes at most.
         _sweep(SOCKETS)
         self._sockets = Path(tempfile.mkdtemp(prefix=SOCKETS_PREFIX, dir=SOCKETS))
@@ -146,6 +148,13 @@ class Ssh:
             pipe.locate = partial(shell.locate_failure, script)
             yield pipe
 
+    def standalone_command(self, timeout_s: float) -> tuple[str, str]:
+        """For another program: ssh's command line up to the host, and a root shell to run there."""
+        user = self._config.user
+        login = ["ssh", *self._options_with({"ControlPath": "none", "User": user})]
+        script = f"{_PRELUDE}; exec timeout -k 5 {timeout_s:.0f} sh -s"
+        return shlex.join(login), shlex.join([*_sudo(user), "sh", "-c", script])
+
     def disconnect(self, host: SshTarget) -> None:
         """End the connection to one host; no other thread may be using it."""
         _end_master(self._socket(host))
@@ -203,7 +212,7 @@ class Ssh:
                 f"{host.name} ({host.address}) rejects the login over ssh",
                 details=reasons[-3:],
                 resolution=f"Put the public part of {self._config.key} into authorized_keys of "
-                f"{self._config.user} there, or correct ssh.user and ssh.key.",
+                f"{self._user(host)} there, or correct ssh.user and ssh.key.",
             )
         return UnavailableError(
             f"{host.name} ({host.address}) does not answer over ssh",
@@ -214,7 +223,7 @@ class Ssh:
     def _argv(self, host: SshTarget, script: str, timeout_s: float) -> list[str]:
         self._connect(host)
         # The script runs with the same low priority as this process, if that has one.
-        words = [*self._sudo, "nice", "-n", f"{max(0, os.nice(0))}"]
+        words = [*_sudo(self._user(host)), "nice", "-n", f"{max(0, os.nice(0))}"]
         # timeout(1) ends the script on the node after the local timeout.
         words += ["timeout", "-k", "5", f"{timeout_s + REMOTE_GRACE_S:.0f}"]
         factor = math.ceil(self.deadline_factor)
@@ -232,12 +241,17 @@ class Ssh:
         return ["ssh", *options, self._target(host), f"{shlex.join(words)}; {ending}"]
 
     def _options(self, host: SshTarget) -> list[str]:
+        own = {"HostKeyAlias": _alias(host), "ControlPath": str(self._socket(host))}
+        if (address := self.resolve(host.address)) != host.address:
+            own["HostName"] = address
+        return self._options_with(own)
+
+    def _options_with(self, own: Mapping[str, str]) -> list[str]:
         settings = {
+            **own,
             "UserKnownHostsFile": _path_word(self._known_hosts),
-            "HostKeyAlias": _alias(host),
             "Port": self._config.port,
             "IdentityFile": _path_word(self._config.key.expanduser()),
-            "ControlPath": self._socket(host),
             "BatchMode": "yes",
             "ConnectTimeout": max(1, round(self._connect_s)),
             "ServerAliveInterval": math.ceil(ALIVE_INTERVAL_S * self.deadline_factor),
@@ -251,17 +265,22 @@ class Ssh:
             "ClearAllForwardings": "yes",
             "LogLevel": "ERROR",
         }
-        if (address := self.resolve(host.address)) != host.address:
-            settings["HostName"] = address
         words = [word for name, value in settings.items() for word in ("-o", f"{name}={value}")]
         return ["-T", *words]
 
     def _target(self, host: SshTarget) -> str:
-        return f"{self._config.user}@{host.address}"
+        return f"{self._user(host)}@{host.address}"
+
+    def _user(self, host: SshTarget) -> str:
+        return self._node_user if host.identity else self._config.user
 
     def _socket(self, host: SshTarget) -> Path:
         named = f"{host.name}|{host.identity}|{host.address}".encode()
         return self._sockets / hashlib.sha256(named).hexdigest()[:12]
+
+
+def _sudo(user: str) -> list[str]:
+    return [] if user == "root" else ["sudo", "-n"]
 
 
 def _end_master(socket: Path) -> None:

@@ -4,7 +4,7 @@ set -eu
 
 echo "## first boot of a virtual machine"
 systemctl enable onebaton-seed.service onebaton-shares.service onebaton-grow-root.service \
-    systemd-networkd.service
+    onebaton-address.service systemd-networkd.service
 # It would delay the boot, waiting for unconfigured addresses.
 systemctl disable systemd-networkd-wait-online.service
 # cloud-init has nothing to do in these.

@@ -1,0 +1,228 @@
+"""What ``platform.hosts`` changes in the podman adapter: the containers are on other machines."""
+
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.lists import grouped
+from onebaton.model.hosts import Placement
+from onebaton.model.image import Image
+from onebaton.model.node import NodeSpec, NodeState
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.ssh import Ssh
+from onebaton.parallel import call_each
+from onebaton.platform.nodes import Difference, Inventory, require_addresses
+from onebaton.platform.placement import check_vip_interfaces, choose_hosts, require_placeable
+from onebaton.platform.podman import APPLY_TIMEOUT_S, HOST_KEY, PodmanPlatform
+from onebaton.platform.podman_hosts.examine import HostExaminer
+from onebaton.platform.podman_hosts.images import HostImages
+from onebaton.platform.podman_hosts.machine import HostedMachine
+from onebaton.platform.podman_hosts.survey import HostFacts, target_of
+from onebaton.platform.podman_inventory import (
+    Container,
+    PodmanNetwork,
+    is_ours,
+    list_recorded,
+    parse_containers,
+)
+from onebaton.process import Completed
+from onebaton.templates import part
+
+
+@dataclass(kw_only=True, eq=False)
+class HostedPodmanPlatform(PodmanPlatform):
+    """Images are still baked and tried on this machine.
+
+    :param ssh: reaches the hosts.
+    :param vip_interfaces: the interfaces that the virtual IPs need on each node.
+    """
+
+    ssh: Ssh
+    api_port: int
+    vip_interfaces: Sequence[str] = ()
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self._examiner = HostExaminer(self.ssh, self.settings, self.network, self.api_port)
+        self._images = HostImages(self.ssh, self.podman, self.reporter, self.cluster)
+        self._warnings: set[str] = set()
+        #: The containers of the latest inventory, and the replaced ones that it has left out.
+        self._listed: tuple[Container, ...] = ()
+        self._former: tuple[Container, ...] = ()
+        #: The new nodes of the latest difference with their hosts, by name.
+        self._new: dict[str, tuple[str, HostedMachine]] = {}
+
+    def _environment(self) -> dict[str, str]:
+        login, shell = self.ssh.standalone_command(APPLY_TIMEOUT_S)
+        hosts = " ".join(self.settings.hosts)
+        return {"PODMAN_HOSTS": hosts, "PODMAN_SSH": login, "PODMAN_SHELL": shell}
+
+    # What exists
+
+    def _networks(self) -> tuple[PodmanNetwork, ...]:
+        return ()
+
+    def _containers(self) -> tuple[Container, ...]:
+        """One container for each of the zone's nodes, and all foreign ones."""
+        recorded = {c.name: c for c in list_recorded(self._resources(), self.cluster)}
+        current: dict[str, Container] = {}
+        foreign, former = [], []
+        for found in sorted(self._ask_hosts(recorded.values()), key=lambda c: -c.created_at):
+            name = found.node.spec.name
+            if not is_ours(found.labels, self.cluster):
+                foreign.append(found)
+            elif name in current or recorded.get(name, found).host != found.host:
+                former.append(found)
+            else:
+                current[name] = found
+        listed = (*current.values(), *foreign)
+        self._listed, self._former = listed, tuple(former)
+        return listed
+
+    def _ask_hosts(self, recorded: Collection[Container]) -> Iterator[Container]:
+        """Query the configured hosts, and removed hosts that still have nodes.
+
+        Nodes on a host that does not answer are assumed to run. They count as lost only if ssh
+        does not reach the host, and it was removed from the configuration.
+        """
+        hosts = (*self.settings.hosts, *(container.host for container in recorded))
+        for host, answer in call_each({h: partial(self._list_on, h) for h in hosts}).items():
+            if not isinstance(answer, OnebatonError):
+                yield from answer
+                continue
+            is_silent = isinstance(answer, UnavailableError | RefusedError)
+            assumed = [container for container in recorded if container.host == host]
+            if assumed and (host in self.settings.hosts or not is_silent):
+                self._warn_once(f"the nodes on {host} were not checked: {answer.message}")
+                yield from assumed
+
+    def _list_on(self, host: str) -> list[Container]:
+        listing = "podman ps --all --format json"
+        done = self.ssh.run(target_of(host), listing, what="listing the containers")
+        found = parse_or_raise(host, partial(parse_containers, done.stdout))
+        return [replace(container, host=host) for container in found]
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self.reporter.warn(text)
+
+    @property
+    def _host_of(self) -> dict[str, str]:
+        return {c.node.spec.name: c.host for c in self._listed if is_ours(c.labels, self.cluster)}
+
+    def _read_host_key(self, machine: str) -> tuple[str, Completed]:
+        for container in self._containers():
+            if container.node.instance == machine:
+                script = shlex.join(["podman", "exec", container.name, "cat", HOST_KEY])
+                host, what = target_of(container.host), "reading a node's host key"
+                return container.name, self.ssh.run(host, script, what=what, check=False)
+        raise UnavailableError(
+            f"there is no machine {machine}",
+            resolution="Run the same command again to re-create the machine.",
+        )
+
+    # Where new nodes go
+
+    def place(self, desired: Sequence[NodeSpec]) -> Placement:
+        inventory = self._inventory()
+        kept = {machine.node.spec for machine in inventory.machines.values()}
+        return self._place(inventory, desired, [spec for spec in desired if spec not in kept])[0]
+
+    def _place(
+        self, inventory: Inventory, desired: Sequence[NodeSpec], new: Sequence[NodeSpec]
+    ) -> tuple[Placement, Mapping[str, HostFacts]]:
+        host_of, names = self._host_of, {spec.name for spec in desired}
+        nodes = [node for node in inventory.nodes() if node.spec.name in host_of]
+        existing = {n.spec: host_of[n.spec.name] for n in nodes if n.spec.name in names}
+        # The container of a failed creation may run too.
+        running = {c.node.spec.address: c.host for c in self._listed if self._is_running_node(c)}
+        chosen = choose_hosts(self.settings.hosts, existing, new, self.network.places)
+        if new:
+            self.reporter.progress(f"examining {', '.join(sorted({*chosen.values()}))}")
+        facts, problems = self._examiner.examine({s: chosen[s.name] for s in new}, running)
+        if new:
+            problems += check_vip_interfaces(self.vip_interfaces, len(self.settings.interfaces))
+        placement = Placement(
+            host_of=dict(sorted(({s.name: host for s, host in existing.items()} | chosen).items())),
+            new=tuple(chosen),
+            hostnames={host: found.hostname for host, found in facts.items()},
+            memory_mib=self.settings.memory_mib,
+            problems=tuple(problems),
+            has_containers=True,
+        )
+        return placement, facts
+
+    def _is_running_node(self, container: Container) -> bool:
+        return is_ours(container.labels, self.cluster) and container.node.state is NodeState.RUNNING
+
+    def _difference(
+        self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()
+    ) -> tuple[Inventory, Difference]:
+        inventory, todo = super()._difference(desired, recreate)
+        new = [spec for spec in desired if spec.name in todo.made]
+        placement, facts = self._place(inventory, desired, new)
+        require_placeable(placement)
+        hosts = {name: placement.host_of[name] for name in placement.new}
+        self._require_free_names([c for c in self._listed if hosts.get(c.name) == c.host], todo)
+        machine = partial(HostedMachine, self.settings, self.network)
+        self._new = {s.name: (hosts[s.name], machine(s, facts[hosts[s.name]])) for s in new}
+        return inventory, replace(todo, hosts=hosts)
+
+    def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
+        require_addresses(desired, {})
+        return {}
+
+    def _require_no_conflicts(
+        self, inventory: Inventory, desired: Sequence[NodeSpec], todo: Difference
+    ) -> None:
+        """Conflicts depend on the hosts, which are chosen afterwards."""
+
+    # Changes
+
+    def _variables(self) -> dict[str, object]:
+        now = self.clock.now()
+        return {
+            **super()._variables(),
+            "memory_mib": self.settings.memory_mib,
+            "volumes": [],
+            "hosts": self._host_of | {name: host for name, (host, _) in self._new.items()},
+            "machines": {name: machine.describe(now) for name, (_, machine) in self._new.items()},
+        }
+
+    def _adopt(self, inventory: Inventory, todo: Difference) -> None:
+        """A node is recorded on its present host, even if it is about to move."""
+        self._new = {}
+        super()._adopt(inventory, todo)
+
+    def _prepare_machines(self) -> None:
+        images = (((m.spec.image, m.spec.image_digest), host) for host, m in self._new.values())
+        for (name, digest), hosts in grouped(images).items():
+            self._images.send(name, digest, hosts)
+        for container in self._former:
+            self._remove(container)
+            self.reporter.note(f"removed the replaced node {container.name} from {container.host}")
+
+    def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
+        super()._verify(desired, todo)
+        self._images.prune(self.settings.hosts)
+
+    def _remove_leftover(self, identity: str) -> None:
+        for container in self._listed:
+            if container.id == identity:
+                self._remove(container)
+
+    def _remove(self, container: Container) -> None:
+        script = part("terraform", "podman", "scripts", "remove-node.sh").read_text()
+        self.ssh.run(
+            target_of(container.host),
+            f"INSTANCE={shlex.quote(container.node.instance)} HOST=this\n{script}",
+            timeout_s=APPLY_TIMEOUT_S,
+            what=f"removing {container.name}",
+        )
+
+    def remove_image(self, image: Image) -> None:
+        self._images.remove(image.digest, self.settings.hosts)
+        super().remove_image(image)

@@ -1,0 +1,80 @@
+"""The pre-flight of podman hosts: their survey, its rules, and the probe of each new address."""
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from onebaton.config.podman import PodmanConfig
+from onebaton.config.schema import NetworkConfig
+from onebaton.errors import OnebatonError
+from onebaton.lists import grouped
+from onebaton.model.finding import Finding
+from onebaton.model.hosts import Requirement
+from onebaton.model.node import NodeSpec
+from onebaton.node.access.ssh import Ssh
+from onebaton.parallel import call_each
+from onebaton.platform.podman_hosts.machine import HostedMachine
+from onebaton.platform.podman_hosts.preflight import PACKAGES_MISSING, Preflight
+from onebaton.platform.podman_hosts.probe import probe_address
+from onebaton.platform.podman_hosts.survey import HostFacts, survey_host
+
+
+@dataclass(frozen=True)
+class HostExaminer:
+    """``port`` is that of the API, which this machine must reach on every node."""
+
+    ssh: Ssh
+    settings: PodmanConfig
+    network: NetworkConfig
+    port: int
+    #: Hosts and addresses whose probe has succeeded in this run.
+    _reached: set[tuple[str, str]] = field(default_factory=set)
+
+    def examine(
+        self, new: Mapping[NodeSpec, str], running: Mapping[str, str]
+    ) -> tuple[dict[str, HostFacts], list[Finding]]:
+        """The facts of the hosts that answer, and all problems.
+
+        :param new: the host of each new node.
+        :param running: the host of each running node, by its address.
+        """
+        replaced = {spec.address: running[spec.address] for spec in new if spec.address in running}
+        calls = {
+            host: partial(self._examine, host, specs, replaced)
+            for host, specs in grouped((host, spec) for spec, host in new.items()).items()
+        }
+        facts, problems = {}, []
+        for host, answer in call_each(calls).items():
+            if isinstance(answer, OnebatonError):
+                problems.append(_no_access(host, answer))
+            else:
+                facts[host] = answer[0]
+                problems += answer[1]
+        return facts, problems
+
+    def _examine(
+        self, host: str, specs: Sequence[NodeSpec], replaced: Mapping[str, str]
+    ) -> tuple[HostFacts, list[Finding]]:
+        facts, freed = survey_host(self.ssh, host, self.settings), [*replaced.values()].count(host)
+        site = self.settings, self.network.subnet, os.uname().machine
+        problems = [*Preflight(*site, host, facts, len(specs), freed).find_problems()]
+        if facts.missing_tools or any(p.blocks and p.id != PACKAGES_MISSING for p in problems):
+            return facts, problems
+        for spec in specs:
+            if spec.address not in replaced and (host, spec.address) not in self._reached:
+                machine = HostedMachine(self.settings, self.network, spec, facts)
+                problems += (found := [*probe_address(self.ssh, host, machine, self.port)])
+                if not found:
+                    self._reached.add((host, spec.address))
+        return facts, problems
+
+
+def _no_access(host: str, error: OnebatonError) -> Finding:
+    return Requirement.ACCESS.unmet(
+        "unreachable",
+        f"the host {host} cannot be examined",
+        "; ".join([error.message, *error.details[:2]]),
+        "Check platform.ssh: it needs root, or sudo without a password. If the host is lost for "
+        "good, remove it from platform.hosts.",
+    )

@@ -1,0 +1,103 @@
+"""Sends images to podman hosts, and removes them there."""
+
+import contextlib
+import os
+import shlex
+import tempfile
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from onebaton import process, shell
+from onebaton.errors import OnebatonError
+from onebaton.model.image import short_name
+from onebaton.model.node import SshTarget
+from onebaton.node.access.script_errors import explain_failure
+from onebaton.node.access.ssh import Ssh
+from onebaton.parallel import has_ended, in_background, on_all, on_each
+from onebaton.platform.podman_hosts.survey import target_of
+from onebaton.platform.podman_images import IMPORT_TIMEOUT_S, Podman
+from onebaton.ports import Reporter
+
+#: Enough for 2 GB at 10 Mbit/s.
+TRANSFER_TIMEOUT_S = 1800.0
+
+
+@dataclass(frozen=True, slots=True)
+class HostImages:
+    """A zone's images have its own repository on each host, so that zones can share one."""
+
+    ssh: Ssh
+    podman: Podman
+    reporter: Reporter
+    cluster: str
+
+    @property
+    def _repository(self) -> str:
+        return f"localhost/onebaton-zone/{self.cluster}"
+
+    def _name(self, digest: str) -> str:
+        return f"{self._repository}:{digest.removeprefix('sha256:')[:12]}"
+
+    def send(self, name: str, digest: str, hosts: Iterable[str]) -> None:
+        """Send an image to those of the hosts that lack it; ``digest`` is its id."""
+        tag = shlex.join(["podman", "tag", digest, self._name(digest)])
+        ask = partial(self.ssh.run, script=tag, what="looking for the image", check=False)
+        answers = on_all([*map(target_of, sorted({*hosts}))], ask)
+        sent = {host: 0 for host, answer in answers.items() if answer.status}
+        if not sent:
+            return
+        self.reporter.progress(f"packing {short_name(name)}")
+        # /tmp may be in memory. A file without a name is gone even if this run is killed.
+        with tempfile.TemporaryFile(dir="/var/tmp") as file:
+            archive = Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
+            self.podman.run(
+                ["save", "--quiet", "--output", str(archive), digest.removeprefix("sha256:")],
+                timeout_s=IMPORT_TIMEOUT_S * self.ssh.deadline_factor,
+            )
+            size = archive.stat().st_size
+            load = partial(self._load, archive, digest, sent.__setitem__)
+            with in_background(partial(on_all, [*sent], load)) as running:
+                while not has_ended(running, timeout_s=1):
+                    states = ", ".join(
+                        f"{host.name} {f'{done / size:.0%}' if done < size else 'unpacking'}"
+                        for host, done in sent.items()
+                    )
+                    self.reporter.progress(f"sending the image ({size >> 20} MiB): {states}")
+            running.result()
+        self.reporter.note(f"sent {short_name(name)} to {', '.join(host.name for host in sent)}")
+
+    def _load(
+        self, archive: Path, digest: str, report: Callable[[SshTarget, int], None], host: SshTarget
+    ) -> None:
+        script = shell.script(
+            "platform/podman_hosts/load_image.sh",
+            id=digest.removeprefix("sha256:"),
+            name=self._name(digest),
+        )
+        what, timeout_s = "loading the image", TRANSFER_TIMEOUT_S * self.ssh.deadline_factor
+        with self.ssh.pipe(host, script, stdin=True, timeout_s=timeout_s) as pipe:
+            with archive.open("rb") as file, contextlib.suppress(BrokenPipeError):
+                while chunk := file.read(1 << 20):
+                    pipe.stdin.write(chunk)
+                    report(host, file.tell())
+            try:
+                pipe.finish(timeout_s=timeout_s, what=f"{what} on {host.name}")
+            except process.ProgramError as error:
+                raise explain_failure(error.completed, host, what) from None
+
+    def prune(self, hosts: Iterable[str]) -> None:
+        script = shell.script("platform/podman_hosts/prune_images.sh", repository=self._repository)
+        self._clean(hosts, script)
+
+    def remove(self, digest: str, hosts: Iterable[str]) -> None:
+        self._clean(hosts, shlex.join(["podman", "image", "rm", "--ignore", self._name(digest)]))
+
+    def _clean(self, hosts: Iterable[str], script: str) -> None:
+        what = "removing unused images"
+        self.reporter.progress(what)
+        run = partial(self.ssh.run, script=script, timeout_s=IMPORT_TIMEOUT_S, what=what)
+        for host, answer in on_each([*map(target_of, hosts)], run).items():
+            if isinstance(answer, OnebatonError):
+                self.reporter.warn(f"unused images stay on {host.name}: {answer.message}")

@@ -1,0 +1,89 @@
+"""Describes a node to its podman host: its interfaces, its unit's program, and its container."""
+
+import hashlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from ipaddress import IPv4Interface
+
+from onebaton import shell
+from onebaton.config.podman import PodmanConfig, PodmanLink
+from onebaton.config.schema import NetworkConfig
+from onebaton.model.node import NodeSpec
+from onebaton.platform.placement import derive_mac, further_address
+from onebaton.platform.podman_hosts.survey import HostFacts
+from onebaton.templates import part
+
+RUNTIME = "/run/onebaton-nodes"
+#: podman's default of 2048 leaves each unit about 300 threads and processes.
+MAX_TASKS = 32768
+
+
+@dataclass(frozen=True, slots=True)
+class HostedMachine:
+    """A new node on a host that has passed the pre-flight."""
+
+    settings: PodmanConfig
+    network: NetworkConfig
+    spec: NodeSpec
+    facts: HostFacts
+
+    def describe(self, created_at: float) -> dict[str, object]:
+        """The node's entry in the module's variable ``machines``."""
+        runtime = f"{RUNTIME}/{self.spec.name}"
+        directories = self.facts.directories
+        sysctls = part("packer", "files/etc/sysctl.d/90-onebaton.conf").read_text()
+        # A former leader then passes clients on to the next. It must not connect two networks.
+        sysctls += f"net.ipv4.ip_forward = {int(not self.settings.interfaces)}\n"
+        guard = part("packer", "platforms/vm/files/usr/local/lib/onebaton/is-replaced")
+        program = shell.script(
+            "platform/podman_hosts/service.sh",
+            node=self.spec.name,
+            runtime=runtime,
+            links="\n".join(self._list_links(created_at)),
+            gateway=self.network.gateway_address,
+            volumes="\n".join(f"{p}:{directories[p].mount_point}" for p, _ in self.settings.mounts),
+            sysctls=sysctls,
+            is_replaced=guard.read_text(),
+        )
+        return {"program": program, "runtime": runtime, "options": [*self._list_options(runtime)]}
+
+    def probe_script(self, wait_s: int) -> str:
+        """Its MAC address has the earliest time, so no node takes it for its successor."""
+        return shell.script(
+            "platform/podman_hosts/probe.sh",
+            runtime=f"{RUNTIME}/probe.{self.spec.address}",
+            links=next(self._list_links(created_at=0)),
+            gateway=self.network.gateway_address,
+            own_address=self.spec.address,
+            wait_s=wait_s,
+        )
+
+    def _list_options(self, runtime: str) -> Iterator[str]:
+        """Arguments of ``podman create``."""
+        yield f"--network=ns:{runtime}/net"
+        # The host's /etc/hosts may have its own name at a loopback address.
+        yield from ("--no-hosts", "--http-proxy=false")
+        yield from (f"--dns={server}" for server in self.network.nameservers)
+        yield from ("--log-driver=k8s-file", "--log-opt=max-size=10mb", f"--pids-limit={MAX_TASKS}")
+        for number, (_, mount_point) in enumerate(self.settings.mounts):
+            yield f"--volume={runtime}/volume{number}:{mount_point}:rslave"
+
+    def _list_links(self, created_at: float) -> Iterator[str]:
+        first = IPv4Interface((self.spec.address, self.network.subnet.prefixlen))
+        yield self._format_link(0, self.settings, first, created_at)
+        for number, link in enumerate(self.settings.interfaces, 1):
+            address = further_address(self.network, link.addresses, self.spec.address)
+            yield self._format_link(number, link, address, created_at)
+
+    def _format_link(
+        self, number: int, link: PodmanLink, address: IPv4Interface, created_at: float
+    ) -> str:
+        """A line of the parameter ``links`` of ``network.sh``."""
+        device = self.facts.find_device(link, address.network)
+        if device is None:
+            raise LookupError(f"the pre-flight has accepted a host without {address.network}")
+        mac = derive_mac(self.spec.address, number, created_at)
+        # Network managers leave interfaces alone whose names begin with veth.
+        port = f"vethob{hashlib.sha256(f'{self.spec.name} {mac}'.encode()).hexdigest()[:8]}"
+        fields = (f"eth{number}", address, mac, device.kind, device.name, port)
+        return "|".join(map(str, (*fields, link.vlan or "", link.mtu or device.mtu)))

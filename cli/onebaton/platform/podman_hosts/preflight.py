@@ -1,0 +1,211 @@
+"""Finds what keeps a podman host from running new nodes. Pure."""
+
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+
+from onebaton.config.podman import PodmanConfig, PodmanLink
+from onebaton.model.finding import Finding
+from onebaton.model.hosts import Requirement
+from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
+from onebaton.platform.podman_hosts.survey import Device, Directory, HostFacts
+from onebaton.plural import plural
+
+OLDEST_PODMAN, NEWEST_MAJOR = (4, 3), 5
+#: ``podman load`` keeps the image's archive in /var/tmp.
+ARCHIVE_MIB = 3072
+#: The id of the finding that one command removes.
+PACKAGES_MISSING = "packages-missing"
+_PACKAGES = {
+    "apt-get": {"arping": "iputils-arping", "sysctl": "procps"},
+    "dnf": {"arping": "iputils", "sysctl": "procps-ng"},
+    "zypper": {"arping": "iputils", "sysctl": "procps"},
+}
+#: The SELinux boolean that opens a file system to containers, by the start of its type.
+_BOOLEANS = {
+    "nfs": "virt_use_nfs",
+    "cifs": "virt_use_samba",
+    "ceph": "container_use_cephfs",
+    "fuse": "virt_sandbox_use_fusefs",
+}
+_OTHER_PLATFORM = "Name another machine in platform.hosts, or use the platform kvm."
+
+_podman = Requirement.PODMAN.unmet
+_network = Requirement.NETWORK.unmet
+_mounts = Requirement.MOUNTS.unmet
+
+
+@dataclass(frozen=True, slots=True)
+class Preflight:
+    """One host, and the change on it.
+
+    :param architecture: the image's, as ``uname -m`` prints it.
+    :param added: the number of nodes that it gets.
+    :param replaced: the number of its running nodes that make room for new ones.
+    """
+
+    settings: PodmanConfig
+    subnet: IPv4Network
+    architecture: str
+    name: str
+    facts: HostFacts
+    added: int
+    replaced: int = 0
+
+    def find_problems(self) -> Iterator[Finding]:
+        yield from self._check_system()
+        yield from self._check_podman()
+        yield from self._check_memory()
+        yield from self._check_disk()
+        yield from self._check_link(self.settings, self.subnet)
+        for link in self.settings.interfaces:
+            yield from self._check_link(link, link.addresses.a[0].network)
+        for path, directory in self.facts.directories.items():
+            yield from self._check_volume(path, directory)
+        if self.facts.enforces_selinux:
+            yield from self._check_selinux()
+
+    def _check_system(self) -> Iterator[Finding]:
+        facts, what = self.facts, f"{self.name} cannot run system containers"
+        if facts.architecture != self.architecture:
+            evidence = f"it is {facts.architecture}, and images are baked on {self.architecture}"
+            yield _podman("architecture", what, evidence, "Run onebaton on a machine of its type.")
+        if not facts.has_systemd:
+            yield _podman("no-systemd", what, "systemd does not run there", _OTHER_PLATFORM)
+        if not facts.has_namespaces:
+            evidence = "root cannot create a network namespace with a veth pair there"
+            yield _podman("no-namespaces", what, evidence, _OTHER_PLATFORM)
+        if not facts.can_limit_memory:
+            remedy = "Remove cgroup_disable=memory from its kernel's command line, and reboot it."
+            evidence = "its control groups have no memory controller"
+            yield _podman("no-memory-controller", what, evidence, remedy)
+
+    def _check_podman(self) -> Iterator[Finding]:
+        facts = self.facts
+        version = facts.podman or facts.offered_podman
+        numbers = tuple(map(int, re.findall(r"\d+", version)[:2]))
+        if version and not OLDEST_PODMAN <= numbers < (NEWEST_MAJOR + 1,):
+            yield _podman(
+                "podman-version",
+                f"{self.name} needs podman 4.3 to 5.x",
+                f"it has {version}" if facts.podman else f"its repositories have {version}",
+                "Debian 12 and 13, Ubuntu 24.04, and RHEL 8.8 to 10 have such a version. "
+                f"{_OTHER_PLATFORM}",
+            )
+        elif facts.podman_error:
+            what, remedy = f"podman does not work on {self.name}", "Fix `podman info` there."
+            yield _podman("podman-broken", what, facts.podman_error, remedy)
+        elif tools := [*["podman"] * (not facts.podman), *facts.missing_tools]:
+            manager = facts.package_manager
+            names = " ".join(_PACKAGES.get(manager, {}).get(tool, tool) for tool in tools)
+            remedy = f"Run there: `{manager} install {names}`." if manager else "Install them."
+            yield _podman(PACKAGES_MISSING, f"{self.name} lacks packages", names, remedy)
+
+    def _check_memory(self) -> Iterator[Finding]:
+        each_mib, facts = self.settings.memory_mib, self.facts
+        if (both_mib := 2 * self.added * each_mib) > facts.total_mib:
+            yield Requirement.MEMORY.unmet(
+                "memory-for-both",
+                f"{self.name} lacks the memory for two generations of nodes",
+                f"they need {both_mib} MiB during an upgrade, and it has {facts.total_mib} MiB",
+                "Add memory, lower platform.memory_mib, or add hosts to platform.hosts.",
+            )
+        else:
+            needed_mib = (self.added - self.replaced) * each_mib
+            yield from check_memory(self.name, self.added, needed_mib, facts.available_mib)
+
+    def _check_disk(self) -> Iterator[Finding]:
+        facts = self.facts
+        for path, free_mib, needed_mib in (
+            (facts.storage, facts.storage_mib, self.added * LEAST_DISK_GIB * 1024),
+            ("/var/tmp", facts.temporary_mib, ARCHIVE_MIB),  # noqa: S108 - only measured
+        ):
+            if free_mib < needed_mib:
+                yield Requirement.POOL.unmet(
+                    "disk-space",
+                    f"{path} on {self.name} is too small for {plural(self.added, 'new node')}",
+                    f"{needed_mib} MiB are needed, and {free_mib} MiB free",
+                    "Free space there, or mount a larger file system.",
+                )
+
+    def _check_link(self, link: PodmanLink, subnet: IPv4Network) -> Iterator[Finding]:
+        device, named = self.facts.find_device(link, subnet), link.bridge or link.macvlan
+        if device is None:
+            yield _network(
+                "interface-missing",
+                f"{self.name} has no interface {named or f'with an address in {subnet}'}",
+                f"it has {', '.join(sorted(self.facts.devices))}",
+                f"Set `bridge` or `macvlan` to the host's interface that carries {subnet}.",
+            )
+        elif device.master:
+            what = f"{device.name} on {self.name} cannot carry nodes"
+            evidence = f"it is a port of {device.master}"
+            yield _network("interface-enslaved", what, evidence, "Name its bridge or bond instead.")
+        elif named and bool(link.macvlan) != (device.kind == "macvlan"):
+            wrong, right = ("macvlan", "bridge") if link.macvlan else ("bridge", "macvlan")
+            what = f"{named} on {self.name} is {'a' if link.macvlan else 'no'} bridge"
+            yield _network("bridge-type", what, f"`{wrong}` names it", f"Set `{right}` instead.")
+        else:
+            yield from self._check_device(link, device)
+
+    def _check_device(self, link: PodmanLink, device: Device) -> Iterator[Finding]:
+        if link.vlan and not device.can_tag:
+            yield _network(
+                "bridge-vlan",
+                f"the bridge {device.name} on {self.name} cannot tag a port",
+                "its vlan_filtering is off",
+                f"Name the host's interface of VLAN {link.vlan}, and remove `vlan`.",
+            )
+        if link.mtu and link.mtu > device.mtu:
+            yield _network(
+                "bridge-mtu",
+                f"{device.name} on {self.name} would drop the nodes' large packets",
+                f"its MTU is {device.mtu}, and `mtu` is {link.mtu}",
+                "Lower or remove `mtu`.",
+            )
+        if self.facts.has_firewalld:
+            yield _network(
+                "firewalld",
+                f"firewalld on {self.name} does not protect the nodes on {device.name}",
+                "they have their own network stack",
+                "Filter in the network, or bake nftables rules. With macvlan, a node reaches its "
+                "host in firewalld's default zone: allow ssh there.",
+                blocks=False,
+            )
+
+    def _check_volume(self, path: str, directory: Directory) -> Iterator[Finding]:
+        remedy = "Mount the shared storage there, or correct platform.volumes."
+        if directory.state == "missing":
+            evidence = "it does not exist, or its file server does not answer"
+            yield _mounts("volume-missing", f"{self.name} lacks {path}", evidence, remedy)
+        elif directory.state == "unmounted":
+            what = f"{directory.mount_point} is not mounted on {self.name}"
+            yield _mounts("volume-unmounted", what, f"/etc/fstab lists it for {path}", remedy)
+        elif directory.state == "local" and len(self.settings.hosts) > 1:
+            what = f"{path} on {self.name} is not shared with the other hosts"
+            evidence = f"it is on the local {directory.file_system} at {directory.mount_point}"
+            yield _mounts("volume-local", what, evidence, remedy)
+
+    def _check_selinux(self) -> Iterator[Finding]:
+        needed = {"container_manage_cgroup"}
+        for path, directory in self.facts.directories.items():
+            if not directory.file_system or ":container_file_t:" in directory.selinux_label:
+                continue
+            kinds = [kind for kind in _BOOLEANS if directory.file_system.startswith(kind)]
+            needed.update(_BOOLEANS[kind] for kind in kinds)
+            if not kinds:
+                yield _mounts(
+                    "selinux-label",
+                    f"SELinux on {self.name} keeps containers out of {path}",
+                    f"its label is {directory.selinux_label}",
+                    f"Run there: `chcon -R -t container_file_t {shlex.quote(path)}`.",
+                )
+        if off := sorted(needed & self.facts.booleans_off):
+            yield _podman(
+                "selinux-boolean",
+                f"SELinux on {self.name} restricts the nodes",
+                f"these booleans are off: {', '.join(off)}",
+                f"Run there: `setsebool -P {' '.join(f'{name}=on' for name in off)}`.",
+            )

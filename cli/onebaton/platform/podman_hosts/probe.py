@@ -1,0 +1,83 @@
+"""Proves that another machine reaches a new MAC address on a podman host."""
+
+import contextlib
+import socket
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from onebaton.model.finding import Finding
+from onebaton.model.hosts import Requirement
+from onebaton.node.access.reachability import find_reachable
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
+from onebaton.parallel import has_ended, in_background
+from onebaton.platform.podman_hosts.machine import HostedMachine
+from onebaton.platform.podman_hosts.survey import target_of
+
+WAIT_S = 10
+#: Includes the forward delay of a bridge, and other probes of the same host.
+TIMEOUT_S = 180.0
+
+_network = Requirement.NETWORK.unmet
+
+
+def probe_address(ssh: Ssh, host: str, machine: HostedMachine, port: int) -> Iterator[Finding]:
+    """Give the host the node's address for some seconds, and connect to a port there."""
+    address = machine.spec.address
+    witness, connect = _choose_witness(ssh, host, machine, port)
+    script, is_answered = machine.probe_script(WAIT_S if witness else 0), False
+    run = partial(ssh.run, target_of(host), script, timeout_s=TIMEOUT_S, what=f"probing {address}")
+    with in_background(run) as running:
+        while not has_ended(running, timeout_s=0.3):
+            is_answered |= connect()
+    result, _, holder = running.result().stdout.strip().rpartition("\n")[2].partition(" ")
+    if result == "taken" or any(str(own.ip) == address for own in machine.facts.addresses):
+        yield _network(
+            "address-in-use",
+            f"the address {address} of node {machine.spec.name} is in use",
+            f"{holder or host} has it",
+            "Switch that machine off, or change network.generations.",
+        )
+    elif not witness:
+        yield _network(
+            "mac-unprobed",
+            f"it is unknown whether other machines reach a new MAC address on {host}",
+            "onebaton runs on the only host",
+            "Run `onebaton doctor` on another machine.",
+            blocks=False,
+        )
+    elif result != "reached" or not is_answered:
+        yield _network(
+            "mac-filtered",
+            f"a new MAC address on {host} is not reachable",
+            f"{witness} got no answer from {address}, port {port}",
+            "Allow further MAC addresses on the host's switch port: on VMware by MAC learning and "
+            "forged transmits, on Proxmox by turning the MAC filter off. Check firewalls too, also "
+            "the host's FORWARD chain for a bridge. In a public cloud, use another platform.",
+        )
+
+
+def _choose_witness(
+    ssh: Ssh, host: str, machine: HostedMachine, port: int
+) -> tuple[str, Callable[[], bool]]:
+    """A machine other than the host, and its attempt to connect; no name if there is none."""
+    place = machine.spec.address, port
+    if not all(_is_own_address(str(address.ip)) for address in machine.facts.addresses):
+        return "this machine", partial(_is_refused, place)
+    other = next((name for name in machine.settings.hosts if name != host), "")
+    ask = partial(find_reachable, ssh, target_of(other), [place], patience_s=1)
+    return other, lambda: bool(other and ask(timeout_s=SHORT_TIMEOUT_S))
+
+
+def _is_own_address(address: str) -> bool:
+    with contextlib.suppress(OSError), socket.socket() as unused:
+        unused.bind((address, 0))
+        return True
+    return False
+
+
+def _is_refused(place: tuple[str, int]) -> bool:
+    try:
+        socket.create_connection(place, timeout=0.7).close()
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    return False

@@ -1,0 +1,80 @@
+# shellcheck shell=bash
+# Print what a host offers to nodes, as key=value lines. Changes nothing.
+: "${directories?}"  # of the volumes, a line each
+source ../../node/inspection/datastores.sh
+
+yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
+has() { command -v "$1" >/dev/null; }
+# free_mib PATH: of the nearest directory that exists.
+free_mib() {
+  local path=$1
+  while [ ! -e "${path:-/}" ]; do path=${path%/*}; done
+  df -P -m "${path:-/}" | awk 'END { print $4 }'
+}
+
+echo "hostname=$HOSTNAME"
+echo "architecture=$(uname -m)"
+for manager in zypper dnf apt-get; do ! has $manager || echo "manager=$manager"; done
+echo "missing=$(for tool in arping sysctl; do has $tool || printf '%s ' $tool; done
+  ! has arping || [[ $(arping -V 2>&1) == *iputils* ]] || echo arping)"
+yes_or_no systemd test -d /run/systemd/system
+yes_or_no namespaces unshare --net --mount ip link add one type veth peer name two
+if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
+  yes_or_no limits_memory grep -w memory /sys/fs/cgroup/cgroup.controllers
+else
+  yes_or_no limits_memory test -d /sys/fs/cgroup/memory
+fi
+awk '/^Mem(Total|Available):/ { print substr($1, 1, length($1) - 1) "=" int($2 / 1024) }' /proc/meminfo
+
+storage=/var/lib/containers/storage
+if has podman; then
+  echo "podman=$(podman --version | awk '{ print $3 }')"
+  if said=$(podman info --format '{{ .Store.GraphRoot }}' 2>&1); then
+    storage=$(grep '^/' <<< "$said" | tail -n 1)
+  else
+    echo "podman_error=${said##*$'\n'}"
+  fi
+elif has apt-cache; then
+  echo "offered=$(apt-cache policy podman | sed -n -E 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p')"
+fi
+echo "storage=$storage"
+echo "storage_mib=$(free_mib "$storage")"
+echo "temporary_mib=$(free_mib /var/tmp)"
+
+yes_or_no selinux grep -x 1 /sys/fs/selinux/enforce
+echo "booleans_off=$(getsebool -a 2>/dev/null | awk '$3 == "off" { printf "%s ", $1 }' || true)"
+yes_or_no firewalld systemctl is-active firewalld.service
+
+# A hypervisor has an interface for each VM.
+switches=" $(ovs-vsctl --timeout=5 list-br 2>/dev/null | xargs || true) "
+for path in /sys/class/net/*/; do
+  device=${path%/} && device=${device##*/}
+  kind=macvlan filtering=0 master=
+  [[ ! -e $path/tun_flags || $switches == *" $device "* ]] || continue
+  { read -r mtu < "$path/mtu"; } 2>/dev/null || continue
+  [ ! -d "$path/bridge" ] || kind=bridge
+  [ ! -e "$path/bridge/vlan_filtering" ] || filtering=$(< "$path/bridge/vlan_filtering")
+  [[ $switches != *" $device "* ]] || kind=openvswitch filtering=1
+  [ ! -e "$path/master" ] || master=$(readlink "$path/master")
+  echo "device:$device=$kind|$mtu|$filtering|${master##*/}"
+done
+ip -o -4 address show scope global | awk '{ print "address:" $4 "=" $2 }'
+
+number=0
+while IFS= read -r directory; do
+  [ -n "$directory" ] || continue
+  state=missing kind='' label='' mount_point=''
+  if timeout -s KILL $((10 * DEADLINE_FACTOR)) test -d "$directory/."; then
+    directory=$(realpath "$directory")
+    mount_point=$(findmnt -l -n -o TARGET -T "$directory" | tail -n 1)
+    kind=$(findmnt -l -n -o FSTYPE -T "$directory" | tail -n 1)
+    label=$(stat -c %C "$directory" 2>/dev/null || true)
+    if is_own_disk "$directory"; then state=local; else state=shared; fi
+  fi
+  while IFS= read -r listed; do
+    if [[ $directory/ == "${listed%/}"/* ]] && ! findmnt -M "$listed" >/dev/null; then
+      state=unmounted mount_point=$listed
+    fi
+  done < <(findmnt -l -n -s -o TARGET 2>/dev/null || true)
+  echo "volume:$((number++))=$state|$kind|$label|$mount_point"
+done <<< "$directories"

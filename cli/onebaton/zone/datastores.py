@@ -1,0 +1,39 @@
+"""Finds the datastores whose drivers need more on a front-end than a container may do."""
+
+from collections.abc import Iterator
+from xml.etree import ElementTree
+
+from onebaton.model.finding import Finding
+from onebaton.zone.api import OneZone
+
+_LVM_DRIVERS = frozenset({"fs_lvm", "fs_lvm_ssh", "lvm"})
+
+
+def read_container_obstacles(api: OneZone, endpoint: str) -> list[Finding]:
+    pool = ElementTree.fromstring(str(api.request(endpoint, "datastorepool.info")))  # noqa: S314 - of the zone's own oned
+    return [*find_container_obstacles(pool)]
+
+
+def find_container_obstacles(pool: ElementTree.Element) -> Iterator[Finding]:
+    """Without ``BRIDGE_LIST``, a driver works on the front-end itself."""
+    for datastore in pool:
+        bridges = datastore.findtext("TEMPLATE/BRIDGE_LIST", "").split() or ["localhost"]
+        if not any(name == "localhost" or name.startswith("127.") for name in bridges):
+            continue
+        number, driver = datastore.findtext("ID"), datastore.findtext("TM_MAD", "").lower()
+        what = f"a container cannot manage the datastore {datastore.findtext('NAME')}"
+        if driver in _LVM_DRIVERS:
+            yield Finding(
+                "datastore-lvm",
+                what,
+                f"without BRIDGE_LIST, its driver {driver} needs the SAN's block devices",
+                f"Set BRIDGE_LIST to hypervisors with access: `onedatastore update {number}`.",
+            )
+        elif datastore.findtext("TEMPLATE/NFS_AUTO_ENABLE", "").lower() == "yes":
+            yield Finding(
+                "datastore-automount",
+                what,
+                "with NFS_AUTO_ENABLE, its driver mounts it on the front-end",
+                "Mount it on the hosts and the hypervisors, add it to platform.volumes, and remove "
+                f"NFS_AUTO_ENABLE: `onedatastore update {number}`.",
+            )

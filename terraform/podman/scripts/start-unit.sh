@@ -1,0 +1,42 @@
+# shellcheck shell=sh
+# Installs the systemd unit that runs a node on its host, and waits until it has started the node.
+unit=onebaton-node-$NODE.service
+own=/etc/onebaton/nodes/$NODE
+
+cat >"/etc/systemd/system/$unit" <<UNIT
+# onebaton.instance=$INSTANCE
+[Unit]
+Description=OpenNebula front-end $NODE
+Wants=network-online.target
+After=network-online.target remote-fs.target time-sync.target
+RequiresMountsFor=$(podman info --format '{{ .Store.GraphRoot }}')
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=/bin/bash $own.sh run
+ExecStopPost=/bin/bash $own.sh clean
+SyslogIdentifier=${unit%.service}
+KillMode=mixed
+TimeoutStopSec=180
+Restart=always
+RestartSec=5
+RestartPreventExitStatus=78
+
+[Install]
+WantedBy=multi-user.target
+UNIT
+mkdir -p "${own%/*}"
+rm -f "$own.replaced"
+printf '%s\n' "$PROGRAM" >"$own.sh"
+systemctl enable --quiet "$unit"
+# The unit has to outlast a loss of power.
+sync "$own.sh" "${own%/*}" "/etc/systemd/system/$unit" /etc/systemd/system/multi-user.target.wants
+systemctl start "$unit"
+until [ -e "$RUNTIME/started" ]; do
+    if ! systemctl is-active --quiet "$unit"; then
+        journalctl --identifier "${unit%.service}" --lines 5 --output cat >&2
+        echo "$unit did not start on $HOST" >&2
+        exit 1
+    fi
+    sleep 0.5
+done

@@ -1,0 +1,229 @@
+"""A zone on two podman hosts. Each test starts from the result of the previous one."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from tests.e2e.conftest import NEW, OLD, wait_whole
+from tests.e2e.containers import run_script, running_containers, wait_for_boot
+from tests.e2e.platform_labs import roll_under_writes
+from tests.e2e.podman_hosts import (
+    EXPORTS,
+    SHARED,
+    HostedLab,
+    hosted_lab,
+    list_nodes,
+    switch_off,
+    switch_on,
+)
+from tests.e2e.running import run, wait_until
+
+from onebaton import shell
+
+pytestmark = pytest.mark.e2e
+
+BRIDGED, PLAIN = "hosted-host1", "hosted-host2"
+REFUSED = 4
+NETWORK = "ip -br link; ip -br -4 address; ip -4 route; nft list ruleset"
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[HostedLab]:
+    with hosted_lab("hosted", "10.201.87") as made:
+        yield made
+
+
+
+
+def find_switch_port(host: str) -> str:
+    index = run_script(host, "cat /sys/class/net/eth0/iflink")
+    return next(
+        p.parent.name for p in Path("/sys/class/net").glob("*/ifindex") if p.read_text() == index
+    )
+
+
+def refuse(lab: HostedLab) -> str:
+    outcome = run(lab.command("bootstrap", "--version", OLD))
+    assert (outcome.status, lab.containers()) == (REFUSED, []), outcome.err
+    return " ".join(outcome.err.split())
+
+
+def find_node(lab: HostedLab, host: str) -> tuple[str, str]:
+    """The name and the address of a host's first node."""
+    name = list_nodes(host)[0]
+    return name, lab.addresses(name[-2])[int(name[-1]) - 1]
+
+
+def connect(container: str, address: str) -> None:
+    run_script(container, f"timeout 5 bash -c 'head -n 1 < /dev/tcp/{address}/22' | grep SSH")
+
+
+def test_a_filtered_mac_address_and_a_used_address_are_refused(lab: HostedLab):
+    before, port = run_script(PLAIN, NETWORK), find_switch_port(PLAIN)
+    connect(BRIDGED, lab.hosts[PLAIN])
+    # As a virtual switch of VMware: it knows only the machine's own MAC address.
+    run(["bridge", "link", "set", "dev", port, "learning", "off", "flood", "off"])
+    run_script(PLAIN, f"ip address add {lab.addresses('a')[0]}/24 dev eth0")
+    try:
+        refusal = refuse(lab)
+    finally:
+        run(["bridge", "link", "set", "dev", port, "learning", "on", "flood", "on"])
+        run_script(PLAIN, f"ip address del {lab.addresses('a')[0]}/24 dev eth0")
+    assert f"the address {lab.addresses('a')[0]} of node hosted-a1 is in use" in refusal
+    assert f"a new MAC address on {lab.hosts[PLAIN]} is not reachable" in refusal
+    assert run_script(PLAIN, NETWORK) == before
+
+
+def test_a_missing_mount_and_a_missing_podman_are_refused(lab: HostedLab):
+    run_script(PLAIN, f"umount {SHARED}; mv /usr/bin/podman /root")
+    run_script(BRIDGED, f"umount {SHARED}; echo 'nas:/one {SHARED} nfs noauto' > /etc/fstab")
+    try:
+        refusal = refuse(lab)
+    finally:
+        run_script(PLAIN, "mv /root/podman /usr/bin")
+        for host in lab.hosts:
+            run_script(host, f": > /etc/fstab; mount --bind {EXPORTS}/first {SHARED}")
+    assert "`apt-get install podman`" in refusal
+    assert f"{SHARED} on {lab.hosts[PLAIN]} is not shared" in refusal
+    assert f"{SHARED} is not mounted on {lab.hosts[BRIDGED]}" in refusal
+
+
+def test_nodes_start_on_both_hosts(lab: HostedLab):
+    lab.onebaton("bootstrap", "--version", OLD, timeout_s=900)
+    assert [*map(list_nodes, lab.hosts)] == [["hosted-a1", "hosted-a3"], ["hosted-a2"]]
+
+
+def test_a_roll_across_two_hosts_loses_nothing(lab: HostedLab):
+    roll_under_writes(lab, writes_hz=20.0, timeout_s=900)
+    assert [*map(list_nodes, lab.hosts)] == [["hosted-b1", "hosted-b3"], ["hosted-b2"]]
+    for host in lab.hosts:
+        assert len(run_script(host, "podman images --quiet").split()) == 1
+        left = "podman volume ls --quiet; ls /etc/onebaton/nodes /etc/systemd/system | grep hosted"
+        assert len(run_script(host, left).split()) == 3 * len(list_nodes(host))
+
+
+@pytest.mark.parametrize("host", [BRIDGED, PLAIN])
+def test_a_node_and_its_host_reach_each_other_wherever_an_address_is(lab: HostedLab, host):
+    (node, address), moving = find_node(lab, host), f"{lab.net}.101"
+    connect(host, address)
+    connect(node, lab.hosts[host])
+    connect(node, "10.202.0.1")
+    assert run_script(node, "cat /sys/class/net/eth1/mtu") == "1400\n"
+    machines = (node, *lab.hosts)
+    for holder in machines:
+        device = "br0" if holder == BRIDGED else "eth0"
+        run_script(
+            holder, f"ip address add {moving}/24 dev {device}; arping -c 1 -U -I {device} {moving}"
+        )
+        for machine in machines:
+            connect(machine, moving)
+        run_script(holder, f"ip address del {moving}/24 dev {device}")
+
+
+def test_a_host_does_not_take_its_nodes_processes_for_its_own(lab: HostedLab):
+    listing = f"{shell.script('node/service/unit.sh')}oned_processes; find_processes -x oned"
+    assert run_script(PLAIN, "pgrep -x oned")
+    assert run_script(PLAIN, listing) == ""
+    assert len(run_script(find_node(lab, PLAIN)[0], listing).split()) == 2
+
+
+def test_a_hypervisors_reboot_knows_its_nodes(lab: HostedLab):
+    listed = run_script(BRIDGED, shell.script("hypervisors/processes.sh"))
+    assert listed.split()[::2] == list_nodes(BRIDGED)
+
+
+def test_a_node_has_limits_and_rotates_its_logs(lab: HostedLab):
+    node, _ = find_node(lab, PLAIN)
+    (shown,) = json.loads(run_script(PLAIN, f"podman container inspect {node}"))
+    assert shown["HostConfig"]["Memory"] == 768 << 20
+    assert not {"CAP_SYS_ADMIN", "CAP_SYS_PTRACE"} & {*shown["EffectiveCaps"]}
+    assert [m["Destination"] for m in shown["Mounts"] if m["Type"] == "volume"] == [
+        "/var/lib/mysql"
+    ]
+    run_script(node, "systemctl is-active logrotate.timer && systemctl start logrotate.service")
+
+
+def test_a_node_follows_the_mounts_of_its_host(lab: HostedLab):
+    node, _ = find_node(lab, PLAIN)
+    process = running_containers()[node]
+
+    def change(command: str, *expected: str) -> None:
+        run_script(PLAIN, command)
+        listing = f"find {SHARED} -mindepth 1 -printf '%f '"
+        wait_until(command, lambda: (*run_script(node, listing).split(),) == expected, timeout_s=30)
+
+    change(f"umount {SHARED}")
+    assert "Read-only" in run_script(node, f"touch {SHARED}/image 2>&1 || true")
+    change(f"mount --bind --make-private {EXPORTS}/second {SHARED}", "of-second")
+    change(f"umount {SHARED}; mount --bind {EXPORTS}/first {SHARED}", "of-first")
+    below = f"{SHARED}/of-first"
+    change(f"mount -t tmpfs none {below}; touch {below}/below", "of-first", "below")
+    change(f"umount {below}", "of-first")
+    assert running_containers()[node] == process
+
+
+@pytest.mark.long
+def test_nodes_outlast_an_update_of_podman(lab: HostedLab):
+    before = running_containers(lab.name)
+    run_script(PLAIN, "apt-get install --reinstall --yes podman conmon runc </dev/null")
+    run_script(PLAIN, "systemctl restart podman.service podman.socket podman-restart.service")
+    assert running_containers(lab.name) == before
+    lab.onebaton("drift", "--version", OLD if "hosted-a1" in before else NEW)
+
+
+@pytest.mark.long
+def test_a_node_starts_after_its_mount_and_a_masked_server_stays_down(lab: HostedLab):
+    node, address = find_node(lab, PLAIN)
+    run_script(node, "systemctl mask opennebula.service")
+    switch_off(PLAIN, is_graceful=True)
+    switch_on(lab.network, PLAIN)
+    journal = f"journalctl --unit onebaton-node-{node}"
+    wait_until("the unit's wait", lambda: f"waiting for {SHARED}" in run_script(PLAIN, journal))
+    assert node not in running_containers()
+    lab.connect_storage(PLAIN)
+    wait_until("the node", lambda: run_script(PLAIN, "podman ps --quiet"))
+    wait_for_boot(node)
+    assert lab.raft(address) is None
+    run_script(node, "systemctl unmask opennebula.service; systemctl start opennebula.service")
+    wait_whole(lab)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("loss", ["power", "network"])
+def test_the_node_of_a_returning_host_yields_to_its_replacement(lab: HostedLab, loss):
+    (node, _), port = find_node(lab, PLAIN), find_switch_port(PLAIN)
+    if loss == "power":
+        switch_off(PLAIN)
+    else:
+        run(["ip", "link", "set", port, "down"])
+    without = lab.variant("lost", (f', "{lab.hosts[PLAIN]}"', ""))
+    wait_until("a leader", lab.leader)
+    replaced = run(lab.command("replace", node, "--yes", config=without), timeout_s=900)
+    assert replaced.status == 0, replaced.err
+    assert node in list_nodes(BRIDGED)
+
+    if loss == "power":
+        switch_on(lab.network, PLAIN)
+        lab.connect_storage(PLAIN)
+    else:
+        run(["ip", "link", "set", port, "up"])
+    state = f"systemctl is-failed onebaton-node-{node} || true"
+    wait_until("the old node to yield", lambda: run_script(PLAIN, state) == "failed\n")
+    assert (
+        run_script(PLAIN, "podman ps --quiet; ls /etc/onebaton/nodes | grep replaced")
+        == f"{node}.replaced\n"
+    )
+    wait_whole(lab)
+
+    lab.onebaton("replace", node, "--yes")
+    assert (list_nodes(PLAIN), len(lab.containers())) == ([node], 3)
+    wait_whole(lab)
+
+
+def test_destroy_leaves_nothing_on_the_hosts(lab: HostedLab):
+    lab.onebaton("destroy", "--yes")
+    left = "ip link; findmnt; podman volume ls; ls /etc/systemd/system /etc/onebaton/nodes"
+    for host in lab.hosts:
+        assert run_script(host, f"({left}) | grep -E 'vethob|onebaton-|hosted-' || true") == ""
+        assert (list_nodes(host), run_script(host, f"ls {SHARED}")) == ([], "of-first\n")
