@@ -10,6 +10,7 @@ from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.hypervisors import examine_hypervisors
 from onebaton.adoption.image import Target, lacks_release
+from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, survey_zone
 from onebaton.config.inventory import InventoryConfig
@@ -24,6 +25,7 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
 from onebaton.zone.api import OneZone, session_of
+from onebaton.zone.datastores import read_container_obstacles
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +48,7 @@ def adopt_zone(
     *,
     force: bool,
 ) -> Adopted:
-    """The zone and its machines are only read."""
+    """Nothing lasting is changed in the zone or on its machines."""
     base = out.absolute().parent
     directory = out.with_name(InventoryConfig().directory)
     source = SecretSource(file=access.password_file)
@@ -64,14 +66,25 @@ def adopt_zone(
                 f"--version: the zone runs {installed}, and OpenNebula cannot downgrade",
                 resolution=f"Name {installed} or a later release.",
             )
-        platform = platform or platform_of(found.machine)
+        hosting, reasons = None, []
+        if platform == "podman" or (platform is None and platform_of(found.machine) != "aws"):
+            reporter.progress("examining the front-ends as hosts")
+            storage = read_container_obstacles(open_api(timeout_s=60.0), access.endpoint)
+            hosting = examine_front_ends(ssh, found, storage)
+            # Front-ends in local containers get further ones beside them.
+            if hosting.obstacles and (platform is None or platform_of(found.machine) == "podman"):
+                reasons, hosting = hosting.obstacles, None
+        platform = platform or ("podman" if hosting else platform_of(found.machine))
         if platform == "kvm":
             reporter.progress("examining the hypervisors")
             subnet = found.address.network
             api = open_api(timeout_s=60.0)
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)
-        draft = describe(found, platform, base, Target(version, lacks_release) if version else None)
+        target = Target(version, lacks_release) if version else None
+        draft = describe(found, platform, base, target, hosting)
+        if reasons and platform == "kvm":
+            draft.notes.append(f"the front-ends cannot host the new nodes: {explain(reasons[0])}")
         entries = [str(entry.value) for entry in draft.proposals if entry.key == "baked"]
         if not force:
             _require_free(directory, entries)

@@ -13,12 +13,15 @@ from onebaton.adoption.document import Draft
 from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.image import Target, draft_image
 from onebaton.adoption.interpreters import fit_to_system
+from onebaton.adoption.inventory import belongs_to_host
 from onebaton.adoption.item import Item
 from onebaton.adoption.kvm import draft_kvm
-from onebaton.adoption.network import bound_directory
+from onebaton.adoption.network import bound_directory, is_shared_mount
+from onebaton.adoption.podman import Hosting, draft_hosts
 from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, vips_of
 from onebaton.config.packages import is_removed
+from onebaton.config.podman import PRIVILEGED_PACKAGES
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
 from onebaton.model.facts import VENDOR_HOOK, describe_bound, is_same_charset
@@ -34,8 +37,16 @@ _PLATFORMS: Mapping[str, str] = {
 LARGE_SQLITE_BYTES = 64 << 20
 
 
-def describe(found: ForeignZone, platform: str, base: Path, target: Target | None = None) -> Draft:
+def describe(
+    found: ForeignZone,
+    platform: str,
+    base: Path,
+    target: Target | None = None,
+    hosting: Hosting | None = None,
+) -> Draft:
     """Draft the configuration; paths below ``base`` are written relative to it."""
+    if hosting is not None:
+        found = replace(found, solo_size=1)
     access, machine, zone = found.access, found.machine, found.zone
     servers = ", ".join(f"{server.name} ({server.address})" for server in zone.servers)
     leader = f"led by {found.leader.name}" if found.leader is not None else "without a leader"
@@ -50,6 +61,8 @@ def describe(found: ForeignZone, platform: str, base: Path, target: Target | Non
     draft_image(draft, machine, target or Target())
     if platform == "kvm":
         draft_kvm(draft, found)
+    elif hosting is not None:
+        draft_hosts(draft, hosting)
     else:
         draft.guess("platform", _reason(machine.virtualisation, platform))
     draft.settings["network"] = _network(draft, found, platform)
@@ -101,11 +114,21 @@ def _notes(found: ForeignZone) -> Iterator[str]:
 
 def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[Item]:
     """The items for ``inventory``; some belong in other sections."""
-    volumes = []
+    volumes, has_hosts = [], platform == "podman" and "hosts" in draft.settings["platform"]
     is_moved = platform == "aws" and found.machine.virtualisation != "amazon"
     for item in fit_to_system(found.inventory.items, draft.system):
         kind, _, name = item.id.partition(":")
-        if platform == "podman" and (directory := bound_directory(item)):
+        if has_hosts and is_shared_mount(item):
+            volumes.append(f"{name}:{name}")
+        elif has_hosts and belongs_to_host(item):
+            continue
+        elif has_hosts and kind == "package" and name in PRIVILEGED_PACKAGES:
+            yield replace(
+                item, fate="dropped", doubt="it stays on the hosts: no container can use it"
+            )
+        elif has_hosts and item.package.removeprefix("package:") in PRIVILEGED_PACKAGES:
+            yield replace(item, fate="dropped", doubt="")
+        elif platform == "podman" and (directory := bound_directory(item)):
             volumes.append(f"{directory}:{name}")
         elif is_moved and kind in ("nameserver", "route", "time-server") and not item.doubt:
             yield replace(item, doubt="it may not be reachable from AWS")
@@ -115,7 +138,8 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
             yield item
     if volumes:
         draft.settings["platform"]["volumes"] = volumes
-        draft.guess("platform.volumes", "directories of this machine that the old servers share.")
+        place = "the hosts" if has_hosts else "this machine"
+        draft.guess("platform.volumes", f"directories of {place} that the old servers share.")
 
 
 def platform_of(machine: ForeignMachine) -> str:
@@ -218,7 +242,7 @@ def _federation(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
 
 
 def _describe_solo(draft: Draft, solo: Solo) -> None:
-    draft.guess("zone.size", "three servers survive a failure. One and five are possible too.")
+    draft.guess("zone.size", "one, three or five. Three servers on three hosts survive a failure.")
     if solo.has_vip:
         draft.notes.append(
             f"{solo.vip.ip} becomes the zone's virtual IP: remove it from the network settings of "

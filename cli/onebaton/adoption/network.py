@@ -1,7 +1,7 @@
 """The names, DNS, time servers, interfaces, routes and mounts of a front-end."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
 from itertools import filterfalse
@@ -19,6 +19,8 @@ _LOCAL_NAME = re.compile(
 _NEGOTIATED = re.compile(r"(client|mount)?addr=.*|mountport=.*|seclabel")
 #: The virtual interfaces of containers and VMs that run on the machine.
 _VIRTUAL = re.compile(r"(docker|virbr|podman|cni|veth|vnet|lxcbr).*")
+_REMOTE = re.compile(r"[^/]*:|//")
+_SHARED_KINDS = ("virtiofs", "9p", "gfs2", "ocfs2", "ceph", "fuse.ceph-fuse")
 
 
 def find_items(scan: Scan) -> Iterator[Item]:
@@ -69,7 +71,7 @@ def _interfaces_and_routes(scan: Scan) -> Iterator[Item]:
         if name != main:
             subnet = str(next(ip.network for other, ip in addresses if other == name))
             item = _declared("interface", name, f"interface in {subnet}", "interfaces")
-            doubt = "on kvm, add it to platform.interfaces instead; a `module` must provide it"
+            doubt = "with hosts, add it to platform.interfaces instead; a `module` must provide it"
             if name in scan.names("bridge"):
                 item = replace(item, fate="dropped")
                 doubt = "a bridge of the hypervisor, which stays; declare it if front-ends need it"
@@ -86,7 +88,7 @@ def _mounts(scan: Scan) -> Iterator[Item]:
     seen = {*map(_unescape, scan.names("image-mount"))}
     for escaped, kind, source, options in scan.rows("mount"):
         target = _unescape(escaped)
-        is_remote = bool(re.match(r"[^/]*:|//", source))
+        is_remote = bool(_REMOTE.match(source))
         is_system = debian.is_system_mount(target) or not target.startswith("/")
         if target in seen or kind in ("swap", "autofs") or (is_system and not is_remote):
             continue
@@ -112,6 +114,15 @@ def bound_directory(item: Item) -> str:
     """The source directory of a bind mount within its file system; otherwise empty."""
     found = re.fullmatch(r"mount of /dev/\S+\[(/.*)\]", item.what)
     return _unescape(found[1]) if found else ""
+
+
+def is_shared_mount(item: Item) -> bool:
+    """Whether a mount's files are not the machine's own, so that a container can share them."""
+    mount = item.entry[1] if item.entry and item.id.startswith("mount:") else None
+    if not isinstance(mount, Mapping):
+        return False
+    is_remote = _REMOTE.match(mount["source"]) or mount["type"] in _SHARED_KINDS
+    return bool(is_remote or bound_directory(item))
 
 
 def _unescape(text: str) -> str:

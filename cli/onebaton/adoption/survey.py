@@ -61,6 +61,7 @@ class ForeignZone:
     :param solo: ``None`` unless it is a single front-end without Raft.
     :param hypervisors: by name; only examined if new nodes are to run on them.
     :param references: to the front-ends' own addresses and names.
+    :param solo_size: the number of servers that replace a front-end without Raft.
     """
 
     access: Access
@@ -75,6 +76,7 @@ class ForeignZone:
     solo: Solo | None = None
     hypervisors: Mapping[str, Candidate | Unknown] = field(default_factory=dict)
     references: tuple[Reference, ...] = ()
+    solo_size: int = 3
 
     @property
     def hosts(self) -> list[SshTarget]:
@@ -96,9 +98,9 @@ class ForeignZone:
 
     @property
     def size(self) -> int:
-        """The number of servers, or one more if it is even; three for one without Raft."""
+        """The number of servers, or one more if it is even."""
         if self.solo is not None:
-            return 3
+            return self.solo_size
         count = len(self.zone.servers)
         return count if count % 2 else count + 1
 

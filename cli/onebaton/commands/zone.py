@@ -78,7 +78,10 @@ def adopt(
     ] = Path("~/.ssh/id_ed25519"),
     platform: Annotated[
         PlatformName | None,
-        Option(help="Where new nodes are to run. Default: kvm, except for containers and AWS."),
+        Option(
+            help="Where new nodes are to run. Default: podman on the old front-ends if they "
+            "qualify; otherwise kvm, except for containers and AWS."
+        ),
     ] = None,
     version: Annotated[
         str | None,
@@ -89,7 +92,8 @@ def adopt(
 ) -> None:
     """Write the cluster.yaml of an existing zone that was not built by onebaton.
 
-    The zone is read through its API, its machines over ssh; nothing is changed there.
+    The zone is read through its API, its machines over ssh; nothing is changed there. To test
+    the network, each front-end takes a free address for a few seconds.
     """
     access = usecases.adopt.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
     print_lines(usecases.adopt.adopt(access, out, platform, version, force=force))

@@ -1,11 +1,16 @@
 """``finalize``: discards the old generation of a cut-over."""
 
+import contextlib
+import socket
+from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
 from onebaton.hypervisors.model import Machine
 from onebaton.model.world import World
+from onebaton.parallel import within
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import leader_of
@@ -38,13 +43,29 @@ def finalize(context: Context) -> ReportView:
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
         change.verify_cloud()
         change.take_steps(decide)
-        notes = describe_foreign_machines(world)
+        notes = (*describe_foreign_machines(world), *_describe_hosts(context, world))
         if hosts:
             run = HostRun(change)
             run.upgrade(leader_of(world).version, hosts, notes=notes)
             notes += tuple(run.notes)
             run.require_no_failure(notes)
         return change.report(f"zone {zone}: the last cut-over is final", notes=notes)
+
+
+def _describe_hosts(context: Context, world: World) -> Iterator[str]:
+    """Say what to do with old front-ends that host nodes."""
+    addresses = {*context.config.podman_hosts}
+    for host in context.config.podman_hosts:
+        with contextlib.suppress(OSError, UnicodeError):
+            addresses.add(within(5, partial(socket.gethostbyname, host), name="resolve"))
+    servers = world.last_cutover.zone.servers if world.last_cutover is not None else ()
+    if names := [server.name for server in servers if {server.name, server.address} & addresses]:
+        yield (
+            f"keep {', '.join(names)} running: the nodes are there. To remove the old front-end, "
+            "run there `apt-get remove opennebula opennebula-flow opennebula-gate "
+            "opennebula-fireedge`, or the same with dnf. Do not purge them, and do not delete "
+            "/var/lib/one: it may hold the datastores (docs/podman.md)"
+        )
 
 
 def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
