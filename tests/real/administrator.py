@@ -78,6 +78,11 @@ class Administrator:
                 del settings["hypervisors"]
         return outcome
 
+    def install_podman(self, *addresses: str) -> None:
+        """The lab's hosts need runc for this kernel's control groups."""
+        for address in addresses:
+            self.estate.run_script(address, "install_podman.sh")
+
     def accept_proposals(self) -> int:
         """Accept every entry of the inventory that needs a decision; returns their number."""
         entry = re.compile(r"^( +)# - ", re.MULTILINE)

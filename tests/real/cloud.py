@@ -236,3 +236,12 @@ def answers(address: str, port: int) -> bool:
 
 def _state_of(vm: ET.Element) -> tuple[int, int]:
     return int(vm.findtext("STATE")), int(vm.findtext("LCM_STATE"))
+
+
+def set_up_like_minione(estate: Estate) -> Cloud:
+    cloud = Cloud(estate, is_customised=False)
+    for datastore in (0, 1):
+        shared = "SHARED = YES\nTM_MAD = qcow2\nDISK_TYPE = FILE"
+        estate.call(estate.vip, "one.datastore.update", datastore, shared, 1)
+    cloud.set_up("localhost")
+    return cloud

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.e2e.containers import as_script, run_in, run_script, running_containers
 from tests.e2e.lab import LEADER, Lab
+from tests.e2e.podman_hosts import list_nodes
 from tests.real.images import SCRIPTS
 
 from onebaton.process import run
@@ -15,7 +16,7 @@ from onebaton.process import run
 HAND_BUILT = "hand-built"
 #: Host names, with the last number of their addresses.
 FRONT_ENDS = {"fe1": 5, "fe2": 6, "fe3": 7}
-MACHINES = {**FRONT_ENDS, "kvm1": 50, "kvm2": 51, "kvm3": 52, "storage": 60}
+MACHINES = {**FRONT_ENDS, "spare": 8, "kvm1": 50, "kvm2": 51, "kvm3": 52, "storage": 60}
 #: STATE of a server without Raft, and of a leader.
 LEADING = (0, LEADER)
 
@@ -28,6 +29,8 @@ class Estate(Lab):
     #: Writes a second, through the virtual IP and through the servers.
     write_rates_hz = (17.0, 3.0)
     has_fireedge = True
+    #: The hand-built front-ends can run containers.
+    hosts_nodes = False
     hypervisor_names = ("kvm1",)
     #: For new nodes. A bake starts oned once, on the image's own configuration.
     image_scripts: tuple[str, ...] = ("disable_marketplaces.sh",)
@@ -69,6 +72,10 @@ class Estate(Lab):
         """Addresses of the running front-end machines of all generations."""
         containers = running_containers()
         return [address for address in self.front_ends() if self._container(address) in containers]
+
+    def containers(self) -> list[str]:
+        hosts = (f"{self.name}-{name}" for name in (*FRONT_ENDS, "spare") if self.hosts_nodes)
+        return sorted([*super().containers(), *(n for host in hosts for n in list_nodes(host))])
 
     def vip_holders(self) -> list[str]:
         """Addresses of the machines that have the virtual IP."""

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import wait_for_boot
+from tests.e2e.podman_hosts import as_podman_host
 from tests.e2e.running import wait_until
 from tests.kvm.hosts import SCRIPTS as KVM_SCRIPTS
 from tests.kvm.hosts import WITH_TAP_DEVICES, disable_hairpin
@@ -105,6 +106,8 @@ def build_like_minione(estate: Estate, packages: Packages) -> None:
     start_machines(estate, packages, ("fe1",))
     estate.own_address = estate.hypervisor
     estate.run_script(estate.hypervisor, "configure_like_minione.sh")
+    if not estate.has_fireedge:
+        remove_fireedge(estate, estate.hypervisor)
     _start_single(estate)
 
 
@@ -153,18 +156,32 @@ def start_machines(
         ],
         timeout_s=30,
     )
-    addresses = {machine: f"{estate.net}.{MACHINES[machine]}" for machine in machines}
     storage = estate.folder / "storage"
     shutil.rmtree(storage, ignore_errors=True)
     storage.mkdir()
+    add_machines(estate, packages, machines, *options, roles=roles)
+
+
+def add_machines(
+    estate: Estate,
+    packages: Packages,
+    machines: Iterable[str],
+    *options: str,
+    roles: Mapping[str, Role] | None = None,
+) -> None:
+    network, storage = f"onebaton-{estate.name}", estate.folder / "storage"
+    addresses = {machine: f"{estate.net}.{MACHINES[machine]}" for machine in machines}
     for machine, address in addresses.items():
         role, own = FRONT_END, ["--volume", f"{storage}:{SHARED}"]
-        if machine not in FRONT_ENDS:
+        is_front_end = machine in (*FRONT_ENDS, "spare")
+        if not is_front_end:
             # A reboot ends a container, and its next start writes /etc/hosts again.
             known = (f"--add-host={name}:{place}" for name, place in addresses.items())
             role, own = HYPERVISOR, ["--restart=always", *known]
         elif address in estate.hypervisors:
             role, own = ONE_MACHINE, []
+        if is_front_end and estate.hosts_nodes:
+            own += as_podman_host(address)
         role = (roles or {}).get(machine, role)
         PODMAN.run(
             [
@@ -175,6 +192,8 @@ def start_machines(
             ],
             timeout_s=120,
         )
+    if estate.hosts_nodes:
+        disable_hairpin(network)
     key = (estate.folder / "ssh_key.pub").read_text()
     names = " ".join(f"{address} {machine}" for machine, address in addresses.items())
     for machine, address in addresses.items():

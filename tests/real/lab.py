@@ -41,6 +41,7 @@ def built_estate(
     directory.mkdir(parents=True, exist_ok=True)
     with alone(directory / "suite-in-use"):
         remove_hand_built(place.name)
+        _forget_hosts(directory)
         with lab_of(*place, version=FIRST, bakes=()) as lab:
             _clear_previous_run(lab.folder, logs)
             made = kind(lab.folder, lab.name, lab.net)
@@ -54,6 +55,14 @@ def built_estate(
                     remove_hand_built(place.name)
                     # Virtual machines have gone with their hypervisor.
                     shutil.rmtree(lab.folder / "state/terraform/kvm", ignore_errors=True)
+                    if made.hosts_nodes:
+                        _forget_hosts(directory)
+                        lab.prepare(version=FIRST)
+
+
+def _forget_hosts(directory: Path) -> None:
+    """Nodes have gone with their podman hosts. Local ones are found without Terraform's state."""
+    shutil.rmtree(directory / "state/terraform/podman", ignore_errors=True)
 
 
 def _clear_previous_run(directory: Path, logs: Path) -> None:

@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 from tests.real.administrator import Administrator
-from tests.real.cloud import Cloud
+from tests.real.cloud import set_up_like_minione
 from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT, Estate, OneMachineEstate
 from tests.real.hand_built import build_like_minione
@@ -27,11 +27,7 @@ def estate(packages: Packages) -> Iterator[Estate]:
 
 @pytest.fixture(scope="module")
 def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
-    cloud = Cloud(estate, is_customised=False)
-    for datastore in (0, 1):
-        shared = "SHARED = YES\nTM_MAD = qcow2\nDISK_TYPE = FILE"
-        estate.call(estate.vip, "one.datastore.update", datastore, shared, 1)
-    cloud.set_up("localhost")
+    cloud = set_up_like_minione(estate)
     cloud.deploy_vm()
     return Zone(estate, cloud, pytestconfig.stash.setdefault(FIGURES, []))
 
