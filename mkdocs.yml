@@ -32,6 +32,7 @@ nav:
       - Adopting a zone: adopt.md
       - Demo and new zones: start.md
       - Platforms: platforms.md
+      - Podman hosts: podman.md
       - KVM hosts: kvm.md
       - Operating systems: images.md
       - AWS: aws.md

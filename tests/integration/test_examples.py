@@ -18,10 +18,10 @@ UNITS = sorted((EXAMPLES / "systemd").iterdir())
 INSTALLED = "/usr/local/bin/onebaton"
 
 
-@pytest.mark.parametrize("platform", ["podman", "kvm", "aws", "module"])
+@pytest.mark.parametrize("platform", ["podman", "podman-hosts", "kvm", "aws", "module"])
 def test_the_configuration_is_valid(platform, capsys):
     file = EXAMPLES / platform / "cluster.yaml"
-    assert load(file, environ={}, files=False).platform.kind == platform
+    assert load(file, environ={}, files=False).platform.kind == platform.partition("-")[0]
     assert main.main(["config", "check", "--without-files", "--config", str(file)]) == 0
     assert "warning" not in capsys.readouterr().err
 
