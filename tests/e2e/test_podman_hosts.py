@@ -34,8 +34,6 @@ def lab() -> Iterator[HostedLab]:
         yield made
 
 
-
-
 def find_switch_port(host: str) -> str:
     index = run_script(host, "cat /sys/class/net/eth0/iflink")
     return next(

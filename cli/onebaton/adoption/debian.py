@@ -109,8 +109,9 @@ is_hypervisor_package = _name_matcher(
     openvswitch-switch"""
 )
 HYPERVISOR_UNITS = ("opennebula-libvirt-exporter.service",)
-#: Of a front-end that hosts nodes, these stay with the host.
-is_podman_file = _matcher(*_below("/etc", "containers cni"))
+#: Of a front-end that hosts nodes, these stay with the host. podman brings netbase, whose
+#: script writes /etc/networks.
+is_podman_file = _matcher(*_below("/etc", "containers cni networks"))
 is_podman_package = _name_matcher(
     """podman* crun runc conmon netavark aardvark-dns containernetworking-plugins containers-*
     container-selinux golang-github-containers-* buildah catatonit criu* passt* slirp4netns

@@ -10,6 +10,7 @@ from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.config.inventory import SECRET_OPTION
+from onebaton.platform.podman_hosts.machine import RUNTIME
 
 #: Names that every machine, or every container, has in its own ``/etc/hosts``.
 _LOCAL_NAME = re.compile(
@@ -90,7 +91,9 @@ def _mounts(scan: Scan) -> Iterator[Item]:
         target = _unescape(escaped)
         is_remote = bool(_REMOTE.match(source))
         is_system = debian.is_system_mount(target) or not target.startswith("/")
-        if target in seen or kind in ("swap", "autofs") or (is_system and not is_remote):
+        if target in seen or kind in ("swap", "autofs", "nsfs") or (is_system and not is_remote):
+            continue
+        if target.startswith(f"{RUNTIME}/"):
             continue
         if target == "/" or (target in debian.SYSTEM_PARTITIONS and not is_remote):
             continue

@@ -9,7 +9,9 @@ from tests.unit.adoption.test_draft import found, printed, written
 from onebaton.adoption.draft import describe
 from onebaton.adoption.inventory import Inventory, fate_of
 from onebaton.adoption.item import Item
+from onebaton.adoption.network import find_items
 from onebaton.adoption.podman import Hosting
+from onebaton.adoption.scan import Scan
 from onebaton.config.host_rules import PODMAN_RULES
 from onebaton.config.podman import PodmanConfig
 from onebaton.errors import ConfigError
@@ -74,3 +76,13 @@ def test_what_a_container_cannot_have_is_refused():
     config = cluster_config(platform={"hosts": ["10.0.0.100"]}, inventory=inventory)
     keys = [key for rule in PODMAN_RULES for key, _ in rule(config, config.platform)]
     assert keys == ["platform.hosts[0]", "inventory.declared.mounts[0]", "inventory.baked[0]"]
+
+
+def test_the_mounts_of_nodes_are_no_items_of_their_host():
+    mounts = [
+        ("/srv/one", "nfs4", "nas:/one", "rw"),
+        ("/run/onebaton-nodes/lab-a1/volume0", "nfs4", "nas:/one", "rw"),
+        ("/run/netns/other", "nsfs", "nsfs[net:[4026532818]]", "rw"),
+    ]
+    scan = Scan("10.0.0.5", {"hostname": [["fe1"]], "mount": mounts}, ())
+    assert [item.id for item in find_items(scan)] == ["mount:/srv/one"]

@@ -115,7 +115,10 @@ CASES = {
     "unknown key like none": (
         "  kind: podman",
         "  kind: podman\n  xyz: 1",
-        ["18: platform.xyz: unknown key; valid keys: kind, memory_mib, volumes"],
+        [
+            "18: platform.xyz: unknown key; valid keys: kind, hosts, ssh, bridge, macvlan, vlan, "
+            "mtu, interfaces, memory_mib, volumes"
+        ],
     ),
     "unknown section": (
         "oned:\n",

@@ -1,5 +1,7 @@
 """The doctor's verdicts on the hosts of virtual machines."""
 
+from dataclasses import replace
+
 import pytest
 from tests.fakes.desired import desired
 from tests.fakes.examiner import HOOK, VIP
@@ -42,7 +44,10 @@ def test_a_platform_without_hosts_has_no_rows():
 def test_each_problem_of_a_host_has_one_check(requirement, blocks):
     problem = requirement.unmet("id", "what", "evidence", "remedy", blocks=blocks)
     inputs = case("a", "b", "c", problems=(problem,))
-    assert problems_of(inputs) == [(f"host-{requirement}", B if blocks else W, blocks)]
+    placement = replace(inputs.placement, has_containers=requirement is not Requirement.KVM)
+    assert problems_of(replace(inputs, placement=placement)) == [
+        (f"host-{requirement}", B if blocks else W, blocks)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -69,3 +74,14 @@ def test_a_host_with_a_majority_of_the_voters_is_a_warning(hosts, is_at_risk):
 def test_memory_must_be_reserved_on_hosts_that_opennebula_knows(host, hypervisor, verdicts):
     inputs = case(host, memory=(hypervisor,), hostnames={host: "own"})
     assert [row.verdict for row in host_checks.reserved_memory.diagnose(inputs)] == verdicts
+
+
+@pytest.mark.parametrize("has_containers", [True, False])
+def test_a_datastore_on_a_san_blocks_only_containers(has_containers):
+    inputs, problem = case("a", "b", "c"), Requirement.MOUNTS.unmet("datastore-lvm", "", "", "")
+    inputs = replace(
+        inputs,
+        checkup=replace(inputs.checkup, survey=CloudSurvey(container_obstacles=(problem,))),
+        placement=replace(inputs.placement, has_containers=has_containers),
+    )
+    assert problems_of(inputs) == [("host-mounts", B, True)] * has_containers
