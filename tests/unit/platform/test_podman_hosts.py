@@ -65,7 +65,18 @@ def make_platform(hosts: list[str], answers: dict, recorded_on: str | None) -> H
         (["two"], {"one": DeadlineError("podman is slow")}, "one", NodeState.RUNNING),
         (["two"], {"one": listing("new", 2)}, "one", NodeState.RUNNING),
         (["one"], {}, "one", NodeState.VANISHED),
-        (["one", "two"], {"one": listing("old", 1)}, "two", NodeState.VANISHED),
+        (
+            ["two"],
+            {"one": UnavailableError("renamed"), "two": listing("new", 2)},
+            "one",
+            NodeState.RUNNING,
+        ),
+        (
+            ["one", "two"],
+            {"one": listing("old", 1), "two": UnavailableError("no route")},
+            "two",
+            NodeState.RUNNING,
+        ),
         (
             ["one", "two"],
             {"one": listing("old", 3), "two": listing("new", 2)},
@@ -89,6 +100,18 @@ def test_a_node_is_neither_lost_nor_confused_by_accident(hosts, answers, recorde
 def test_nodes_do_not_vanish_when_hosts_are_added_or_removed(hosts, recorded_on):
     with pytest.raises(RefusedError, match="cannot be added or removed"):
         make_platform(hosts, {}, recorded_on).nodes()
+
+
+def test_the_node_of_a_renamed_host_is_not_its_own_predecessor():
+    platform = make_platform(["alias"], dict.fromkeys(("one", "alias"), listing("new", 2)), "one")
+    assert platform.place([NODE]).host_of == {NODE.name: "alias"}
+    assert platform._former == ()
+
+
+def test_a_running_node_counts_although_the_state_is_older():
+    stopped = [listing("new", 1)[0] | {"State": "exited"}]
+    platform = make_platform(["one", "two"], {"one": stopped, "two": listing("newer", 2)}, "one")
+    assert [node.instance for node in platform.nodes()] == ["newer"]
 
 
 def test_a_host_that_does_not_answer_blocks_new_nodes():

@@ -43,6 +43,7 @@ class Machines:
     def __init__(self, **facts: FrontEndFacts | Unknown) -> None:
         self.facts = facts
         self.asked: list[SshTarget] = []
+        self.raft = self
 
     def facts_of(self, hosts: Sequence[SshTarget]) -> dict[str, FrontEndFacts | Unknown]:
         self.asked += hosts

@@ -66,17 +66,25 @@ class HostedPodmanPlatform(PodmanPlatform):
 
     def _containers(self) -> tuple[Container, ...]:
         """One container for each of the zone's nodes, and all foreign ones."""
-        recorded = {c.name: c for c in list_recorded(self._resources(), self.cluster)}
+        recorded = [*list_recorded(self._resources(), self.cluster)]
+        hosts = self.settings.hosts
+        instances = {container.node.instance for container in recorded}
+
+        def rank(found: Container) -> tuple[bool, bool, bool, int]:
+            """A replaced node stops itself, while Terraform's state may be an old copy."""
+            is_recorded, is_listed = found.node.instance in instances, found.host in hosts
+            return self._is_running_node(found), is_recorded, is_listed, found.created_at
+
         current: dict[str, Container] = {}
         foreign, former = [], []
-        for found in sorted(self._ask_hosts(recorded.values()), key=lambda c: -c.created_at):
-            name = found.node.spec.name
+        for found in sorted(self._ask_hosts(recorded), key=rank, reverse=True):
             if not is_ours(found.labels, self.cluster):
                 foreign.append(found)
-            elif name in current or recorded.get(name, found).host != found.host:
+            # A host that was renamed lists the same container under both names.
+            elif (
+                current.setdefault(found.node.spec.name, found).node.instance != found.node.instance
+            ):
                 former.append(found)
-            else:
-                current[name] = found
         listed = (*current.values(), *foreign)
         self._listed, self._former = listed, tuple(former)
         return listed
@@ -183,12 +191,15 @@ class HostedPodmanPlatform(PodmanPlatform):
     # Changes
 
     def _variables(self) -> dict[str, object]:
-        now = self.clock.now()
+        now, present = self.clock.now(), {c.node.instance for c in self._listed}
+        # Terraform keeps the name that a node's host had at its creation.
+        recorded = list_recorded(self._resources(), self.cluster)
+        hosts = self._host_of | {c.name: c.host for c in recorded if c.node.instance in present}
         return {
             **super()._variables(),
             "memory_mib": self.settings.memory_mib,
             "volumes": [],
-            "hosts": self._host_of | {name: host for name, (host, _) in self._new.items()},
+            "hosts": hosts | {name: host for name, (host, _) in self._new.items()},
             "machines": {name: machine.describe(now) for name, (_, machine) in self._new.items()},
         }
 
@@ -202,8 +213,17 @@ class HostedPodmanPlatform(PodmanPlatform):
         for (name, digest), hosts in grouped(images).items():
             self._images.send(name, digest, hosts)
         for container in self._former:
+            self._remove_if_replaced(container)
+
+    def _remove_if_replaced(self, container: Container) -> None:
+        """Only a node that has seen its successor is certainly obsolete."""
+        name, host = container.name, container.host
+        test = shlex.join(["test", "-e", f"/etc/onebaton/nodes/{name}.replaced"])
+        if self.ssh.run(target_of(host), test, what=f"examining {name}", check=False).status:
+            self._warn_once(f"{host} has a second container of {name}, which is left as it is")
+        else:
             self._remove(container)
-            self.reporter.note(f"removed the replaced node {container.name} from {container.host}")
+            self.reporter.note(f"removed the replaced node {name} from {host}")
 
     def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
         super()._verify(desired, todo)
