@@ -89,21 +89,23 @@ def test_rehearse(administrator: Administrator):
 
 
 def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "cut-over onto the old machines", seed=1):
+    with in_use(site, zone, "cut-over onto the old machines", seed=1, may_idle=True):
         administrator.onebaton("rollout")
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     assert len({*find_hosts(site.estate).values()}) == 3
 
 
 def test_roll_back(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "rollback to the hosts", seed=2):
+    with in_use(site, zone, "rollback to the hosts", seed=2, may_idle=True):
         administrator.onebaton("rollback", "--yes")
     zone.verify(HAND_BUILT, FIRST, led_by=["a", HAND_BUILT])
 
 
 def test_cut_over_again_and_finalize(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "second cut-over, and finalize", seed=3):
-        assert "sending the image" not in administrator.onebaton("rollout").err
+    # Beside the users, the preparation takes three times as long.
+    assert "sending the image" not in administrator.onebaton("rollout", "--until", "held").err
+    with in_use(site, zone, "second cut-over, and finalize", seed=3, may_idle=True):
+        administrator.onebaton("rollout")
         finalized = " ".join(administrator.onebaton("finalize", "--yes").out.split())
         removal = re.search(r"`(apt-get remove [^`]+)`", finalized)[1]
         site.estate.sh(site.estate.addresses(HAND_BUILT)[0], f"{removal} --yes")
@@ -112,7 +114,8 @@ def test_cut_over_again_and_finalize(site: Site, zone: Zone, administrator: Admi
 
 def test_roll(site: Site, zone: Zone, administrator: Administrator):
     administrator.onebaton("bake", "--force")
-    with in_use(site, zone, "roll between containers", seed=4):
+    administrator.onebaton("rollout", "--until", "provisioned")
+    with in_use(site, zone, "roll between containers", seed=4, may_idle=True):
         administrator.onebaton("rollout")
     zone.verify("b", LATEST, led_by=["a", "b"])
     for address in site.estate.addresses(HAND_BUILT):

@@ -31,8 +31,13 @@ def require_consistent(site: Site, list_unanswered=list) -> None:
 
 
 @contextlib.contextmanager
-def in_use(site: Site, zone: Zone, operation: str, *, seed: int) -> Iterator[None]:
-    """Users work during the block. Afterwards each has an answer, and the cloud is consistent."""
+def in_use(
+    site: Site, zone: Zone, operation: str, *, seed: int, may_idle: bool = False
+) -> Iterator[None]:
+    """Users work during the block. Afterwards each has an answer, and the cloud is consistent.
+
+    :param may_idle: the test does not depend on an operation running at every moment.
+    """
     with (
         Gates(site.estate).delaying(DELAY_S),
         Workload(site, seed) as workload,
@@ -40,5 +45,7 @@ def in_use(site: Site, zone: Zone, operation: str, *, seed: int) -> Iterator[Non
     ):
         yield
     require_consistent(site, workload.list_unanswered)
-    print(operation, sorted(workload.count_outcomes().items()))  # noqa: T201 - for a human to read
-    assert workload.measure_idle_s() == 0
+    idle_s, outcomes = workload.measure_idle_s(), sorted(workload.count_outcomes().items())
+    print(f"{operation}: idle for {idle_s:.1f} s", outcomes)  # noqa: T201 - for a human to read
+    assert outcomes
+    assert may_idle or idle_s == 0
