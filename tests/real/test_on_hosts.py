@@ -54,6 +54,8 @@ def find_hosts(estate: Estate) -> dict[str, str]:
 
 def wait_for_failover(estate: Estate, former: str) -> None:
     wait_until("another leader", lambda: estate.leader() not in (None, former), timeout_s=TIMEOUT_S)
+    # A server that led for a moment keeps the address until its hook has announced it for 10 s.
+    wait_until("one holder of the virtual IP", lambda: estate.vip_holders() == [estate.leader()])
 
 
 def require_recovered(site: Site, zone: Zone) -> None:

@@ -1,5 +1,6 @@
 """Runs a block while users work, and checks the cloud afterwards."""
 
+from onebaton.process import ProgramError
 import contextlib
 from collections.abc import Iterator
 
@@ -21,7 +22,10 @@ def require_consistent(site: Site, list_unanswered=list) -> None:
     found = []
 
     def is_consistent() -> bool:
-        found[:] = [*list_unanswered(), *find_differences(site)]
+        try:
+            found[:] = [*list_unanswered(), *find_differences(site)]
+        except ProgramError as error:  # a domain can end while the domains are read
+            found[:] = error.details
         return not found
 
     with contextlib.suppress(AssertionError):
