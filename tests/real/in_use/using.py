@@ -1,6 +1,5 @@
 """Runs a block while users work, and checks the cloud afterwards."""
 
-from onebaton.process import ProgramError
 import contextlib
 from collections.abc import Iterator
 
@@ -10,6 +9,8 @@ from tests.real.in_use.gates import Gates
 from tests.real.in_use.site import Site
 from tests.real.in_use.workload import Workload
 from tests.real.zone import Zone
+
+from onebaton.process import ProgramError
 
 #: How long after a command the cloud has to be at rest.
 SETTLE_S = 120.0
