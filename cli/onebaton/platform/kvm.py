@@ -24,7 +24,7 @@ from onebaton.platform import seed_disk
 from onebaton.platform.kvm_preflight import Preflight
 from onebaton.platform.libvirt import LABELS, HostFacts, Libvirt
 from onebaton.platform.module import ModulePlatform, Seen
-from onebaton.platform.nodes import Difference, Inventory
+from onebaton.platform.nodes import HOST_KEY, Difference, Inventory
 from onebaton.platform.placement import (
     check_vip_interfaces,
     choose_hosts,
@@ -34,8 +34,6 @@ from onebaton.platform.placement import (
 )
 from onebaton.platform.seed_disk import FirstBoot, Link
 from onebaton.templates import part, render_template
-
-HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def render_domain(
@@ -125,8 +123,7 @@ class KvmPlatform(ModulePlatform):
 
     def place(self, desired: Sequence[NodeSpec]) -> Placement:
         inventory = self._inventory()
-        kept = {machine.node.spec for machine in inventory.machines.values()}
-        return self._place(inventory, desired, [spec for spec in desired if spec not in kept])[0]
+        return self._place(inventory, desired, inventory.without_machine(desired))[0]
 
     def _place(
         self, inventory: Inventory, desired: Sequence[NodeSpec], new: Sequence[NodeSpec]

@@ -30,6 +30,7 @@ from onebaton.templates import part
 from onebaton.waiting import Pending, wait_for
 
 QUERY_TIMEOUT_S = 30.0
+HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +73,10 @@ class Inventory:
     def nodes(self) -> tuple[Node, ...]:
         existing = {name: machine.node for name, machine in self.machines.items()}
         return tuple(node for _, node in sorted({**self.lost, **existing}.items()))
+
+    def without_machine(self, desired: Sequence[NodeSpec]) -> list[NodeSpec]:
+        kept = {machine.node.spec for machine in self.machines.values()}
+        return [spec for spec in desired if spec not in kept]
 
     def machine_address(self, name: str) -> str:
         return address_of(self.parts[0], name)

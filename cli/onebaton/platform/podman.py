@@ -18,6 +18,7 @@ from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeSpec
 from onebaton.platform.nodes import (
+    HOST_KEY,
     Difference,
     Inventory,
     TerraformPlatform,
@@ -43,7 +44,6 @@ BOOT_TIMEOUT_S = 120.0
 LIFETIME_S = 1800
 
 ROUTES = Path("/proc/net/route")
-HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 
 
 def parse_routes(text: str) -> tuple[tuple[str, IPv4Network], ...]:

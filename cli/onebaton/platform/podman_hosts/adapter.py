@@ -13,9 +13,9 @@ from onebaton.model.node import NodeSpec, NodeState
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import call_each
-from onebaton.platform.nodes import Difference, Inventory, require_addresses
+from onebaton.platform.nodes import HOST_KEY, Difference, Inventory, require_addresses
 from onebaton.platform.placement import check_vip_interfaces, choose_hosts, require_placeable
-from onebaton.platform.podman import APPLY_TIMEOUT_S, HOST_KEY, PodmanPlatform
+from onebaton.platform.podman import APPLY_TIMEOUT_S, PodmanPlatform
 from onebaton.platform.podman_hosts.examine import HostExaminer
 from onebaton.platform.podman_hosts.images import HostImages
 from onebaton.platform.podman_hosts.machine import HostedMachine
@@ -136,8 +136,7 @@ class HostedPodmanPlatform(PodmanPlatform):
 
     def place(self, desired: Sequence[NodeSpec]) -> Placement:
         inventory = self._inventory()
-        kept = {machine.node.spec for machine in inventory.machines.values()}
-        return self._place(inventory, desired, [spec for spec in desired if spec not in kept])[0]
+        return self._place(inventory, desired, inventory.without_machine(desired))[0]
 
     def _place(
         self, inventory: Inventory, desired: Sequence[NodeSpec], new: Sequence[NodeSpec]
