@@ -34,9 +34,9 @@ def lines_of(script: str, pattern: str) -> str:
 def test_a_rule_of_a_cut_off_is_found_and_no_other(rule: str, is_found: bool):
     script = [
         "port=2633 grpc_port=2634",
-        lines_of("cut_off.sh", r"^outside=.*?^requests=.*?$"),
+        lines_of("service/cut_off.sh", r"^outside=.*?^requests=.*?$"),
         f"iptables -w 1 -I INPUT {rule}",
-        lines_of("examine.sh", r"^if nft list table inet onebaton_cut .*?^fi$"),
+        lines_of("inspection/examine.sh", r"^if nft list table inet onebaton_cut .*?^fi$"),
     ]
     # The rule exists only in this empty network namespace.
     words = ["unshare", "--net", "bash", "-euo", "pipefail", "-c", "\n".join(script)]
