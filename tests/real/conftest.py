@@ -8,6 +8,7 @@ from tests.real.cloud import Cloud
 from tests.real.estate import Estate
 from tests.real.figures import Figures, format_table
 from tests.real.hand_built import build_zone
+from tests.real.in_use.site import CephEstate, Site
 from tests.real.lab import LOGS, Build, built_estate
 from tests.real.packages import MissingPackagesError, Packages, find_packages
 from tests.real.zone import Zone
@@ -33,6 +34,13 @@ def build() -> Build:
 def estate(packages: Packages, build, request: pytest.FixtureRequest) -> Iterator[Estate]:
     with built_estate(build, packages, LOGS / request.path.stem) as made:
         yield made
+
+
+@pytest.fixture(scope="module")
+def site(estate: CephEstate) -> Site:
+    made = Site(estate)
+    made.set_up()
+    return made
 
 
 @pytest.fixture(scope="module")

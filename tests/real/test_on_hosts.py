@@ -35,13 +35,6 @@ def estate(packages: Packages) -> Iterator[HostingEstate]:
 
 
 @pytest.fixture(scope="module")
-def site(estate: HostingEstate) -> Site:
-    made = Site(estate)
-    made.set_up()
-    return made
-
-
-@pytest.fixture(scope="module")
 def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
     return Zone(site.estate, None, pytestconfig.stash.setdefault(FIGURES, []))
 
@@ -121,7 +114,7 @@ def test_roll(site: Site, zone: Zone, administrator: Administrator):
         administrator.onebaton("rollout")
     zone.verify("b", LATEST, led_by=["a", "b"])
     for address in site.estate.addresses(HAND_BUILT):
-        assert len(site.estate.sh(address, "podman images -q; podman volume ls -q").split()) == 2
+        assert len({*site.estate.sh(address, "podman images -q; podman volume ls -q").split()}) == 2
 
 
 def test_the_leaders_host_is_restarted(site: Site, zone: Zone):

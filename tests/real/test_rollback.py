@@ -48,13 +48,6 @@ def estate(packages: Packages, request: pytest.FixtureRequest) -> Iterator[CephE
 
 
 @pytest.fixture(scope="module")
-def site(estate: CephEstate) -> Site:
-    made = Site(estate)
-    made.set_up()
-    return made
-
-
-@pytest.fixture(scope="module")
 def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
     return Zone(site.estate, None, pytestconfig.stash.setdefault(FIGURES, []))
 
