@@ -102,7 +102,7 @@ class HostedPodmanPlatform(PodmanPlatform):
                 continue
             is_silent = isinstance(answer, UnavailableError | RefusedError)
             assumed = [container for container in recorded if container.host == host]
-            if assumed and (host in self.settings.hosts or not is_silent):
+            if host in self.settings.hosts or not is_silent:
                 self._warn_once(f"the nodes on {host} were not checked: {answer.message}")
                 yield from assumed
 
@@ -122,7 +122,8 @@ class HostedPodmanPlatform(PodmanPlatform):
         return {c.node.spec.name: c.host for c in self._listed if is_ours(c.labels, self.cluster)}
 
     def _read_host_key(self, machine: str) -> tuple[str, Completed]:
-        for container in self._containers():
+        is_listed = any(container.node.instance == machine for container in self._listed)
+        for container in self._listed if is_listed else self._containers():
             if container.node.instance == machine:
                 script = shlex.join(["podman", "exec", container.name, "cat", HOST_KEY])
                 host, what = target_of(container.host), "reading a node's host key"
@@ -243,5 +244,5 @@ class HostedPodmanPlatform(PodmanPlatform):
         )
 
     def remove_image(self, image: Image) -> None:
-        self._images.remove(image.digest, self.settings.hosts)
+        self._images.prune(self.settings.hosts, discarded=image.digest)
         super().remove_image(image)

@@ -42,7 +42,9 @@ class HostImages:
 
     def send(self, name: str, digest: str, hosts: Iterable[str]) -> None:
         """Send an image to those of the hosts that lack it; ``digest`` is its id."""
-        tag = shlex.join(["podman", "tag", digest, self._name(digest)])
+        tag = shlex.join(
+            ["podman", "tag", digest, self._name(digest), f"{self._repository}:latest"]
+        )
         ask = partial(self.ssh.run, script=tag, what="looking for the image", check=False)
         answers = on_all([*map(target_of, sorted({*hosts}))], ask)
         sent = {host: 0 for host, answer in answers.items() if answer.status}
@@ -87,14 +89,13 @@ class HostImages:
             except process.ProgramError as error:
                 raise explain_failure(error.completed, host, what) from None
 
-    def prune(self, hosts: Iterable[str]) -> None:
-        script = shell.script("platform/podman_hosts/prune_images.sh", repository=self._repository)
-        self._clean(hosts, script)
-
-    def remove(self, digest: str, hosts: Iterable[str]) -> None:
-        self._clean(hosts, shlex.join(["podman", "image", "rm", "--ignore", self._name(digest)]))
-
-    def _clean(self, hosts: Iterable[str], script: str) -> None:
+    def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
+        """``discarded`` is the digest of an image that no future node needs."""
+        script = shell.script(
+            "platform/podman_hosts/prune_images.sh",
+            repository=self._repository,
+            discarded=discarded.removeprefix("sha256:"),
+        )
         what = "removing unused images"
         self.reporter.progress(what)
         run = partial(self.ssh.run, script=script, timeout_s=IMPORT_TIMEOUT_S, what=what)

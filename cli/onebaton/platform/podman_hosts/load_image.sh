@@ -8,4 +8,4 @@ source ../../node/access/errors.sh
 nice ionice -c 2 -n 7 podman load --quiet >/dev/null
 podman image exists "$id" ||
   fail image-digest "the image that arrived on {host} is not sha256:$id" "Run the same command again."
-podman tag "$id" "$name"
+podman tag "$id" "$name" "${name%:*}:latest"

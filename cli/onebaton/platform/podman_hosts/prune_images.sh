@@ -1,10 +1,15 @@
 # shellcheck shell=bash
-# Remove the zone's images that no container uses. The newest stays: a rollout needs it after a
-# rehearsal or a rollback. An image that has another name too only loses this one.
-: "${repository:?}"
+# Remove the zone's images that no container uses. The one of the latest new node stays: a rollout
+# needs it after a rehearsal or a rollback. An image that has another name too only loses this one.
+: "${repository:?}" "${discarded?}"  # the id of an image that goes even if it is the latest
 
+kept=$(podman image inspect --format '{{ .Id }}' "$repository:latest" 2>/dev/null) || kept=
+if [[ -n $kept && $kept == "$discarded" ]]; then
+  podman image rm "$repository:latest" >/dev/null
+  kept=
+fi
 used=$(podman ps --all --no-trunc --format '{{ .ImageID }}')
-podman images --sort created --format '{{ .Repository }} {{ .Tag }}' |
-  awk -v own="$repository" '$1 == own && seen++ { print $2 }' | while read -r tag; do
-  [[ $used == *"$tag"* ]] || podman image rm "$repository:$tag" >/dev/null
+podman images --format '{{ .Repository }} {{ .Tag }}' |
+  awk -v own="$repository" '$1 == own && $2 != "latest" { print $2 }' | while read -r tag; do
+  [[ "$kept $used" == *"$tag"* ]] || podman image rm "$repository:$tag" >/dev/null
 done
