@@ -246,7 +246,8 @@ class KvmPlatform(ModulePlatform):
         """A host that was given up has returned, with a node that has been replaced since."""
         commands = f"destroy {machine.instance}; undefine {machine.instance}"
         self.reporter.warn(
-            f"{host_name(uri)} has a former machine of {name}, which was replaced. "
+            f"{host_name(uri)} has a former machine of {name}, which was replaced. If its "
+            "image lacks onebaton-address.service, it can take the address of its replacement. "
             f"Remove it: {shlex.join(['virsh', '-c', uri, commands])}"
         )
 

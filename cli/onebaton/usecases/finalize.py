@@ -1,16 +1,13 @@
 """``finalize``: discards the old generation of a cut-over."""
 
-import contextlib
-import socket
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
 from onebaton.hypervisors.model import Machine
 from onebaton.model.world import World
-from onebaton.parallel import within
+from onebaton.node.access.names import resolve_locally
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import leader_of
@@ -54,10 +51,8 @@ def finalize(context: Context) -> ReportView:
 
 def _describe_hosts(context: Context, world: World) -> Iterator[str]:
     """Say what to do with old front-ends that host nodes."""
-    addresses = {*context.config.podman_hosts}
-    for host in context.config.podman_hosts:
-        with contextlib.suppress(OSError, UnicodeError):
-            addresses.add(within(5, partial(socket.gethostbyname, host), name="resolve"))
+    hosts = context.config.podman_hosts
+    addresses = {*hosts, *map(resolve_locally, hosts)}
     servers = world.last_cutover.zone.servers if world.last_cutover is not None else ()
     if names := [server.name for server in servers if {server.name, server.address} & addresses]:
         yield (

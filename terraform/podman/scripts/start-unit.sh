@@ -2,6 +2,7 @@
 # Installs the systemd unit that runs a node on its host, and waits until it has started the node.
 unit=onebaton-node-$NODE.service
 own=/etc/onebaton/nodes/$NODE
+storage=$(podman info --format '{{ .Store.GraphRoot }}')
 
 cat >"/etc/systemd/system/$unit" <<UNIT
 # onebaton.instance=$INSTANCE
@@ -9,7 +10,7 @@ cat >"/etc/systemd/system/$unit" <<UNIT
 Description=OpenNebula front-end $NODE
 Wants=network-online.target
 After=network-online.target remote-fs.target time-sync.target
-RequiresMountsFor=$(podman info --format '{{ .Store.GraphRoot }}')
+RequiresMountsFor=$storage
 StartLimitIntervalSec=0
 
 [Service]
@@ -29,7 +30,8 @@ mkdir -p "${own%/*}"
 rm -f "$own.replaced"
 printf '%s\n' "$PROGRAM" >"$own.sh"
 systemctl enable --quiet "$unit"
-# The unit has to outlast a loss of power.
+# The image, the container and the unit have to outlast a loss of power.
+sync --file-system "$storage"
 sync "$own.sh" "${own%/*}" "/etc/systemd/system/$unit" /etc/systemd/system/multi-user.target.wants
 systemctl start "$unit"
 until [ -e "$RUNTIME/started" ]; do

@@ -142,3 +142,9 @@ def test_a_node_yields_only_to_its_own_successor(tmp_path, holder, is_replaced):
     argv = ["sh", str(script), "eth0", NODE.address, derive_mac(NODE.address, 0, NOW)]
     env = {"PATH": f"{tmp_path}:{os.defpath}"}
     assert process.run(argv, env=env, timeout_s=30, check=False).status == int(not is_replaced)
+
+
+def test_a_silent_host_is_reported_although_no_node_is_recorded_there():
+    platform = make_platform(["one"], {"one": UnavailableError("no route")}, None)
+    assert not platform.nodes()
+    assert platform._warnings == {"the nodes on one were not checked: no route"}

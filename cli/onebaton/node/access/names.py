@@ -32,6 +32,13 @@ def names_note(store: Store) -> Note[dict[str, str]]:
     )
 
 
+def resolve_locally(name: str) -> str:
+    """The IPv4 address that this machine knows for a name; otherwise the name itself."""
+    with suppress(OSError, UnicodeError):
+        return within(LOCAL_S, lambda: socket.gethostbyname(name), name="resolver")
+    return name
+
+
 @dataclass(slots=True)
 class ServerNames:
     """Several threads may use it.
