@@ -329,7 +329,7 @@ class Context(contextlib.ExitStack):
             self.config.ssh,
             known_hosts=known_hosts,
             host_key=self.platform.host_key,
-            node_user="root" if self.config.podman_hosts else None,
+            node_user=None if self.config.platform.kind == "module" else "root",
             deadline_factor=self.config.deadline_factor,
             resolve=self.server_names.resolve,
         )

@@ -242,7 +242,7 @@ class SshConfig(Section):
     """ssh access to the nodes."""
 
     user: UserName = "root"
-    """User on the nodes."""
+    """User on your own machines, and on those of a module: root, or one with sudo."""
     port: Port = 22
     """Port of sshd on the nodes."""
     key: ExistingFile
