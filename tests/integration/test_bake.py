@@ -20,7 +20,7 @@ from onebaton.context import SystemClock
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.image.bake import PackerBuilder, TrialFailedError, bake_image
 from onebaton.image.catalogue import Catalogue, changed_packages
-from onebaton.image.recipe import read_index
+from onebaton.image.repository import read_index
 from onebaton.model.image import Image, Schema
 from onebaton.platform.podman import PodmanPlatform
 from onebaton.platform.podman_images import Podman, PodmanBuild

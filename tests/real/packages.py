@@ -16,7 +16,7 @@ from tests.e2e.lab import ROOT
 
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import OnebatonError
-from onebaton.image.recipe import Package, read_index
+from onebaton.image.repository import Package, read_index
 
 #: The zone is built with the first, rolled to the second if it exists, and cut over to the third.
 #: ``SINGLE_FROM`` names an older first release, for ``test_single.py`` alone.

@@ -22,7 +22,7 @@ from onebaton.config.packages import describe_removal, is_removed, with_successo
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.starter import KEY_LINE, name_base, series_of, vendors_repository
 from onebaton.errors import ConfigError, UnavailableError
-from onebaton.image.recipe import read_index
+from onebaton.image.repository import read_index
 
 LOGIN_FILE = "repository_login"
 #: The series in a repository's URL, as in ``/repo/6.10/Debian/12`` and ``/repo/6.10.2/``.

@@ -15,7 +15,7 @@ from onebaton.errors import ConfigError, OnebatonError, StepFailedError
 from onebaton.hypervisors.model import Cause, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines
 from onebaton.hypervisors.repository import choose_repository, pack_repository
-from onebaton.image.recipe import public_url, with_login
+from onebaton.image.repository import public_url, with_login
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret

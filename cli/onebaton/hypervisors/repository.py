@@ -9,7 +9,7 @@ from onebaton.config.distributions import replace_system
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
-from onebaton.image.recipe import (
+from onebaton.image.repository import (
     is_local,
     local_directory,
     public_url,

@@ -22,14 +22,16 @@ from onebaton.image.recipe import (
     TEMPLATE,
     Recipe,
     ingredients,
-    is_local,
-    local_directory,
     node_template,
     plugin_file,
-    public_url,
     read_custom_scripts,
-    render_auth_conf,
     script_order,
+)
+from onebaton.image.repository import (
+    is_local,
+    local_directory,
+    public_url,
+    render_auth_conf,
     select,
     with_login,
 )

@@ -13,7 +13,7 @@ import pytest
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.image import recipe
-from onebaton.image.recipe import public_url, read_index, select
+from onebaton.image.repository import public_url, read_index, select
 
 VERSIONS = ("6.9.5-1", "6.10.0-1", "6.10.0-2", "6.10.0-10", "6.10.5-1", "1:7.0.2-1~rc1")
 
@@ -133,7 +133,7 @@ def test_a_server_that_sends_without_end_fills_no_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     (tmp_path / "Packages.xz").write_bytes(bytes(100_001))
-    monkeypatch.setattr(recipe, "INDEX_LIMIT_BYTES", 100_000)
+    monkeypatch.setattr("onebaton.image.repository.INDEX_LIMIT_BYTES", 100_000)
     handler = functools.partial(SimpleHTTPRequestHandler, directory=str(tmp_path))
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -144,7 +144,7 @@ def test_a_server_that_sends_without_end_fills_no_memory(
 
 
 def test_a_suite_has_an_index_for_each_component(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(recipe.platform, "machine", lambda: "aarch64")
+    monkeypatch.setattr("platform.machine", lambda: "aarch64")
     for component, name in (("main", "opennebula"), ("extra", "opennebula-flow")):
         folder = tmp_path / "dists/stable" / component / "binary-arm64"
         folder.mkdir(parents=True)
