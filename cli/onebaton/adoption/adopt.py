@@ -9,7 +9,7 @@ from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.hypervisors import examine_hypervisors
-from onebaton.adoption.image import Target, lacks_release
+from onebaton.adoption.image import find_target
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, survey_zone
@@ -61,7 +61,9 @@ def adopt_zone(
         open_api = partial(OneZone, session, zone_id=zone_id, resolve=names.resolve)
         found = survey_zone(access, open_api(), ssh, reporter)
         installed = found.machine.version
-        if version is not None and version_key(version) < version_key(installed):
+        reporter.progress("looking for the release")
+        target = find_target(found.machine, version)
+        if target.version is not None and version_key(target.version) < version_key(installed):
             raise RefusedError(
                 f"--version: the zone runs {installed}, and OpenNebula cannot downgrade",
                 resolution=f"Name {installed} or a later release.",
@@ -81,7 +83,6 @@ def adopt_zone(
             api = open_api(timeout_s=60.0)
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)
-        target = Target(version, lacks_release) if version else None
         draft = describe(found, platform, base, target, hosting)
         if reasons and platform == "kvm":
             draft.notes.append(f"the front-ends cannot host the new nodes: {explain(reasons[0])}")

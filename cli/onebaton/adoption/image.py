@@ -19,14 +19,13 @@ from onebaton.config.distributions import (
     replace_system,
 )
 from onebaton.config.packages import describe_removal, is_removed, with_successors
+from onebaton.config.release_urls import is_series, list_release_urls, series_of, split_url
 from onebaton.config.repository import RepositoryConfig
-from onebaton.config.starter import KEY_LINE, name_base, series_of, vendors_repository
-from onebaton.errors import ConfigError, UnavailableError
-from onebaton.image.repository import read_index
+from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
+from onebaton.errors import UnavailableError, UsageError
+from onebaton.image.releases import explain_missing, list_releases, read_releases
 
 LOGIN_FILE = "repository_login"
-#: The series in a repository's URL, as in ``/repo/6.10/Debian/12`` and ``/repo/6.10.2/``.
-_SERIES_IN_URL = re.compile(r"(?<=/)\d\.\d+(\.\d+)*(?=/|$)")
 
 #: Whether a repository is known to lack a release.
 Lacks = Callable[[Repository, str], bool]
@@ -73,7 +72,7 @@ def _draft_repository(
     distribution, release, _ = machine.system
     for system, found in _list_mirrors(machine, source, version):
         if not lacks(found, version):
-            if found != source:
+            if source is None or source.url not in list_release_urls(found.url, version):
                 draft.guess(
                     "image.repository",
                     f"the old servers' repository, at its address for this release and "
@@ -98,12 +97,11 @@ def _list_mirrors(
     distribution, _, codename = machine.system
     if source is None or distribution not in ("debian", "ubuntu"):
         return
-    url, old = source.url, named_by_base(codename)
-    if series_of(version) != series_of(machine.version):
-        url = _SERIES_IN_URL.sub(series_of(version), url, count=1)
+    old = named_by_base(codename)
     for system in list_for_release(version):
         # Without a system in its URL, it is known to have packages for the old one only.
-        if found := replace_system(url, system.repository) or (url if system is old else None):
+        url = replace_system(source.url, system.repository) or source.url * (system is old)
+        for found in list_release_urls(url, version) if url else ():
             yield system, replace(source, url=found)
 
 
@@ -148,10 +146,10 @@ def choose_source(repositories: Sequence[Repository], version: str) -> Repositor
     """
 
     def rank(repository: Repository) -> tuple[bool, bool, bool]:
-        found = _SERIES_IN_URL.search(repository.url)
-        is_series = found is not None and series_of(found[0]) == series_of(version)
+        found = split_url(repository.url)
+        has_series = found is not None and series_of(found[1]) == series_of(version)
         is_named = "opennebula" in f"{repository.url} {repository.components}".lower()
-        return is_named and is_series, is_named and found is None, is_named or is_series
+        return is_named and has_series, is_named and found is None, is_named or has_series
 
     others = [
         repository
@@ -161,16 +159,53 @@ def choose_source(repositories: Sequence[Repository], version: str) -> Repositor
     return max(others, key=rank, default=None)
 
 
-def lacks_release(repository: Repository, version: str) -> bool:
-    """Read a repository's index. If it is unreachable from here, nothing is known."""
-    if not repository.url.startswith("http") or repository.needs_login:
-        return False
-    settings = RepositoryConfig.model_construct(
+def find_target(machine: ForeignMachine, wanted: str | None) -> Target:
+    """The release for ``--version``, from the old servers' repository or else the vendor's.
+
+    A full release is refused only if a repository that could be read lacks it.
+    """
+    if wanted is None:
+        return Target()
+    source = choose_source(machine.repositories, machine.version)
+    mirrors = {system.name: found for system, found in _list_mirrors(machine, source, wanted)}
+    if source is not None and (source.needs_login or not source.url.startswith("http")):
+        return Target(_require_release(wanted, source.url))
+    settings = vendors_repository(wanted, choose_for_release(wanted) or baseline())
+    vendors = RepositoryConfig.model_construct(None, **settings)
+    lacking = []
+    for repository in (*map(_as_config, mirrors.values()), vendors):
+        try:
+            releases = list_releases(repository, series_of(wanted))
+        except UnavailableError:
+            break
+        if wanted in releases or (releases and is_series(wanted)):
+            return Target(wanted if wanted in releases else releases[0], lacks_release)
+        # A mirror without the series says nothing about the release.
+        if releases or repository is vendors or is_series(wanted):
+            lacking.append((len(releases), repository))
+    if lacking:
+        raise explain_missing(max(reversed(lacking), key=lambda pair: pair[0])[1], wanted)
+    return Target(_require_release(wanted, repository.url), lacks_release)
+
+
+def _require_release(wanted: str, url: str) -> str:
+    if is_series(wanted):
+        raise UsageError(
+            f"--version: the newest release of {wanted} is unknown: `adopt` cannot read {url}",
+            resolution=f"Name the release, such as {wanted}.0.",
+        )
+    return wanted
+
+
+def _as_config(repository: Repository) -> RepositoryConfig:
+    return RepositoryConfig.model_construct(
         url=repository.url, suite=repository.suite, components=repository.components
     )
+
+
+def lacks_release(repository: Repository, version: str) -> bool:
+    """Read a repository's index. If it is unreachable from here, nothing is known."""
     try:
-        return all(package.upstream_version != version for package in read_index(settings))
-    except ConfigError:
-        return True
+        return version not in read_releases(_as_config(repository))
     except UnavailableError:
         return False

@@ -36,7 +36,10 @@ State = Annotated[
 ]
 Version = Annotated[
     str | None,
-    typer.Option(envvar="ONEBATON_VERSION", help="OpenNebula version; overrides `image.version`."),
+    typer.Option(
+        envvar="ONEBATON_VERSION",
+        help="OpenNebula release, or a series for its newest; overrides `image.version`.",
+    ),
 ]
 SignKey = Annotated[
     str | None,
@@ -158,6 +161,7 @@ def command(app: typer.Typer, words: str) -> Callable[[F], F]:
 
 def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> None:
     from onebaton.context import Context
+    from onebaton.usecases.series import resolve_series
 
     def confirm(question: str, word: str) -> None:
         if not given.yes:
@@ -168,7 +172,8 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> No
     with contextlib.ExitStack() as closing:
         try:
             with console.open_reporter(plain=given.plain, verbose=given.verbose) as reporter:
-                call.obj = closing.enter_context(Context(given.options, reporter, confirm))
+                options = resolve_series(given.options, reporter)
+                call.obj = closing.enter_context(Context(options, reporter, confirm))
                 answer = invoke(call)
             with contextlib.suppress(*[KeyboardInterrupt] * answer.is_endless):
                 _show(answer, given)

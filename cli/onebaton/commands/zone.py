@@ -40,7 +40,7 @@ def init(
     force: Force = False,
     platform: Annotated[PlatformName, Option(help="Where nodes run.")] = "podman",
     name: Annotated[str, Option(help="The zone's name.")] = "lab",
-    version: Annotated[str, Option(help="OpenNebula version to bake.")] = "6.10.0",
+    version: Annotated[str, Option(help="Release to bake, or a series for its newest.")] = "6.10.0",
     repository: Annotated[
         str | None, Option(help="URL or local directory of the packages; by default the vendor's.")
     ] = None,
@@ -85,7 +85,9 @@ def adopt(
     ] = None,
     version: Annotated[
         str | None,
-        Option(help="OpenNebula version to upgrade to, e.g. 7.4.0. Default: the installed one."),
+        Option(
+            help="Release to upgrade to: 7.4.0, or 7.4 for its newest. Default: the installed one."
+        ),
     ] = None,
     out: Annotated[Path, Option(help="The file to write.")] = DEFAULT_CONFIG,
     force: Force = False,

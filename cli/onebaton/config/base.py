@@ -7,6 +7,7 @@ another system.
 from collections.abc import Callable
 
 from onebaton.config.distributions import Distribution, baseline, choose_for_release
+from onebaton.config.release_urls import series_of
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
 
@@ -21,7 +22,7 @@ def check_base(config: ClusterConfig, warn: Callable[[str], None]) -> Distributi
             f"{system.releases}"
         )
         # The baseline also stands for systems without a file, and for packages built by oneself.
-        if system is not baseline():
+        if system is not baseline() and not system.supports(series_of(version)):
             fit = choose_for_release(version)
             other = f", or name {fit.name} in `image.repository.url` and `{key}`" if fit else ""
             raise ConfigError(problem, resolution=f"Choose another `image.version`{other}.")

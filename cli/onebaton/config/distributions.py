@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 
+from onebaton.model.zone import version_key
 from onebaton.templates import part
 
 #: The newest release of OpenNebula that onebaton knows.
@@ -46,9 +47,9 @@ class Distribution:
         return f"{self.first_release} {last}"
 
     def supports(self, version: str) -> bool:
-        """Whether the vendor supports this release of OpenNebula on it."""
-        series = _series(version)
-        return _series(self.first_release) <= series <= _series(self.last_release or version)
+        """Whether the vendor supports this release of OpenNebula on it, or one of a series."""
+        wanted, last = version_key(version), _series(self.last_release or version)
+        return version_key(self.first_release)[: len(wanted)] <= wanted and wanted[:2] <= last
 
 
 @cache

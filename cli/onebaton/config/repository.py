@@ -1,10 +1,12 @@
 """A package repository in ``cluster.yaml``."""
 
 from pathlib import Path
+from typing import Self
 
 from pydantic import ValidationInfo, field_validator
 
 from onebaton.config.distributions import Distribution, baseline, named_by_repository
+from onebaton.config.release_urls import list_release_urls
 from onebaton.config.types import (
     ExistingFile,
     Many,
@@ -37,6 +39,13 @@ class RepositoryConfig(Section):
     def distribution(self) -> Distribution:
         """The system that the packages are for; Debian 12 unless URL or suite name another."""
         return named_by_repository(self.url, self.suite) or baseline()
+
+    def at(self, url: str) -> Self:
+        return self.model_copy(update={"url": url})
+
+    def list_candidates(self, version: str) -> list[Self]:
+        """This repository, then its directories of a release and of that release's series."""
+        return [*map(self.at, dict.fromkeys((self.url, *list_release_urls(self.url, version))))]
 
     @field_validator("key")
     @classmethod

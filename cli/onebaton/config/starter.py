@@ -16,6 +16,7 @@ from onebaton.config.distributions import (
     named_by_repository,
 )
 from onebaton.config.kvm import IMAGES
+from onebaton.config.release_urls import VENDOR, split_url
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import (
     Name,
@@ -68,7 +69,7 @@ HYPERVISORS = "Each rollout upgrades the hypervisors in place. That needs root o
 #: Commands that create the files that a new ``cluster.yaml`` names.
 PASSWORD_LINES = ("mkdir -m 700 secrets", "(umask 077; openssl rand -hex 16 > secrets/oneadmin)")
 SSH_LINE = 'ssh-keygen -q -t ed25519 -N "" -f secrets/id_ed25519'
-KEY_LINE = "curl -fsSo opennebula.asc https://downloads.opennebula.io/repo/repo2.key"
+KEY_LINE = f"curl -fsSo opennebula.asc {VENDOR}/repo2.key"
 
 
 def write_config(path: Path, choices: Choices, *, force: bool) -> None:
@@ -102,7 +103,7 @@ def render_config(choices: Choices) -> str:
     if not choices.full:
         return _render_first(choices)
     options = [*_describe(ClusterConfig, choices.platform)]
-    system = _choose_system(choices)
+    system, repository = _choose_system(choices), choose_repository(choices)
     return render_template(
         "cluster.yaml.j2",
         {
@@ -111,10 +112,10 @@ def render_config(choices: Choices) -> str:
             "platform": choices.platform,
             "name": _yaml(choices.name),
             "version": choices.version,
-            "vendors_url": vendors_repository(choices.version, system)["url"],
+            "vendors_url": render_value(repository["url"]),
             "base": _yaml(system.base),
             "source_ami": {key: _yaml(value) for key, value in system.source_ami.items()},
-            "repository": None if choices.repository is None else _yaml(choices.repository),
+            "repository": None if "suite" in repository else _yaml(choices.repository),
             "on_the_web": _on_the_web(choices),
         },
     )
@@ -134,14 +135,10 @@ def interface_of(platform: str) -> str:
     return INTERFACE_NAME if platform == "aws" else "eth0"
 
 
-def series_of(version: str) -> str:
-    return ".".join(version.split(".")[:2])
-
-
 def vendors_repository(version: str, system: Distribution) -> dict[str, object]:
     """``image.repository`` for the vendor's packages of a release."""
     return {
-        "url": f"https://downloads.opennebula.io/repo/{series_of(version)}/{system.repository}",
+        "url": f"{VENDOR}/{version}/{system.repository}",
         "suite": "stable",
         "components": ["opennebula"],
         "key": "opennebula.asc",
@@ -157,14 +154,20 @@ def name_base(settings: Mapping[str, dict[str, object]], system: Distribution) -
     return "image.base"
 
 
+def choose_repository(choices: Choices) -> dict[str, object]:
+    url, vendors = choices.repository, vendors_repository(choices.version, _choose_system(choices))
+    if url is None:
+        return vendors
+    if not _on_the_web(choices):
+        return {"url": url}
+    is_mirror = split_url(url) is not None and named_by_repository(url) is not None
+    return {**vendors, "url": url} if is_mirror else {"url": url, "key": vendors["key"]}
+
+
 def _render_first(choices: Choices) -> str:
     """A short file with example addresses."""
     system = _choose_system(choices)
-    repository = vendors_repository(choices.version, system)
-    if choices.repository is not None:
-        repository = {"url": choices.repository}
-        if _on_the_web(choices):
-            repository["key"] = "opennebula.asc"
+    repository = choose_repository(choices)
     settings: dict[str, dict[str, object]] = {
         "zone": {
             "name": choices.name,

@@ -7,7 +7,7 @@ dnf_select() {
   # Another repository may be broken. What counts is whether the packages can be installed.
   options=("--setopt=reposdir=/etc/yum.repos.d,$work/sources" "--setopt=cachedir=$work/cache"
     --setopt=skip_if_unavailable=1)
-  offered=$(dnf "${options[@]}" --quiet --repo onebaton repoquery --queryformat '%{name}-%{version}\n')
+  offered=$(dnf "${options[@]}" --quiet --repo 'onebaton-*' repoquery --queryformat '%{name}-%{version}\n')
   selected=()
   for name in $(rpm -qa --queryformat '%{NAME}\n' 'opennebula*'); do
     if grep -q -x -F -- "$name-$release" <<< "$offered"; then

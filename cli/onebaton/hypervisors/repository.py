@@ -9,6 +9,7 @@ from onebaton.config.distributions import replace_system
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
+from onebaton.image.releases import locate_release
 from onebaton.image.repository import (
     is_local,
     local_directory,
@@ -20,7 +21,13 @@ from onebaton.image.repository import (
 from onebaton.model.survey import HostSoftware
 
 #: The directories of the vendor's repositories, by ID of os-release.
-_DIRECTORIES = {"debian": "Debian", "ubuntu": "Ubuntu", "almalinux": "AlmaLinux", "rhel": "RedHat"}
+_DIRECTORIES = {
+    "debian": "Debian",
+    "ubuntu": "Ubuntu",
+    "almalinux": "AlmaLinux",
+    "rocky": "AlmaLinux",
+    "rhel": "RedHat",
+}
 #: ``packages.sh`` replaces this by the directory into which it has unpacked the archive.
 HERE = "@WORK@"
 
@@ -44,7 +51,7 @@ def _derive(config: ClusterConfig, software: HostSoftware) -> RepositoryConfig |
     directory = f"{_DIRECTORIES[software.distribution]}/{software.system.rpartition('-')[2]}"
     ending = "/$basearch" if software.manager == "dnf" else ""
     if url := replace_system(repository.url, directory + ending):
-        return repository.model_copy(update={"url": url})
+        return repository.at(url)
     return repository if config.distribution.repository == directory else None
 
 
@@ -57,23 +64,26 @@ def pack_repository(
     """
     files = dict([read_key(repository.key)]) if repository.key is not None else {}
     key = f"{HERE}/{''.join(files)}"
+    # The host finds out which of them has the release: this machine may not reach them.
+    candidates = repository.list_candidates(release)
     if manager == "dnf":
-        return _pack({**files, "source": _render_repo(repository, key).encode()})
+        sections = (_render_repo(number, one, key) for number, one in enumerate(candidates))
+        return _pack({**files, "source": "".join(sections).encode()})
     if is_local(repository):
-        source = f"deb [trusted=yes] copy:{HERE}/local ./"
-        files |= _read_directory(repository, release, packages)
+        source = f"deb [trusted=yes] copy:{HERE}/local ./\n"
+        files |= _read_directory(locate_release(repository, release), release, packages)
     else:
         components = () if repository.suite.endswith("/") else repository.components
-        words = (public_url(repository), repository.suite, *components)
-        source = f"deb [signed-by={key}] {' '.join(words)}"
-    login = render_auth_conf(repository) or ""
-    return _pack({**files, "source": f"{source}\n".encode(), "login": login.encode()})
+        lines = (" ".join((public_url(one), one.suite, *components)) for one in candidates)
+        source = "".join(f"deb [signed-by={key}] {line}\n" for line in lines)
+    login = "".join(render_auth_conf(one) or "" for one in candidates)
+    return _pack({**files, "source": source.encode(), "login": login.encode()})
 
 
-def _render_repo(repository: RepositoryConfig, key: str) -> str:
+def _render_repo(number: int, repository: RepositoryConfig, key: str) -> str:
     parts = urlsplit(repository.url)
-    lines = ["[onebaton]", "name=OpenNebula", f"baseurl={public_url(repository)}"]
-    lines += ["gpgcheck=1", f"gpgkey=file://{key}", "skip_if_unavailable=0"]
+    lines = [f"[onebaton-{number}]", "name=OpenNebula", f"baseurl={public_url(repository)}"]
+    lines += ["gpgcheck=1", f"gpgkey=file://{key}"]
     if parts.username is not None:
         lines += [f"username={unquote(parts.username)}"]
         lines += [f"password={unquote(parts.password or '')}"]

@@ -9,10 +9,12 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
 from onebaton.config.inventory import InventoryConfig
+from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ImageConfig
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.image import baked
@@ -21,12 +23,14 @@ from onebaton.image.packer import SHOWN_LINES, Packer, PlatformBuild, Template
 from onebaton.image.recipe import (
     TEMPLATE,
     Recipe,
+    apt_files,
     ingredients,
     node_template,
     plugin_file,
     read_custom_scripts,
     script_order,
 )
+from onebaton.image.releases import locate_release
 from onebaton.image.repository import (
     is_local,
     local_directory,
@@ -96,6 +100,10 @@ class PackerBuilder:
         repository = with_login(self.image.repository, self.login)
         self.image = self.image.model_copy(update={"repository": repository})
 
+    @cached_property
+    def _repository(self) -> RepositoryConfig:
+        return locate_release(self.image.repository, self.image.version)
+
     def recipe(self) -> Recipe:
         """List everything that would go into the image. Changes nothing."""
         return self._prepare()[0]
@@ -116,8 +124,8 @@ class PackerBuilder:
         tag = f"{recipe.version}-{built_at:%Y%m%d%H%M%S}-{short}-{secrets.token_hex(2)}"
         directory = self.directory.absolute() / short
         variables = dict(self.platform.variables(recipe, tag))
-        if is_local(self.image.repository):
-            variables["package_folder"] = str(local_directory(self.image.repository))
+        if is_local(self._repository):
+            variables["package_folder"] = str(local_directory(self._repository))
         self._stage(directory, recipe, files, packer)
         template = Template(packer, directory, variables)
         try:
@@ -148,7 +156,7 @@ class PackerBuilder:
         base = platform.base()
         own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self.fates)}
         self.reporter.progress(f"reading the package repository {public_url(image.repository)}")
-        selection = select(image.repository, image.packages, image.version)
+        selection = select(self._repository, image.packages, image.version)
         desired = tuple((package.name, package.version) for package in selection.desired)
         distribution = image.distribution_of(base)
         files = {**ingredients(image, platform.kind, selection.version, distribution), **own}
@@ -163,7 +171,8 @@ class PackerBuilder:
             packages=desired,
             ingredients=tuple(sorted(digests.items())),
         )
-        return recipe, files
+        # Not part of the digest: the same packages from another directory give the same image.
+        return recipe, files | apt_files(self._repository, selection.version)
 
     def _stage(
         self, directory: Path, recipe: Recipe, files: Mapping[str, bytes], packer: Packer
@@ -182,7 +191,7 @@ class PackerBuilder:
             path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
-        login = render_auth_conf(self.image.repository)
+        login = render_auth_conf(self._repository)
         if login is not None:
             path = directory / "apt" / "auth.conf"
             path.touch(mode=0o600)

@@ -62,7 +62,7 @@ def ingredients(
     return {
         **files,
         "packages.list": _package_list(platform, distribution).encode(),
-        **_apt_files(image.repository, version),
+        **apt_files(image.repository, version),
     }
 
 
@@ -148,7 +148,7 @@ def _package_list(platform: str, distribution: Distribution) -> str:
     return "".join(f"{distribution.renamed.get(line, line)}\n" for line in lines)
 
 
-def _apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:
+def apt_files(repository: RepositoryConfig, version: str) -> dict[str, bytes]:
     """Write apt's files for the repository: source, pin and key, but not the login."""
     local = is_local(repository)
     uri = f"file:{_REPOSITORY_INSIDE}" if local else public_url(repository)

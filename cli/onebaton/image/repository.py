@@ -41,6 +41,10 @@ MIGRATORS = "opennebula-migration"
 _SHOWN_VERSIONS = 20
 
 
+class NoIndexError(ConfigError):
+    """There is no repository at an address."""
+
+
 @dataclass(frozen=True, slots=True)
 class Package:
     """A package file of a repository; ``version`` includes Debian's revision (``6.10.0-1``)."""
@@ -149,7 +153,7 @@ def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> 
 def read_index(repository: RepositoryConfig) -> tuple[Package, ...]:
     """List all packages of a repository for this machine's architecture."""
     if is_local(repository) and not local_directory(repository).is_dir():
-        raise ConfigError(
+        raise NoIndexError(
             f"there is no package repository at {local_directory(repository)}",
             resolution="Set `image.repository.url` in cluster.yaml to a directory with a Debian "
             "package repository, or to its https address.",
@@ -178,13 +182,12 @@ def _index_directories(repository: RepositoryConfig) -> list[str]:
 
 
 def _read_packages(repository: RepositoryConfig, directory: str) -> list[Package]:
-    fetch = _read if is_local(repository) else _download
     for suffix in _UNPACK:
         name = f"{directory}Packages{suffix}"
-        content = fetch(repository, name)
+        content = read_file(repository, name)
         if content is not None:
             return _parse(repository, name, content)
-    raise ConfigError(
+    raise NoIndexError(
         f"the package repository {public_url(repository)} has no index",
         details=[f"looked for {directory}Packages, .gz and .xz"],
         resolution="Correct `url`, `suite` and `components` of `image.repository`. To index a "
@@ -220,6 +223,11 @@ def _versions_of(name: str, packages: Iterable[Package]) -> str:
     ordered = sorted(found, key=Version, reverse=True)
     more = ", …" if len(ordered) > _SHOWN_VERSIONS else ""
     return f"versions of {name} there: {', '.join(ordered[:_SHOWN_VERSIONS])}{more}"
+
+
+def read_file(repository: RepositoryConfig, path: str) -> bytes | None:
+    """``None`` if it is missing."""
+    return (_read if is_local(repository) else _download)(repository, path)
 
 
 def _read(repository: RepositoryConfig, path: str) -> bytes | None:

@@ -8,6 +8,7 @@ from onebaton.adoption.adopt import adopt_zone
 from onebaton.adoption.survey import Access, endpoint_of
 from onebaton.adoption.update import Update, update_section
 from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
+from onebaton.config.release_urls import is_series
 from onebaton.config.types import Version, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
@@ -55,7 +56,7 @@ def adopt(
 def _require_bakeable(version: str | None) -> None:
     if version is None:
         return
-    if problem := find_problem(version, Version):
+    if not is_series(version) and (problem := find_problem(version, Version)):
         raise UsageError(f"--version: {problem}", resolution="See: onebaton adopt --help")
     if choose_for_release(version) is None:
         raise UsageError(

@@ -1,25 +1,33 @@
 """``init`` and ``config``: write and check ``cluster.yaml``. Each yields the lines to print."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from onebaton.config.base import check_base
 from onebaton.config.load import load, schema
 from onebaton.config.pipeline import System, write_pipeline
+from onebaton.config.release_urls import is_series
+from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ModuleConfig
-from onebaton.config.starter import Choices, write_config, write_module
+from onebaton.config.starter import Choices, choose_repository, write_config, write_module
 from onebaton.config.types import secrets_in
 from onebaton.context import SystemClock
+from onebaton.image.releases import find_newest
 from onebaton.options import Options
 from onebaton.platform.factory import make_module_platform
 from onebaton.report.console import open_reporter
 from onebaton.state.secrets import withhold_secret_env
+from onebaton.usecases.series import resolve_series
 
 __all__ = ["Choices", "schema"]
 
 
 def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) -> Iterator[str]:
     if pipeline is None or not path.exists():
+        if is_series(choices.version):
+            repository = RepositoryConfig.model_construct(None, **choose_repository(choices))
+            choices = replace(choices, version=find_newest(repository, choices.version))
         if choices.platform == "module":
             yield f"wrote {write_module(path.with_name('module'))}; put your machine into it"
         write_config(path, choices, force=force)
@@ -35,8 +43,9 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
 
 
 def check(options: Options, *, files: bool) -> Iterator[str]:
-    path, version, state = options.config, options.version, options.state
     with open_reporter(plain=True) as reporter:
+        options = resolve_series(options, reporter)
+        path, version, state = options.config, options.version, options.state
         config = load(path, version=version, state=state, files=files, warn=reporter.warn)
         system = check_base(config, reporter.warn)
         yield f"ok: {path}"

@@ -29,11 +29,12 @@ def machine(version: str, debian: int, url: str, **changes: str) -> str:
     ("old", "new", "guesses"),
     [
         (("6.10.0", 12, f"{MIRROR}/Debian/12"), ("6.10.0", 12, f"{MIRROR}/Debian/12"), []),
-        (("7.0.0", 12, MIRROR), ("7.0.0", 12, MIRROR), []),
-        (("7.0.0", 13, MIRROR), ("7.0.0", 13, MIRROR), ["base"]),
+        (("7.0.1", 12, f"{MIRROR}/Debian/12"), ("7.0.1", 12, f"{MIRROR}/Debian/12"), []),
+        (("7.0.2", 12, MIRROR), ("7.0.2", 12, MIRROR), []),
+        (("7.0.2", 13, MIRROR), ("7.0.2", 13, MIRROR), ["base"]),
         (
-            ("7.0.0", 12, f"{MIRROR}/Debian/12"),
-            ("7.0.0", 13, f"{MIRROR}/Debian/13"),
+            ("7.0.2", 12, f"{MIRROR}/Debian/12"),
+            ("7.0.2", 13, f"{MIRROR}/Debian/13"),
             ["repository"],
         ),
         (
@@ -41,10 +42,10 @@ def machine(version: str, debian: int, url: str, **changes: str) -> str:
             ("6.10.0", 12, f"{MIRROR}/Debian/12"),
             ["repository"],
         ),
-        (("6.10.0", 11, MIRROR), ("6.10.0", 12, f"{VENDOR}/6.10/Debian/12"), ["repository"]),
+        (("6.10.0", 11, MIRROR), ("6.10.0", 12, f"{VENDOR}/6.10.0/Debian/12"), ["repository"]),
         (
             ("6.4.0.1", 11, f"{VENDOR}/6.4/Debian/11"),
-            ("7.4.0", 13, f"{VENDOR}/7.4/Debian/13"),
+            ("7.4.0", 13, f"{VENDOR}/7.4.0/Debian/13"),
             ["repository", "version"],
         ),
     ],
@@ -59,7 +60,7 @@ def test_a_change_of_release_or_system_is_a_guess(tmp_path, old, new, guesses):
 
 
 def test_on_aws_the_system_is_that_of_the_source_ami(tmp_path):
-    draft = describe(found(tmp_path, machine("7.0.0", 13, MIRROR)), "aws", tmp_path)
+    draft = describe(found(tmp_path, machine("7.0.2", 13, MIRROR)), "aws", tmp_path)
     assert "base" not in draft.settings["image"]
     assert draft.settings["platform"]["source_ami"]["name"] == "debian-13-amd64-*"
     assert "platform.source_ami" in draft.remarks
@@ -91,9 +92,10 @@ def test_the_source_of_the_installed_release_is_chosen(is_enabled):
 @pytest.mark.parametrize(
     ("url", "lacking", "expected"),
     [
-        (f"{MIRROR}/6.10/Debian/12", "nothing", f"{MIRROR}/7.4/Debian/13"),
-        (f"{MIRROR}/6.10/Debian/12", "Debian/13", f"{MIRROR}/7.4/Debian/12"),
-        (f"{MIRROR}/6.10/Debian/12", MIRROR, f"{VENDOR}/7.4/Debian/13"),
+        (f"{MIRROR}/6.10/Debian/12", "nothing", f"{MIRROR}/7.4.0/Debian/13"),
+        (f"{MIRROR}/6.10/Debian/12", "Debian/13", f"{MIRROR}/7.4.0/Debian/12"),
+        (f"{MIRROR}/6.10/Debian/12", MIRROR, f"{VENDOR}/7.4.0/Debian/13"),
+        (f"{MIRROR}/6.10.0/Debian/12", "/7.4.0/", f"{MIRROR}/7.4/Debian/13"),
         (MIRROR, "nothing", MIRROR),
     ],
 )

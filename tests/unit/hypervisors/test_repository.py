@@ -28,6 +28,7 @@ def choose(url: str, system: str, manager: str) -> str:
         ("debian 12", "apt", "Debian/12"),
         ("ubuntu 24.04", "apt", "Ubuntu/24.04"),
         ("rhel 9.4", "dnf", "RedHat/9/$basearch"),
+        ("rocky 10.0", "dnf", "AlmaLinux/10/$basearch"),
         ("rocky 9.4", "dnf", "own"),
     ],
 )
@@ -39,7 +40,7 @@ def test_each_system_gets_its_own_packages(system, manager, ending):
     ("url", "system", "manager"),
     [
         (ROOT, "ubuntu 24.04", "apt"),
-        (f"{ROOT}/Debian/13", "rocky 10.0", "dnf"),
+        (f"{ROOT}/Debian/13", "ol 9.4", "dnf"),
         (f"{ROOT}/Debian/13", "sles 15.7", "zypper"),
         ("/srv/Debian/13", "almalinux 9.4", "dnf"),
     ],

@@ -1,0 +1,118 @@
+"""Finds a release among the directories of a repository, or says what these have instead."""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import compress
+
+from onebaton.config.release_urls import series_of, split_url
+from onebaton.config.repository import RepositoryConfig
+from onebaton.errors import ConfigError, UnavailableError
+from onebaton.image.repository import (
+    NoIndexError,
+    is_local,
+    local_directory,
+    public_url,
+    read_file,
+    read_index,
+)
+from onebaton.model.zone import version_key
+from onebaton.parallel import map_limited
+
+#: A repository for hypervisors may have only the second.
+_MAIN = ("opennebula", "opennebula-common")
+#: These are asked for by name, because a server need not list its directories.
+_SERIES = ("6.10", "7.0", "7.2", "7.4")
+_APT_SYSTEMS = (*(f"Debian/{n}" for n in (11, 12, 13)), *(f"Ubuntu/{n}.04" for n in (22, 24, 26)))
+_RPM_SYSTEMS = tuple(f"{name}/{n}" for name in ("AlmaLinux", "RedHat") for n in (8, 9, 10))
+#: How many of the newest directories are read, and how many at a time.
+MAX_DIRECTORIES, AT_ONCE = 24, 8
+
+
+def read_releases(repository: RepositoryConfig) -> set[str]:
+    """The releases at exactly this address; raises UnavailableError."""
+    with suppress(NoIndexError):
+        return {one.upstream_version for one in read_index(repository) if one.name in _MAIN}
+    return set()
+
+
+def locate_release(repository: RepositoryConfig, version: str) -> RepositoryConfig:
+    """The repository at the address that has a release. One in another layout has only its own."""
+    if split_url(repository.url) is None:
+        return repository
+    errors = []
+    for candidate in repository.list_candidates(version):
+        try:
+            if version in read_releases(candidate):
+                return candidate
+        except UnavailableError as error:
+            errors.append(error)  # some servers answer 403 for a missing directory
+    raise errors[0] if errors else explain_missing(repository, version)
+
+
+def list_releases(repository: RepositoryConfig, series: str = "") -> list[str]:
+    """The releases for this system in all directories, or those of one series; newest first."""
+
+    def read_other(url: str) -> set[str]:
+        with suppress(UnavailableError):
+            return read_releases(repository.at(url))
+        return set()
+
+    def newest_first(versions: set[str]) -> list[str]:
+        wanted = (version for version in versions if series in ("", series_of(version)))
+        return sorted(wanted, key=version_key, reverse=True)
+
+    found = read_releases(repository)
+    if parts := split_url(repository.url):
+        root, _, rest = parts
+        names = newest_first({*_list_directories(repository.at(root)), *_SERIES, series} - {""})
+        urls = [f"{root}/{name}{rest}" for name in names[:MAX_DIRECTORIES]]
+        found.update(*map_limited(read_other, urls, at_once=AT_ONCE))
+    return newest_first(found)
+
+
+def find_newest(repository: RepositoryConfig, series: str) -> str:
+    if releases := list_releases(repository, series):
+        return releases[0]
+    raise explain_missing(repository, series)
+
+
+def explain_missing(repository: RepositoryConfig, version: str) -> ConfigError:
+    releases = ", ".join(list_releases(repository)) or "none"
+    return ConfigError(
+        f"OpenNebula {version} is not in the package repository {public_url(repository)}",
+        details=[f"releases for this system: {releases}", *describe_systems(repository, version)],
+        resolution="Choose one of these releases or systems, or correct `image.repository`. The "
+        "vendor has most patch releases only in its Enterprise repository, which needs "
+        "`image.repository.login`.",
+    )
+
+
+def describe_systems(repository: RepositoryConfig, version: str) -> Iterator[str]:
+    """A line for each directory that may have a release, with its operating systems."""
+
+    def has_index(url: str) -> bool:
+        with suppress(ConfigError, UnavailableError):
+            if url.endswith(_RPM_SYSTEMS):
+                return read_file(repository.at(url), "x86_64/repodata/repomd.xml") is not None
+            return bool(read_index(repository.at(url)))
+        return False
+
+    parts, known = split_url(repository.url), (*_APT_SYSTEMS, *_RPM_SYSTEMS)
+    if parts is None:
+        return
+    for directory in dict.fromkeys((version, series_of(version))):
+        urls = [f"{parts[0]}/{directory}/{system}" for system in known]
+        if systems := [*compress(known, map_limited(has_index, urls, at_once=AT_ONCE))]:
+            yield f"systems in its directory {directory}: {', '.join(systems)}"
+
+
+def _list_directories(root: RepositoryConfig) -> list[str]:
+    names = []
+    if is_local(root):
+        names = [path.name for path in local_directory(root).glob("*")]
+    else:
+        with suppress(UnavailableError):
+            page = (read_file(root, "") or b"").decode("utf-8", "replace")
+            names = re.findall(r'href="(?:[^"]*/)?([^"/]+)/?"', page)
+    return [name for name in names if re.fullmatch(r"\d(\.\d+)+", name)]
