@@ -99,5 +99,5 @@ def check_drains(capacity: Capacity, waves: Sequence[Wave]) -> Iterator[Finding]
                 "Lower hypervisors.max_unavailable, add capacity, or upgrade without draining.",
             )
         else:
-            remedy = "Migrate or power off each of these VMs, or upgrade without draining."
+            remedy = "Power off these VMs, migrate them offline, or upgrade without draining."
             yield Finding("vms-pinned", f"{names} cannot be live-migrated", reason, remedy)

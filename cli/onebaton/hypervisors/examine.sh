@@ -7,6 +7,12 @@ address=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3)
 release=$(tail -n 1 "$drivers/VERSION" 2>/dev/null | tr -c -d '[:alnum:].-')
 reboot=no
 [ ! -e /run/reboot-required ] || reboot=yes
+# RHEL has no such file. The command is a plugin of dnf, which also exits with 1 after an error.
+if program=$(command -v needs-restarting) || program="$(command -v dnf) needs-restarting"; then
+  # shellcheck disable=SC2086 # one or two words
+  said=$(LC_ALL=C timeout 8 $program -r </dev/null 2>&1) && status=0 || status=$?
+  case "$status $said" in *[Ee]rror* | *"No such command"*) ;; "1 "*) reboot=yes ;; esac
+fi
 software=$(
 exec 2>&1
 # shellcheck disable=SC3046,SC3051 # replaced by that file before it is sent

@@ -2,6 +2,7 @@
 
 import re
 import threading
+from base64 import b64decode
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import ceil
@@ -10,11 +11,14 @@ from typing import get_args
 from onebaton import shell
 from onebaton.cloud.probe import AT_ONCE, Probe
 from onebaton.cloud.survey import parse_software
+from onebaton.config.repository import RepositoryConfig
 from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError, OnebatonError, StepFailedError
 from onebaton.hypervisors.model import Cause, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines
 from onebaton.hypervisors.repository import choose_repository, pack_repository
+from onebaton.hypervisors.sudoers import find_denied
+from onebaton.image.releases import describe_systems
 from onebaton.image.repository import public_url, with_login
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
@@ -52,6 +56,8 @@ class SshHostMachines(HostMachines):
     ssh: Ssh
     read_secret: Callable[[SecretSource, str], Secret]
     _archives: dict[object, bytes] = field(default_factory=dict, repr=False)
+    _repositories: dict[str, RepositoryConfig] = field(default_factory=dict, repr=False)
+    _descriptions: dict[str, list[str]] = field(default_factory=dict)
     _packing: threading.Lock = field(default_factory=threading.Lock)
 
     def read_drivers(self, leader: Member) -> str:
@@ -96,12 +102,17 @@ class SshHostMachines(HostMachines):
             is_unset = isinstance(error, ConfigError)
             return Inspection("repository" if is_unset else "access", error.summary)
         if done.status == 0:
-            return Inspection(packages=tuple(_marked(done, "package")), domains=domains)
+            return Inspection(
+                packages=tuple(_marked(done, "package")),
+                domains=domains,
+                changes=_marked_pairs(done, "change"),
+                edited=_marked_pairs(done, "edited"),
+                denied=find_denied(_read_rules(done, "packaged"), _read_rules(done, "future")),
+            )
         causes: list[Cause] = [c for c in _marked(done, "checking") if c in get_args(Cause)]  # type: ignore[misc] # checked here
         cause, errors = causes[-1] if causes else "disk", _list_errors(done)
         if cause == "repository":
-            url = public_url(choose_repository(self.probe.config, machine.software))
-            errors.append(f"the repository for {machine.software.system} is {url}")
+            errors += self._describe_repository(machine.software, release or "")
         return Inspection(cause, "; ".join(errors))
 
     def install(self, machine: Machine, release: str, packages: Sequence[str]) -> Sequence[str]:
@@ -153,16 +164,32 @@ class SshHostMachines(HostMachines):
 
     def _pack(self, software: HostSoftware, release: str, packages: Sequence[str]) -> bytes:
         """Hosts of one system share an archive."""
-        own = sorted(name for name in packages if name.startswith("opennebula"))
-        key = (software.system, release, *own)
+        key = (software.system, release, *sorted(packages))
         with self._packing:
             if key not in self._archives:
-                repository = choose_repository(self.probe.config, software)
-                if repository.login is not None:
-                    login = self.read_secret(repository.login, "the repository's login")
-                    repository = with_login(repository, login)
-                self._archives[key] = pack_repository(repository, software.manager, release, own)
+                archive = pack_repository(self._open(software), software.manager, release, packages)
+                # Hosts that differ only in the distribution's packages have equal ones.
+                equal = (other for other in self._archives.values() if other == archive)
+                self._archives[key] = next(equal, archive)
             return self._archives[key]
+
+    def _open(self, software: HostSoftware) -> RepositoryConfig:
+        """A system's repository, with its login."""
+        if software.system not in self._repositories:
+            found = choose_repository(self.probe.config, software)
+            login = self.read_secret(found.login, "the repository's login") if found.login else None
+            self._repositories[software.system] = with_login(found, login)
+        return self._repositories[software.system]
+
+    def _describe_repository(self, software: HostSoftware, release: str) -> list[str]:
+        with self._packing:
+            if software.system not in self._descriptions:
+                repository = self._open(software)
+                self._descriptions[software.system] = [
+                    f"the repository for {software.system} is {public_url(repository)}",
+                    *describe_systems(repository, release),
+                ]
+            return self._descriptions[software.system]
 
     def _run(
         self, machine: Machine, script: str, what: str, *, archive: bytes | None = None
@@ -196,6 +223,14 @@ def parse_machine(host: Host, leader: str, status: int, line: str) -> Machine | 
 
 def _marked(done: Completed, kind: str) -> list[str]:
     return re.findall(rf"^onebaton\t{kind}\t(.*)$", done.stdout, re.MULTILINE)
+
+
+def _marked_pairs(done: Completed, kind: str) -> tuple[tuple[str, str], ...]:
+    return tuple(sorted(text.partition(" ")[::2] for text in _marked(done, kind)))
+
+
+def _read_rules(done: Completed, kind: str) -> str:
+    return b"\n".join(map(b64decode, _marked(done, f"{kind}-rules"))).decode("utf-8", "replace")
 
 
 def _list_errors(done: Completed) -> list[str]:

@@ -162,7 +162,17 @@ class Maintenance:
         for warning, names in warned.items():
             self.operator.warn(f"{abridge(names)}: {warning}")
         self._fail(self._examine(outdated(), judge))
-        self._each("restarting libvirt on", outdated(), self._restart_libvirt)
+        self._wait("running operations", outdated(), self._restart_idle)
+
+    def _restart_idle(self, works: Sequence[Work]) -> dict[int, str]:
+        """A disabled host still runs scheduled actions and backups, which a restart would break.
+
+        No host waits for another, because it may be busy again by then. Returns the busy ones.
+        """
+        busy = self._find_vms(works, lambda vm: vm.is_busy)
+        idle = [work for work in works if work.host.id not in busy]
+        self._each("restarting libvirt on", idle, self._restart_libvirt)
+        return busy
 
     def _record_processes(self, work: Work) -> None:
         if self.records.hosts[work.host.id].processes is None:
@@ -362,7 +372,7 @@ class Maintenance:
 
         def poll() -> bool | Pending:
             nonlocal left
-            left = find([self.active[number] for number in left]) if left else {}
+            left = find(self._select(lambda work: work.host.id in left)) if left else {}
             reasons = (f"{self.active[number].host.name}: {why}" for number, why in left.items())
             return Pending(next(reasons)) if left else True
 

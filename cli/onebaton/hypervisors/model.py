@@ -104,12 +104,20 @@ class Inspection:
     :param cause: of the problem that ``evidence`` shows; ``None`` if the host is ready.
     :param packages: those that the upgrade would install.
     :param domains: the names of libvirt's running domains.
+    :param changes: those besides the upgrade of OpenNebula's packages: ``install``, ``upgrade``,
+        ``replace`` or ``remove``, and the package with its new version.
+    :param edited: the edited configuration files that a package changes too: ``kept``, ``replaced``
+        or ``unknown``, and the path.
+    :param denied: the commands that these files would keep the new drivers from running as root.
     """
 
     cause: Cause | None = None
     evidence: str = ""
     packages: tuple[str, ...] = ()
     domains: tuple[str, ...] = ()
+    changes: tuple[tuple[str, str], ...] = ()
+    edited: tuple[tuple[str, str], ...] = ()
+    denied: tuple[str, ...] = ()
 
 
 def vm_id_of(domain: str) -> int | None:

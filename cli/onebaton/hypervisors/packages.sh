@@ -10,10 +10,10 @@
 source ../node/access/errors.sh
 source apt.sh
 source dnf.sh
+source transaction.sh
+source ../node/inspection/origin.sh
 
 mark() { printf 'onebaton\t%s\t%s\n' "$1" "$2"; }
-is_required() { [[ $1 =~ ^opennebula(-node-.*|-common|-rubygems)?$ ]]; }
-require_optional() { ! is_required "$1" || fail package-missing "there is no $1 $release for this host" ""; }
 
 require_idle() {
   local file
@@ -40,15 +40,17 @@ main() {
   [ "$mode" != check ] || return 0
   sed -i "s,@WORK@,$work,g" "$work/source"
   mark checking repository
-  "${manager}_select"
-  mark checking dependencies
-  "${manager}_simulate"
-  [ "$mode" = install ] || return 0
+  mapfile -t own < <(vendor_packages "$manager")
+  "${manager}_configure"
+  choose_transaction
+  report_changes
+  [ "$mode" = install ] || { report_edited_files; return; }
   mark checking installation
   if systemctl is-active --quiet opennebula.service; then fail host-runs-oned "oned runs here: a front-end is not upgraded in place" ""; fi
   "${manager}_install"
 }
 
+export LC_ALL=C.UTF-8 LANGUAGE=
 umask 022
 work=$(mktemp -d /var/tmp/onebaton.XXXXXXXX)
 chmod 0755 "$work"

@@ -16,6 +16,7 @@ from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
 from onebaton.model.world import Member
+from onebaton.model.zone import version_key
 from onebaton.rollout.steps.step import StepContext
 from onebaton.zone.api import DONE, PAGE, OneZone, lcm_state_name, vm_state, vm_state_name
 
@@ -29,6 +30,8 @@ _ENABLE, _DISABLE = 0, 1
 _ACTIVE = 3
 #: ACTION of a history record that no user has ended: none, and the monitoring.
 _NO_USER = ("0", "44")
+#: OpenNebula/one#8163
+_THIN_LVM_FIXED = "7.4.2"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +60,15 @@ class OneHostPool(HostPool):
         vms: dict[int, Vm] = {}
         for start in itertools.count(0, PAGE):
             # -2: of all users; a negative end is the size of a page.
-            page = [*map(parse_vm, self._read(leader, "VM", method, -2, start, -PAGE, _ACTIVE))]
+            listed = self._read(leader, "VM", method, -2, start, -PAGE, _ACTIVE)
+            page = [parse_vm(vm, leader.version or "") for vm in listed]
             vms |= {vm.id: vm for vm in page}
             if len(page) < PAGE:
                 break
         return [*vms.values()]
 
     def read_vm(self, leader: Member, vm: int) -> Vm:
-        return parse_vm(next(self._read(leader, "VM", "vm.info", vm)))
+        return parse_vm(next(self._read(leader, "VM", "vm.info", vm)), leader.version or "")
 
     def migrate(self, leader: Member, vm: int, host: int) -> None:
         # Live, within the host's capacity, on the same datastore.
@@ -119,7 +123,8 @@ def _attributes_in(element: Element, *paths: str) -> dict[str, str]:
     return {sys.intern(leaf.tag): sys.intern(leaf.text or "") for leaf in leaves}
 
 
-def parse_vm(vm: Element) -> Vm:
+def parse_vm(vm: Element, release: str = "") -> Vm:
+    """``release`` is that of the drivers which would migrate it."""
     state, lcm_state = int(vm.findtext("STATE", "")), int(vm.findtext("LCM_STATE", ""))
     name = lcm_state_name(lcm_state) if state == _ACTIVE else vm_state_name(state)
     history = sorted(vm.iterfind("HISTORY_RECORDS/*"), key=lambda r: int(r.findtext("SEQ") or 0))
@@ -129,6 +134,7 @@ def parse_vm(vm: Element) -> Vm:
     ends = (r.findtext("ETIME") for r in history if r.findtext("ACTION", "0") not in _NO_USER)
     operated_at = max((int(end or 0) for end in ends), default=0)
     requirements = ("TEMPLATE/AUTOMATIC_REQUIREMENTS", "USER_TEMPLATE/SCHED_REQUIREMENTS")
+    is_running = is_busy or name == "RUNNING"
     return Vm(
         id=int(vm.findtext("ID", "")),
         name=vm.findtext("NAME", ""),
@@ -139,15 +145,24 @@ def parse_vm(vm: Element) -> Vm:
         memory_kib=round(float(vm.findtext("TEMPLATE/MEMORY") or 0) * 1024),
         cpu=round(float(vm.findtext("TEMPLATE/CPU") or 0) * 100),
         requirements=tuple(filter(None, (vm.findtext(path, "").strip() for path in requirements))),
-        obstacle=_find_obstacle(vm) if is_busy or name == "RUNNING" else f"its state is {name}",
+        obstacle=_find_obstacle(vm, release) if is_running else f"its state is {name}",
         operated_at=math.inf if is_busy or state == DONE else operated_at,
         error=_one_line(vm.findtext("USER_TEMPLATE/ERROR", "")),
     )
 
 
-def _find_obstacle(vm: Element) -> str:
+def _is_on_thin_lvm(vm: Element) -> bool:
+    """A volatile disk may name no driver: it has that of the system datastore."""
+    drivers = (*vm.iterfind("TEMPLATE/DISK/TM_MAD"), *vm.findall("HISTORY_RECORDS/*/TM_MAD")[-1:])
+    flags = (flag.text or "" for flag in vm.iterfind("TEMPLATE/DISK/LVM_THIN_ENABLE"))
+    return any(driver.text == "lvm" for driver in drivers) or "YES" in map(str.upper, flags)
+
+
+def _find_obstacle(vm: Element, release: str) -> str:
+    loses_data = _is_on_thin_lvm(vm) and version_key(release) < version_key(_THIN_LVM_FIXED)
     pinning = vm.findtext("TEMPLATE/TOPOLOGY/PIN_POLICY", "").upper()
     obstacles = {
+        f"on thin LVM, a live migration can lose data before {_THIN_LVM_FIXED}": loses_data,
         "it has a PCI device": vm.find("TEMPLATE/PCI") is not None,
         "its CPUs are pinned": pinning not in ("", "NONE"),
         "it was imported": vm.findtext("TEMPLATE/IMPORTED") == "YES",

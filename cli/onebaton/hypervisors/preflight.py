@@ -4,10 +4,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from onebaton.config.inventory import is_accepted
 from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Cause, Fleet, Inspection, vm_id_of
 from onebaton.hypervisors.waves import Work
+from onebaton.lists import grouped, name_some
 from onebaton.model.finding import Finding
 from onebaton.model.world import Health, Member, World
 
@@ -32,6 +34,15 @@ _PROBLEMS: Mapping[Cause, tuple[str, str]] = {
         "Correct the host's own package sources, or set hypervisors.command.",
     ),
 }
+_EDITED = {
+    "kept": "the edited {} is kept, although its package changes it: merge the new version into it",
+    "replaced": "the edited {} is replaced, and saved with the ending .rpmsave",
+    "unknown": "{} is edited, and could not be compared with that of the new package",
+}
+_UNDER_VMS = (
+    ". Running VMs keep the former QEMU until they are migrated or restarted, and hot-plugging may "
+    "fail meanwhile; hypervisors.drain avoids that"
+)
 
 
 def check_skipped(names: Iterable[str], fleet: Fleet) -> Iterator[Finding]:
@@ -72,6 +83,39 @@ def check_inspections(inspections: Mapping[str, Inspection]) -> Iterator[Finding
             yield Finding(
                 "host-not-ready", what.format(abridge(names)), evidence, f"{remedy} {SKIP}"
             )
+
+
+def check_sudoers(
+    inspections: Mapping[str, Inspection], accepted: Collection[str]
+) -> Iterator[Finding]:
+    hosts = grouped(
+        (path, name)
+        for name, found in inspections.items()
+        for fate, path in found.edited
+        if found.denied and fate == "kept" and path.startswith("/etc/sudoers")
+        if not is_accepted(path, accepted)
+    )
+    for path, names in hosts.items():
+        yield Finding(
+            "host-sudoers-edited",
+            f"the edited {path} on {abridge(names)} would break the new drivers",
+            f"it is kept, so oneadmin could not run {name_some(inspections[names[0]].denied, 8)}",
+            "Restore the packaged file, and put your own rules into another file in "
+            f"/etc/sudoers.d. If you deny these commands on purpose: --accept-loss {path}. {SKIP}",
+        )
+
+
+def list_side_effects(inspections: Mapping[str, Inspection]) -> Iterator[str]:
+    """A line for each effect besides the upgrade of OpenNebula's packages, with its hosts."""
+
+    def describe(found: Inspection) -> Iterator[str]:
+        for action, packages in grouped(found.changes).items():
+            has_qemu = action == "upgrade" and any(name.startswith("qemu") for name in packages)
+            yield f"the package step also {action}s {', '.join(packages)}{_UNDER_VMS * has_qemu}"
+        yield from (_EDITED[fate].format(path) for fate, path in found.edited)
+
+    hosts = grouped((text, name) for name, found in inspections.items() for text in describe(found))
+    return (f"{abridge(names)}: {text}" for text, names in hosts.items())
 
 
 def members_among(world: World, domains: Collection[str]) -> list[Member]:

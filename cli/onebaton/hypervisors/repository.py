@@ -9,7 +9,7 @@ from onebaton.config.distributions import replace_system
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
-from onebaton.image.releases import locate_release
+from onebaton.image.releases import locate_release, read_releases
 from onebaton.image.repository import (
     is_local,
     local_directory,
@@ -30,6 +30,8 @@ _DIRECTORIES = {
 }
 #: ``packages.sh`` replaces this by the directory into which it has unpacked the archive.
 HERE = "@WORK@"
+#: The pre-flight compares the configuration files of these small packages with the host's.
+_WITH_CONFIGURATION = ("opennebula-common", "opennebula-node-")
 
 
 def choose_repository(config: ClusterConfig, software: HostSoftware) -> RepositoryConfig:
@@ -93,10 +95,12 @@ def _render_repo(number: int, repository: RepositoryConfig, key: str) -> str:
 def _read_directory(
     repository: RepositoryConfig, release: str, names: Sequence[str]
 ) -> Iterator[tuple[str, bytes]]:
-    packages = [one for one in read_index(repository) if one.upstream_version == release]
+    packages = read_index(repository)
     yield "local/Packages", "\n".join(package.stanza for package in packages).encode()
+    others = read_releases(repository) - {release}
     for package in packages:
-        if package.name in names:
+        is_needed = package.name in names or package.name.startswith(_WITH_CONFIGURATION)
+        if is_needed and package.upstream_version not in others:
             path = local_directory(repository) / package.filename
             try:
                 yield f"local/{package.filename}", path.read_bytes()

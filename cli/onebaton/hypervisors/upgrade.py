@@ -2,7 +2,7 @@
 
 import contextlib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from onebaton.config.inventory import VerifyConfig
@@ -42,6 +42,7 @@ class FleetUpgrade:
     verify: VerifyConfig
     reporter: Reporter
     again: str
+    accepted: Collection[str] = ()
     fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
     _progress: Progress = field(default_factory=Progress)
     _inspections: dict[int, Inspection] = field(default_factory=dict)
@@ -108,12 +109,18 @@ class FleetUpgrade:
             self._inspections = dict(zip((w.host.id for w in works), inspections, strict=True))
         named = {work.host.name: self._inspections[work.host.id] for work in works}
         findings += preflight.check_inspections(named)
+        findings += preflight.check_sudoers(named, self.accepted)
         parked = [name for record in self._unfinished() for name in record.front_ends]
         for work in works:
             if work.reboot:
                 domains = named[work.host.name].domains
                 findings += preflight.check_reboot(world, work, domains, returning=parked)
         return [*findings, *self._check_drains(world, self.plan(world))]
+
+    def list_side_effects(self) -> list[str]:
+        hosts = self.fleet.hosts
+        named = {hosts[n].name: found for n, found in self._inspections.items() if n in hosts}
+        return [*preflight.list_side_effects(named)]
 
     def _inspect(self, work: Work) -> Inspection:
         is_simulated = work.packages and not self.goal.settings.command

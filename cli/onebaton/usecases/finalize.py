@@ -76,4 +76,6 @@ def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
     for wave in waves:
         require_window(context, wave, upgrade.again)
         context.reporter.note(f"afterwards: {wave}")
+    for effect in upgrade.list_side_effects():
+        context.reporter.note(f"afterwards: {effect}")
     return old if waves else frozenset()

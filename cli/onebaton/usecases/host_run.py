@@ -41,6 +41,7 @@ def observe_hosts(
         context.config.verification,
         context.reporter,
         context.options.command_line(command),
+        context.accepted.items,
     )
     upgrade.observe(world)
     return upgrade
@@ -48,7 +49,7 @@ def observe_hosts(
 
 def list_host_warnings(upgrade: FleetUpgrade, waves: Sequence[Wave]) -> tuple[str, ...]:
     settings = upgrade.goal.settings
-    warnings = [*upgrade.list_left()]
+    warnings = [*upgrade.list_left(), *upgrade.list_side_effects()]
     if waves and upgrade.verify.template is None and not settings.templates:
         warnings.append("no canary VM will test the hypervisors: set verify.template")
     return tuple(warnings)
@@ -103,6 +104,8 @@ class HostRun:
                 require_window(self._context, wave, upgrade.again)
             return WavePlan(as_transitions(waves, world.quorum, partial(upgrade.execute, self)))
 
+        for effect in upgrade.list_side_effects():
+            self.warn(effect)
         self._change.take_steps(decide, inherits_stop=True)
 
     def conclude(self, upgrade: FleetUpgrade) -> None:

@@ -209,6 +209,7 @@ class SimulatedHosts(FakeCloud):
 
     def restart_libvirt(self, machine):
         with self._change("libvirt", host := self._log_in(machine)):
+            insist(not any(self.read_vm(None, vm).is_busy for vm in host.vms), "an operation runs")
             host.libvirt, host.is_held = host.packages, False
 
     def list_processes(self, machine):

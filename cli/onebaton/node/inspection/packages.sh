@@ -1,17 +1,12 @@
 # shellcheck shell=bash
 # Functions that ask the machine's package manager, dpkg or rpm, about OpenNebula's packages.
+source origin.sh
 
 has_dpkg() { dpkg-query -W opennebula >/dev/null 2>&1; }
 # The tool that computes the package manager's file digests.
 digest_program() { if has_dpkg; then echo md5sum; else echo sha256sum; fi; }
 
-opennebula_packages() {
-  if has_dpkg; then
-    dpkg-query -W -f='${db:Status-Status} ${Package}\n' 'opennebula*' | sed -n 's/^installed //p'
-  else
-    rpm -qa --qf '%{NAME}\n' 'opennebula*'
-  fi
-}
+opennebula_packages() { if has_dpkg; then vendor_packages apt; else vendor_packages dnf; fi; }
 
 # Print "DIGEST  /PATH" for each regular file of these packages, as it was packaged.
 packaged_digests() {
