@@ -66,7 +66,7 @@ def test_it_takes_the_changed_files_of_its_list_in_an_upgrade():
 
 def test_a_plan_is_not_blocked_by_what_it_will_migrate():
     changes = inherit(EDITED, IMAGE).changes
-    assert {one.path for one in changes if one.conflict} == {f"/{GATE}", f"/{SCHED}"}
+    assert {one.path for one in changes if one.conflict} == {f"/{GATE}"}
     migrated = onecfg.list_migrated(EDITED, IMAGE)
     assert not any(onecfg.preview(one, migrated).conflict for one in changes)
 

@@ -17,6 +17,7 @@ from difflib import SequenceMatcher
 from functools import partial
 from typing import Self
 
+from onebaton.config.inventory import is_accepted
 from onebaton.errors import OnebatonError
 from onebaton.model.facts import ConfigChange
 from onebaton.node.config import oned_conf
@@ -36,7 +37,7 @@ MOUNTS = "/etc/fstab"
 _DIRECTORY = "/etc/one"
 #: Files in the grammar of ``oned.conf``.
 _ONED_CONF = "etc/one/oned.conf"
-_STATEMENTS = (_ONED_CONF, "etc/one/monitord.conf")
+STATEMENT_FILES = (_ONED_CONF, "etc/one/monitord.conf")
 #: The file that :func:`onebaton.node.config.oned_conf.merge` begins with (``packaged_conf.sh``).
 BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
 #: The settings, by file, in which a front-end's own address gives way to the virtual IP.
@@ -167,8 +168,11 @@ def unread(error: OnebatonError) -> ConfigChange:
     return ConfigChange(_DIRECTORY, "what was changed could not be read", error.message)
 
 
-def inherit(edited: Edited, fresh: Files) -> Inheritance:
-    """Apply an operator's changes to ``fresh``, the configuration files of a new image."""
+def inherit(edited: Edited, fresh: Files, accepted: Collection[str] = ()) -> Inheritance:
+    """Apply an operator's changes to ``fresh``, the configuration files of a new image.
+
+    :param accepted: paths; such an edited file is left out if the image no longer has it.
+    """
     edited = replace(
         edited,
         present={place_in(fresh, name): file for name, file in edited.present.items()},
@@ -178,7 +182,9 @@ def inherit(edited: Edited, fresh: Files) -> Inheritance:
     changes: list[ConfigChange] = []
     files: dict[str, File] = {}
     removed: list[str] = []
-    for name in sorted({*edited.present, *edited.digests}):
+    gone = edited.digests.keys() - fresh.keys() - {*FOR_MIGRATORS}
+    discarded = {name for name in gone if is_accepted(f"/{name}", accepted)}
+    for name in sorted({*edited.present, *edited.digests} - discarded):
         present, new = edited.present.get(name), fresh.get(name)
         if present == new or (present and new and present.content == new.content):
             continue  # the image has this change already
@@ -241,11 +247,11 @@ def _carry(
     :returns: the change, its conflict, and the file with all changes that do not conflict.
     """
     if new is None:
-        return "changed", "the image has no such file", None
+        return "changed; the release no longer ships it", "", present
     if original is None and not is_migrated:
         return "changed", "the package that it came with was not found", None
     original = original or new
-    if name not in _STATEMENTS:
+    if name not in STATEMENT_FILES:
         text = merge_lines(original.text, present.text, new.text)
         if text is None and is_migrated:
             return "changed; onecfg's file replaces the image's", "", present

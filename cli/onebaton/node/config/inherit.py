@@ -70,7 +70,7 @@ class NodeChanges(NodeAdapter):
         fresh = parse_or_raise(names, lambda: read_files(image))
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
-        found = configuration.inherit(edited, fresh)
+        found = configuration.inherit(edited, fresh, accepted)
         if lost := [change for change in found.changes if change.blocks(accepted)]:
             raise RefusedError(
                 f"changed configuration files of {origin} conflict with the new image",

@@ -16,7 +16,8 @@ from onebaton.errors import RefusedError
 from onebaton.model.facts import ConfigChange
 from onebaton.model.zone import version_key
 from onebaton.node.config import oned_conf
-from onebaton.node.config.configuration import FOR_MIGRATORS, Edited, File, Files
+from onebaton.node.config.arguments import is_list, unite_arguments
+from onebaton.node.config.configuration import FOR_MIGRATORS, STATEMENT_FILES, Edited, File, Files
 from onebaton.node.config.web_views import place_in
 
 #: ``onecfg``'s list of files. An image's archive has it only if the image has migrators too.
@@ -30,6 +31,10 @@ _STOCK, _EDITED = "stock/", "edited/"
 _ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n +class:", re.MULTILINE)
 #: ``onecfg`` moves only some settings of this file (docs/opennebula.md, "Configuration files").
 _SCHEDULER, _RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
+_UNITED = (
+    "its package was not found, so its lists of drivers have yours and all of the new release, "
+    "even one that you had removed"
+)
 
 
 def version_of(image: Files) -> str:
@@ -70,7 +75,7 @@ def make_copies(whole: Files, edited: Edited, migrated: Collection[str]) -> dict
 
 
 def rebase(
-    edited: Edited, migrated: Collection[str], results: Files, image: Collection[str]
+    edited: Edited, migrated: Collection[str], results: Files, image: Files
 ) -> tuple[Edited, tuple[ConfigChange, ...]]:
     """Express the changes in terms of the new release.
 
@@ -91,6 +96,12 @@ def rebase(
         if name == _SCHEDULER and name in edited.originals and _RANK in own:
             own[_RANK] = _move_policies(edited.originals[name], edited.present[name], own[_RANK])
         notes.append(ConfigChange(f"/{name}", what))
+    for name in sorted({*STATEMENT_FILES} & {*migrated} & own.keys() & image.keys()):
+        if name in edited.originals:
+            stock[name] = _restore_lists(name, edited.originals[name], stock[name], own[name])
+        elif (united := _unite_lists(name, own[name], image[name])) != own[name]:
+            own[name] = united
+            notes.append(ConfigChange(f"/{name}", _UNITED))
     moved_to = (name for name in image if own.get(name) != stock.get(name))
     changed = {*migrated, *moved_to} & own.keys()
     # Without its original, the stock copy of a file was the edited one too.
@@ -110,6 +121,29 @@ def rebase(
         migrated=frozenset(changed),
     )
     return rebased, tuple(notes)
+
+
+def _restore_lists(name: str, original: File, stock: File, own: File) -> File:
+    """``onecfg`` keeps an edited list as it is, so the edit is still one of the former list."""
+    before, new, kept = (
+        oned_conf.find_attributes(file.text, file=name) for file in (original, stock, own)
+    )
+    former = {
+        new[key]: before[key].text
+        for key in before.keys() & new.keys() & kept.keys()
+        if is_list(new[key].text) and kept[key].text != new[key].text
+    }
+    return stock.with_text(oned_conf.replace_values(stock.text, former))
+
+
+def _unite_lists(name: str, own: File, fresh: File) -> File:
+    kept, new = (oned_conf.find_attributes(file.text, file=name) for file in (own, fresh))
+    united = {
+        kept[key]: unite_arguments(kept[key].text, new[key].text)
+        for key in kept.keys() & new.keys()
+        if is_list(new[key].text) and kept[key].text != new[key].text
+    }
+    return own.with_text(oned_conf.replace_values(own.text, united))
 
 
 def _move_policies(original: File, present: File, rank: File) -> File:

@@ -14,6 +14,7 @@ from onebaton.config.schema import ClusterConfig
 from onebaton.errors import StepFailedError
 from onebaton.model.facts import VENDOR_HOOK, RaftHook
 from onebaton.model.secret import Secret
+from onebaton.node.config.arguments import is_list, merge_arguments
 from onebaton.templates import render_template
 
 _BLANK = r"(?:[ \t\r\n]+|#[^\n]*(?:\n|$))*"
@@ -308,14 +309,43 @@ def _place_for(name: str, there: Mapping[_Key, Statement], text: str) -> tuple[i
 def _attribute_edits(
     before: Statement, after: Statement, there: Statement
 ) -> list[tuple[int, int, str]] | None:
-    """Edits that set the changed attributes in ``there``; ``None`` if they differ there too."""
+    """Edits that set the changed attributes in ``there``; ``None`` if its own changes conflict."""
     old, desired, new = map(_attributes, (before, after, there))
-    changed = {key for key in {*old, *desired} if old.get(key) != desired.get(key)}
-    fits = all(key in desired and key in new and new[key] == old.get(key) for key in changed)
-    if not changed or not fits:
+    changed = [key for key in {**old, **desired} if old.get(key) != desired.get(key)]
+    merged = dict(new)
+    for key in changed:
+        value = desired.get(key)
+        if new.get(key) not in (old.get(key), value):
+            lists = (old.get(key, ""), value or "", new.get(key, ""))
+            value = merge_arguments(*lists) if any(map(is_list, lists)) else None
+            if not value:
+                return None
+        if value is None:
+            merged.pop(key, None)
+        else:
+            merged[key] = value
+    if not changed or there.value is not None:
         return None
+    if merged.keys() != new.keys():
+        lines = ",\n".join(f"    {key} = {quote(value)}" for key, value in merged.items())
+        return [(there.start, there.end, f"{there.name} = [\n{lines}\n]")]
     places = dict(reversed(there.attributes))
-    return [(places[key].start, places[key].end, quote(desired[key])) for key in changed]
+    return [(places[k].start, places[k].end, quote(v)) for k, v in merged.items() if v != new[k]]
+
+
+def find_attributes(text: str, *, file: str) -> dict[str, Value]:
+    """All attributes, by names such as ``TM_MAD/ARGUMENTS`` and ``VM_MAD/kvm/ARGUMENTS``."""
+    return {
+        "/".join(filter(None, (statement.name, statement.attribute("NAME"), key))): value
+        for statement in reversed(parse(text, file=file))
+        for key, value in reversed(statement.attributes)
+    }
+
+
+def replace_values(text: str, values: Mapping[Value, str]) -> str:
+    for old in sorted(values, key=lambda value: -value.start):
+        text = text[: old.start] + quote(values[old]) + text[old.end :]
+    return text
 
 
 def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str) -> str:
