@@ -426,8 +426,17 @@ class FrontEndConfiguration(Protocol):
         :raises RefusedError: if a change of another file does not fit the targets' image.
         """
 
-    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
-        """Install the declared items, and each carried file from the first source that has it."""
+    def apply_inventory(
+        self,
+        sources: Sequence[SshTarget],
+        targets: Sequence[SshTarget],
+        *,
+        is_rehearsal: bool = False,
+    ) -> None:
+        """Install the declared items, and each carried file from the first source that has it.
+
+        Then start the baked services that are not known to be harmless, except in a rehearsal.
+        """
 
 
 class Hypervisors(Protocol):

@@ -96,7 +96,7 @@ def test_each_thing_that_was_added_gets_a_fate(inventory):
         "/var/lib/one/groups.yaml": "carried",
         "/var/lib/one/datastores/1": "declared",
         "/var/spool/cron/crontabs/oneadmin": "carried",
-        "unit:tides.timer": "baked",
+        "unit:tides.timer": "baked?",
         "user:backups": "baked?",
         "host:hyper1": "declared",
         "nameserver:192.0.2.53": "declared",

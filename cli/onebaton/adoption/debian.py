@@ -7,6 +7,7 @@ machine has, or that a new node gets from its image and platform. A pattern also
 import re
 from collections.abc import Callable
 from fnmatch import translate
+from pathlib import PurePosixPath
 
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS
 
@@ -18,7 +19,7 @@ def _matcher(*patterns: str) -> Callable[[str], bool]:
     return lambda text: either.match(text) is not None
 
 
-def _name_matcher(names: str) -> Callable[[str], bool]:
+def match_names(names: str) -> Callable[[str], bool]:
     return _matcher(*names.split())
 
 
@@ -28,10 +29,14 @@ def _below(directory: str, names: str) -> tuple[str, ...]:
 
 #: Where operators put logos and icons for FireEdge.
 _WEB_IMAGES = "/usr/lib/one/fireedge/dist/client/assets/images"
+#: OpenNebula's libraries and programs, to which drivers of third parties add their own.
+PROGRAM_DIRECTORIES = ("/usr/lib/one", "/usr/share/one")
 SEARCHED = (
     *("/etc", "/var/spool/cron", "/usr/local", "/var/lib/one", "/opt", "/var/lib/gems"),
-    _WEB_IMAGES,
+    *PROGRAM_DIRECTORIES,
 )
+is_program_file = _matcher(*PROGRAM_DIRECTORIES)
+is_web_image = _matcher(_WEB_IMAGES)
 #: Data of services, which is too large or too volatile to carry: what it is, by directory.
 SERVICE_DATA = {
     "/var/lib/prometheus": "the metrics of Prometheus",
@@ -58,6 +63,7 @@ MACHINE_STATE = (
         python3*/debian_config console-setup one onecfg.conf onebaton *onebaton*
         systemd/system/opennebula.service""",
     ),
+    *_below("/usr/lib/one", "*/node_modules sunstone/public/dist/main.js"),
     *_below("/usr/local", "man share/applications"),
     *_below(
         "/var/lib/one",
@@ -81,7 +87,7 @@ is_platform_file = _matcher(
         ssh/sshd_config.d/*cloud* pam.d/common-* authselect crypto-policies libaudit.conf
         popularity-contest.conf discover* papersize debian_version os-release hosts.allow hosts.deny
         systemd/system/default.target systemd/system/ctrl-alt-del.target mailcap qemu
-        vmware-tools pki/nssdb pki/product* rhsm ec2_version amazon snap* systemd/system/snap*""",
+        vmware-tools pki/nssdb pki/product* rhsm ec2_version amazon snapd*""",
     ),
 )
 #: Platform files that an operator has written, and that change how a front-end behaves. ``scan.sh``
@@ -104,7 +110,7 @@ def changes_behaviour(path: str) -> bool:
 
 #: Of a front-end that is a hypervisor too, these stay with the hypervisor.
 is_hypervisor_file = _matcher(*_below("/etc", "libvirt qemu* lxc openvswitch apparmor.d/libvirt"))
-is_hypervisor_package = _name_matcher(
+is_hypervisor_package = match_names(
     """libvirt-daemon* libvirt-clients qemu-system* qemu-kvm* ovmf swtpm* ksmtuned lxc lxcfs
     openvswitch-switch"""
 )
@@ -112,7 +118,7 @@ HYPERVISOR_UNITS = ("opennebula-libvirt-exporter.service",)
 #: Of a front-end that hosts nodes, these stay with the host. podman brings netbase, whose
 #: script writes /etc/networks.
 is_podman_file = _matcher(*_below("/etc", "containers cni networks"))
-is_podman_package = _name_matcher(
+is_podman_package = match_names(
     """podman* crun runc conmon netavark aardvark-dns containernetworking-plugins containers-*
     container-selinux golang-github-containers-* buildah catatonit criu* passt* slirp4netns
     fuse-overlayfs uidmap"""
@@ -134,7 +140,8 @@ is_shared_directory: Callable[[str], object] = re.compile(
             *SEARCHED,
             r"/usr/local/(s?bin|etc|lib(64|exec)?|share|src|include|share/ca-certificates)",
             r"/usr/local/lib(64)?/python[\d.]+",
-            rf"{_WEB_IMAGES}/\w+",
+            *map(str, PurePosixPath(_WEB_IMAGES).parents),
+            rf"{_WEB_IMAGES}(/\w+)?",
             r"/var/spool/cron/crontabs|/var/lib/one/datastores",
             r"/etc/(ssl|pki|systemd|sudoers\.d|cron\.\w+)(/[\w.-]+)*",
         )
@@ -142,17 +149,19 @@ is_shared_directory: Callable[[str], object] = re.compile(
 ).fullmatch
 
 #: Boot, network, guest tools and package management: the image has what its platform needs.
-is_platform_package = _name_matcher(
+is_platform_package = match_names(
     """linux-* grub* shim* efibootmgr firmware-* *-microcode initramfs-tools* dracut* busybox*
     kmod udev init cloud-* one-context qemu-guest-agent open-vm-tools hyperv-daemons amazon-*
     ifupdown* netplan* network-manager isc-dhcp-* resolvconf systemd-* libnss-* libpam-systemd
     dbus* apt* dpkg* debian-* debconf* tasksel* task-* unattended-upgrades software-properties-*
     reportbug installation-report popularity-contest discover laptop-detect console-* keyboard-*
     kbd locales lvm2 mdadm cryptsetup* os-prober apparmor mariadb-* mysql-* galera-* ntp
-    ntpsec*"""
+    ntpsec* snapd"""
 )
+#: Ubuntu and RHEL enable these on every server, whether or not they are used.
+is_preinstalled = match_names("open-iscsi iscsi-initiator-utils* nvme-cli sssd*")
 #: Packages whose units a platform, the image's recipe or systemd itself enables.
-_has_platform_units = _name_matcher(
+_has_platform_units = match_names(
     """systemd systemd-* udev apt openssh-server mariadb-* mysql-* cloud-* one-context
     qemu-guest-agent"""
 )
@@ -181,7 +190,7 @@ DEBIAN_NAMES = {
 DEBIAN_UNITS = {"crond.service": "cron.service", "chronyd.service": "chrony.service"}
 
 #: The kernel's own file systems, and those of a machine's system disks and containers.
-is_system_mount = _name_matcher(
+is_system_mount = match_names(
     """/proc /sys /dev /run /boot /efi /snap /tmp /var/tmp /var/log /var/cache /var/lib/mysql
     /var/lib/containers /var/lib/docker /var/lib/nfs /var/snap /etc/hosts /etc/hostname
     /etc/resolv.conf"""

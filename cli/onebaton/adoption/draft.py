@@ -24,7 +24,7 @@ from onebaton.config.packages import is_removed
 from onebaton.config.podman import PRIVILEGED_PACKAGES
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
-from onebaton.model.facts import VENDOR_HOOK, describe_bound, is_same_charset
+from onebaton.model.facts import VENDOR_HOOK, VM_LOGS, describe_bound, is_same_charset
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.
@@ -107,6 +107,8 @@ def _notes(found: ForeignZone) -> Iterator[str]:
             f"{found.host.name} is a hypervisor too, and stays one with its VMs. The rollout gives "
             f"its address to {describe_bound(facts.bound_objects)} (docs/single.md)"
         )
+    if logs := [f"{m.vm_logs} on {name}" for name, m in found.machines.items() if m.vm_logs]:
+        yield f"{VM_LOGS} ({', '.join(logs)}): copy those that you need before you remove them"
     for reference in found.references:
         remedy = reference.remedy or "The rollout moves it to the new nodes."
         yield f"points at {reference.target}: {reference.what}. {remedy}"
@@ -134,7 +136,7 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
             yield replace(item, doubt="it may not be reachable from AWS")
         elif kind == "package" and is_removed(name, draft.version):
             yield replace(item, fate="dropped", doubt="")
-        elif not item.id.startswith("package:opennebula"):  # the others are in image.packages
+        elif kind != "package" or name not in found.machine.packages:  # else in image.packages
             yield item
     if volumes:
         draft.settings["platform"]["volumes"] = volumes

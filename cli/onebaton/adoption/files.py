@@ -4,9 +4,10 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import filterfalse
 from pathlib import PurePosixPath
 
-from onebaton.adoption import debian
+from onebaton.adoption import debian, services
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import SERVES_A_BRIDGE, Software
@@ -16,11 +17,13 @@ from onebaton.node.config.carried import debian_path, is_link_directory
 
 #: Size limits for proposing a file for git, and for a copy through memory.
 BAKED_BYTES, CARRIED_BYTES = 1 << 20, 16 << 20
-#: Links that packages create: to a CA certificate, and the alias of a unit.
+#: Links that packages create: to a CA certificate, the alias of a unit, and OpenNebula's gems.
 _GENERATED_LINK = re.compile(
     r"/etc/ssl/certs/[^/]+ /usr/(local/)?share/ca-certificates/.*"
     r"|/etc/systemd/(system|user)/[^/]+ (/usr)?/lib/systemd/.*"
+    r"|/usr/share/one/gems \S*gems-dist/?"
 )
+_PATCHED = "your copy would replace the new release's: apply your patch with image.scripts"
 
 
 @dataclass(frozen=True)
@@ -43,8 +46,10 @@ class Files:
             path, digest = entry.path, self._digests.get(entry.path)
             if entry.kind == "d":
                 return is_link_directory(path) and self.scan.is_like_image
-            if entry.kind == "l" and (path.startswith("/var/lib/one/") or self._packaged.get(path)):
-                return True  # a package may have had a file or a directory there
+            # In place of a link, a package may have had a file or a directory.
+            is_replaced = path.startswith("/var/lib/one/") or self._packaged.get(path)
+            if (entry.kind == "l" and is_replaced) or self.scan.is_add_on_file(path):
+                return True
             if not entry.size and debian.is_delicate_file(path):
                 return False
             if path in self.scan.owners or path in self._packaged:
@@ -54,7 +59,11 @@ class Files:
             # What a package's script has copied is in /etc; a hook may be a copy of an example.
             return not (entry.size and digest in templates and path.startswith("/etc/"))
 
-        return tuple(filter(differs, self.scan.entries))
+        return tuple(e for e in self.scan.entries if differs(e) and e.path not in self._patched)
+
+    @cached_property
+    def _patched(self) -> frozenset[str]:
+        return frozenset(filterfalse(debian.is_web_image, self.scan.names("patched")))
 
     @property
     def edited_packages(self) -> frozenset[str]:
@@ -64,12 +73,14 @@ class Files:
     def items(self, software: Software) -> Iterator[Item]:
         by_path = sorted(self._different, key=lambda entry: entry.path)
         for group, entries in sorted(grouped((self._group(e.path), e) for e in by_path).items()):
-            proposed = self._propose(group, entries, software)
+            proposed = _with_service(self._propose(group, entries, software), software)
             for entry in entries:
                 value = entry.target or self._digests.get(entry.path) or str(entry.size)
                 value = "" if entry.kind == "d" else value
                 yield replace(proposed, id=debian_path(entry.path), value=value)
         yield from self._removed(software)
+        for path in sorted(self._patched):
+            yield Item(path, "patched file of OpenNebula", "dropped", _PATCHED)
 
     def _group(self, path: str) -> str:
         """The topmost directory that no package owns, or the path itself."""
@@ -82,7 +93,7 @@ class Files:
 
     def _propose(self, group: str, entries: list[Entry], software: Software) -> Item:
         first, package = entries[0], self.scan.owners.get(group, "")
-        is_changed = first.path in self._packaged
+        is_changed = first.path in self._packaged and not self.scan.is_add_on_file(first.path)
         what = "changed file" if is_changed else "added file"
         if first.path != group or first.kind == "d":
             what = "directory"
@@ -109,6 +120,9 @@ class Files:
     def _drop_if_machines_own(self, item: Item) -> Item | None:
         """Drop what belongs to the platform or the hypervisor; ask if it changes behaviour."""
         group = item.id
+        directory, _, name = group.rpartition("/")
+        if directory.startswith("/etc/systemd/") and (snap := services.match_snap(name)):
+            return replace(item, fate="dropped", group=f"{directory}/{snap[0]}")
         if debian.is_time_file(group):
             return replace(item, fate="dropped", group=group)
         if self.scan.is_hypervisor and debian.is_hypervisor_file(group):
@@ -125,6 +139,9 @@ class Files:
         if "\n" in item.id or not (item.fate == "declared" or can_move(item.id)):
             doubt = "cluster.yaml cannot name it: rename it, or install it with image.scripts"
             return replace(item, fate="dropped", doubt=doubt, group=item.id.replace("\n", "*"))
+        if item.id.startswith("/usr/share/one/gems"):
+            doubt = "each release has its own gems: install yours again with image.scripts"
+            return replace(item, fate="dropped", doubt=doubt, group="/usr/share/one/gems*")
         if size > CARRIED_BYTES:
             doubt = f"{size >> 20} MiB is too much to carry: install it with image.scripts"
             return replace(item, fate="dropped", doubt=doubt)
@@ -166,3 +183,18 @@ class Files:
             if path.startswith("/etc/") and is_seen and not debian.is_platform_file(path):
                 package = owner.id if owner is not None else ""
                 yield Item(f"removed:{path}", "removed file", "baked", package=package)
+
+
+def _with_service(item: Item, software: Software) -> Item:
+    """The files of a service that needs a decision are not copied without one."""
+    found = re.match(r"/(?:etc(?:/default)?|opt|usr/local/etc)/([^/]+)", item.id)
+    if found is None or item.fate == "dropped":
+        return item
+    service, danger = software.find_service(found[0]), services.find_danger(found[1])
+    if service.startswith("package:"):
+        return replace(item, fate="dropped", doubt="", package=service)
+    if danger:
+        return replace(item, fate="dropped", doubt=danger, group=found[0])
+    if service and not item.doubt:
+        return replace(item, doubt=f"it seems to belong to {service}")
+    return item

@@ -65,6 +65,7 @@ class ForeignMachine:
     keys: tuple[str, ...]
     size: Size
     mtus: Mapping[str, int]
+    vm_logs: int = 0
 
     def hook(self, role: str) -> RaftHook:
         name = f"RAFT_{role.upper()}_HOOK"
@@ -100,6 +101,7 @@ def parse(output: str) -> ForeignMachine:
         keys=tuple(values["keys"].split()),
         size=Size(*map(int, values["size"].split())),
         mtus={name: int(mtu) for name, mtu in re.findall(r"(\S+),(\d+)", values["mtus"])},
+        vm_logs=int(values.get("vm_logs", 0)),
     )
 
 

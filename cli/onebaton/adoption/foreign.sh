@@ -4,6 +4,7 @@
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
 source ../node/config/read_conf.sh
 source ../node/database/sql.sh
+source ../node/inspection/packages.sh
 
 coded() { echo "$1=$(base64 -w 0)"; }
 no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; /^(username|password) *=/ d'; }
@@ -13,9 +14,8 @@ echo "system=$system"
 echo "virtualisation=$(systemd-detect-virt || true)"
 statements /etc/one/oned.conf 1 | decided 1 "$managed" | cut -f 2- | coded config
 section /etc/one/monitord.conf NETWORK | coded network
-echo "packages=$({ dpkg-query -W -f='${db:Status-Status} ${Package}\n' 'opennebula*' ||
-  rpm -qa --qf 'installed %{NAME}\n' 'opennebula*'; } 2>/dev/null | sed -n 's/^installed //p' |
-  tr '\n' ' ' || true)"
+echo "packages=$(opennebula_packages 2>/dev/null | grep '^opennebula' | tr '\n' ' ' || true)"
+echo "vm_logs=$(find /var/log/one /var/lib/one/vms -maxdepth 2 -regex '.*/[0-9]+\(/vm\)?\.log' 2>/dev/null | wc -l || true)"
 echo "version=$({ dpkg-query -W -f='${source:Upstream-Version}' opennebula ||
   rpm -q --qf '%{VERSION}' opennebula; } 2>/dev/null || true)"
 echo "addresses=$(ip -o -4 address show scope global | awk '{print $2 "," $4}' | tr '\n' ' ')"

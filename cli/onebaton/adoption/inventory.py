@@ -10,6 +10,7 @@ from onebaton.adoption.files import Files
 from onebaton.adoption.interpreters import find_mismatch, fit_to_system
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan, scan
+from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate
 from onebaton.config.kvm import KvmConfig
@@ -126,7 +127,15 @@ def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
 
 def without_fate(inventory: Inventory, config: ClusterConfig) -> list[Item]:
     items = fit_to_system(inventory.items, config.distribution)
-    return [item for item in items if fate_of(item, config) is None]
+    return [_follow_package(item, config) for item in items if fate_of(item, config) is None]
+
+
+def _follow_package(item: Item, config: ClusterConfig) -> Item:
+    """A file that was to be dropped with its package, which the operator has baked instead."""
+    is_follower = item.fate == "dropped" and item.id.startswith("/") and not item.doubt
+    if is_follower and item.package and config.fates.fate_of(item.package) == "baked":
+        return replace(item, fate="carried", doubt=f"it belongs to the baked {item.package}")
+    return item
 
 
 def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]:
@@ -143,7 +152,18 @@ def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]
         Undecided(name, "could not be inventoried", (name,), problem=why)
         for name, why in inventory.unread.items()
     ]
-    return (*found, *_outdated_copies(inventory, config), *_for_other_system(inventory, config))
+    checks = (_outdated_copies, _for_other_system, _units_without_files)
+    return (*found, *(problem for check in checks for problem in check(inventory, config)))
+
+
+def _units_without_files(inventory: Inventory, config: ClusterConfig) -> Iterator[Undecided]:
+    items = {item.id: item for item in inventory.items}
+    for unit in config.fates.baked_names("unit"):
+        own, files = items.get(f"unit:{unit}"), filter(None, map(items.get, list_unit_files(unit)))
+        dropped = [file.id for file in files if fate_of(file, config) == "dropped"]
+        if own is not None and dropped and not own.package:
+            problem = f"it is baked, but {dropped[0]} is dropped: give both the same fate"
+            yield Undecided(own.id, own.what, own.servers, problem=problem)
 
 
 def _for_other_system(inventory: Inventory, config: ClusterConfig) -> Iterator[Undecided]:

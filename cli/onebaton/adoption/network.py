@@ -9,7 +9,7 @@ from itertools import filterfalse
 from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
-from onebaton.config.inventory import SECRET_OPTION
+from onebaton.config.inventory import MOUNT_HELPERS, SECRET_OPTION
 from onebaton.platform.podman_hosts.machine import RUNTIME
 
 #: Names that every machine, or every container, has in its own ``/etc/hosts``.
@@ -20,8 +20,14 @@ _LOCAL_NAME = re.compile(
 _NEGOTIATED = re.compile(r"(client|mount)?addr=.*|mountport=.*|seclabel")
 #: The virtual interfaces of containers and VMs that run on the machine.
 _VIRTUAL = re.compile(r"(docker|virbr|podman|cni|veth|vnet|lxcbr).*")
-_REMOTE = re.compile(r"[^/]*:|//")
-_SHARED_KINDS = ("virtiofs", "9p", "gfs2", "ocfs2", "ceph", "fuse.ceph-fuse")
+#: File systems by type. Any other is remote if its source looks like ``host:path`` or ``//host``.
+_is_network_type = debian.match_names(
+    """nfs nfs4 cifs smb3 ceph fuse.ceph* glusterfs fuse.glusterfs lustre beegfs gpfs moosefs
+    fuse.mfs* lizardfs fuse.lizardfs saunafs quobyte fuse.quobyte wekafs pvfs2 davfs juicefs
+    fuse.juicefs fuse.sshfs fuse.s3fs fuse.rclone"""
+)
+_is_disk_type = debian.match_names("ext? xfs btrfs zfs f2fs vfat bcachefs gfs2 ocfs2")
+_SHARED_KINDS = ("virtiofs", "9p", "gfs2", "ocfs2")
 
 
 def find_items(scan: Scan) -> Iterator[Item]:
@@ -89,7 +95,7 @@ def _mounts(scan: Scan) -> Iterator[Item]:
     seen = {*map(_unescape, scan.names("image-mount"))}
     for escaped, kind, source, options in scan.rows("mount"):
         target = _unescape(escaped)
-        is_remote = bool(_REMOTE.match(source))
+        is_remote = _is_remote(kind, source)
         is_system = debian.is_system_mount(target) or not target.startswith("/")
         if target in seen or kind in ("swap", "autofs", "nsfs") or (is_system and not is_remote):
             continue
@@ -107,10 +113,21 @@ def _mounts(scan: Scan) -> Iterator[Item]:
         elif kind in ("virtiofs", "9p"):
             doubt = "a directory of the machine's host: on kvm, add it to platform.shares instead"
             item = replace(item, fate="dropped", doubt=doubt)
-        elif not is_remote:
-            doubt = "not a network file system: new nodes lack its contents"
+        elif kind in _SHARED_KINDS:
+            doubt = "a cluster file system: new nodes need its disk, and have to join its cluster"
             item = replace(item, fate="dropped", doubt=doubt)
+        elif not is_remote:
+            doubt = f"{kind} is not a known network file system: new nodes lack its contents"
+            item = replace(item, fate="dropped", doubt=doubt)
+        elif _is_network_type(kind) and kind not in MOUNT_HELPERS:
+            doubt = f"check this entry, and install the client of {kind} with image.scripts"
+            item = replace(item, doubt=doubt)
         yield item
+
+
+def _is_remote(kind: str, source: str) -> bool:
+    names_host = re.match(r"[^/]*:|//", source) is not None
+    return _is_network_type(kind) or (names_host and not _is_disk_type(kind))
 
 
 def bound_directory(item: Item) -> str:
@@ -124,7 +141,7 @@ def is_shared_mount(item: Item) -> bool:
     mount = item.entry[1] if item.entry and item.id.startswith("mount:") else None
     if not isinstance(mount, Mapping):
         return False
-    is_remote = _REMOTE.match(mount["source"]) or mount["type"] in _SHARED_KINDS
+    is_remote = _is_remote(mount["type"], mount["source"]) or mount["type"] in _SHARED_KINDS
     return bool(is_remote or bound_directory(item))
 
 

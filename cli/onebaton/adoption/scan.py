@@ -17,7 +17,7 @@ TIMEOUT_S = 300.0
 MAX_FILES = 200_000
 #: How many fields these kinds of records have; the last one is a path, and may hold tabs.
 _FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2, "needs": 3}
-_WHOLE = ("target", "secret", "text", "directory", "bound", "local")
+_WHOLE = ("target", "secret", "text", "directory", "bound", "local", "patched")
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +71,16 @@ class Scan:
     @cached_property
     def owners(self) -> Mapping[str, str]:
         return self.by_path("owned")
+
+    @cached_property
+    def vendor_packages(self) -> frozenset[str]:
+        """Those of OpenNebula itself, by their origin."""
+        return frozenset(self.names("vendor"))
+
+    def is_add_on_file(self, path: str) -> bool:
+        """Whether another package has put it among OpenNebula's programs."""
+        owner = self.owners.get(path)
+        return bool(owner) and owner not in self.vendor_packages and debian.is_program_file(path)
 
 
 def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:

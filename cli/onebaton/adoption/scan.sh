@@ -16,6 +16,8 @@ local_directories=$(local_datastores)
 set -f
 mapfile -t roots <<< "$roots"
 records() { sed "s/^/$1\t/" | tr '\n' '\0'; }
+# FireEdge has tens of thousands of files of Node.js modules.
+without_modules() { sed '\,/usr/lib/one/.*/node_modules/, d'; }
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # On a node that onebaton created, only what is newer than this was added by hand.
@@ -42,19 +44,31 @@ if has_dpkg; then
   cd /var/lib/dpkg/info || exit
   find . -name '*.list' "${is_new[@]}" -printf '%f\n' | sed -E 's/(:.*)?\.list$//' | records installed
   find . -name '*.list' -exec grep -H -E "$owned" {} + |
-    sed -E 's,^\./([^:]+)(:[a-z0-9]+)?\.list:,\1\t,' | records owned
+    sed -E 's,^\./([^:]+)(:[a-z0-9]+)?\.list:,\1\t,' | without_modules | records owned
   {
     dpkg-query -W -f='${Conffiles}\n' | awk 'NF > 1 { print $2 "\t" $1 }'
     find . -name '*.md5sums' -exec grep -h -E "^\w+  ($(IFS='|'; echo "${roots[*]#/}"))/" {} + | sed 's,  ,\t/,' || true
     sed -E 's/ +/\t/' /var/lib/ucf/hashfile 2>/dev/null || true
-  } | records packaged
+  } | without_modules | records packaged
   find /var/lib/systemd/deb-systemd-helper-enabled -mindepth 2 -type f -printf 'preset\t%f\0' 2>/dev/null || true
 else
   rpm -qa --qf '%{NAME}\t[%{REQUIRENAME},]\t\t[%{PROVIDENAME},]\t\n' | records package
-  rpm -qa --qf '[%{FILENAMES}\t%{=NAME}\t%{FILEDIGESTS}\n]' | grep -E "$owned" > "$scratch/rpm" || true
+  rpm -qa --qf '[%{FILENAMES}\t%{=NAME}\t%{FILEDIGESTS}\n]' | grep -E "$owned" | without_modules > "$scratch/rpm" || true
   awk -F '\t' '{ print $2 "\t" $1 }' "$scratch/rpm" | records owned
   awk -F '\t' '{ print $3 "\t" $1 }' "$scratch/rpm" | records packaged
 fi
+
+# OpenNebula's programs and libraries are all compared here, wherever they are.
+mapfile -t vendor < <(opennebula_packages)
+printf '%s\n' "${vendor[@]}" | records vendor
+packaged_digests "${vendor[@]}" | without_modules |
+  sed -E '\,^\w+  /(etc|var|usr/share/(doc|man))/, d; /\.pyc$/ d' > "$scratch/programs"
+# shellcheck disable=SC2016 # expanded by the shell that runs it
+cut -d ' ' -f 3- "$scratch/programs" | tee "$scratch/paths" |
+  xargs -r -d '\n' sh -c 'find "$@" -maxdepth 0 -type f $0 -print0' "${is_new[*]}" 2>/dev/null |
+  xargs -0 -r "$(digest_program)" | grep -v -x -F -f "$scratch/programs" | cut -d ' ' -f 3- > "$scratch/patched" || true
+records patched < "$scratch/patched"
+grep -v -x -F -f "$scratch/patched" "$scratch/paths" > "$scratch/intact" || true
 
 # Files. Only the links directly in the directory of the datastores are read.
 prune=(-lname '/var/lib/onebaton-held/*')  # of hypervisors/hold_drivers.sh
@@ -71,7 +85,8 @@ entry=(-printf 'file\t%y\t%m\t%u:%g\t%s\t%p\0' -type l -printf 'target\t%l\0')
   search \( -type f -o -type l -o -type d -name '*-enabled' \) "${is_new[@]}" "${entry[@]}"
 } | sed -z -n "1,$most p"
 # Contents are read only up to 1 MiB a file, and of 5000 files; /etc comes first.
-search -type f -size -1025k "${is_new[@]}" -print0 | sed -z -n '1,5000 p' > "$scratch/small"
+search -type f -size -1025k "${is_new[@]}" -print0 | { grep -z -v -x -F -f "$scratch/intact" || true; } |
+  sed -z -n '1,5000 p' > "$scratch/small"
 xargs -0 -r "$(digest_program)" -z < "$scratch/small" > "$scratch/digests" 2>/dev/null || true
 sed -z -E 's/^(\w+)  /digest\t\1\t/' "$scratch/digests"
 secret='PRIVATE KEY|://[^/@ ]+:[^/@ ]+@|passw(or)?d|passphrase|auth_?pass|secret|token|credential|authorization'
@@ -99,7 +114,7 @@ for directory in $data; do
 done | records data
 
 # A hypervisor's bridges for its VMs, and the files that name one.
-if [ -n "$resident_vms" ] || [[ $(opennebula_packages) == *opennebula-node* ]]; then
+if [ -n "$resident_vms" ] || [[ ${vendor[*]} == *opennebula-node* ]]; then
   echo yes | records hypervisor
   main=$(ip -4 route show default | sed -n -E '1 s/.* dev ([^ ]+).*/\1/p')
   ip -o -4 route show scope link | while read -r subnet _ device _; do

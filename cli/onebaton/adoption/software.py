@@ -6,11 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from onebaton.adoption import debian
+from onebaton.adoption import debian, services
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.config.inventory import is_below
 from onebaton.image.recipe import debian_packages
+from onebaton.lists import grouped, name_some
 from onebaton.node.inspection.listening import is_operator_port
 
 #: Dependencies of other OpenNebula packages, or always in the image.
@@ -60,7 +61,7 @@ class Software:
     def _in_image(self) -> frozenset[str]:
         required = (name for name, (*_, rank) in self._packages.items() if rank == "required")
         base = self._closure((*required, "apt", *debian_packages("podman")))
-        return frozenset(base | set(filter(IMPLIED_PACKAGES.fullmatch, self._packages)))
+        return frozenset(base | set(filter(IMPLIED_PACKAGES.fullmatch, self.scan.vendor_packages)))
 
     @cached_property
     def _units(self) -> Mapping[str, str]:
@@ -69,6 +70,55 @@ class Software:
         files = {path.rpartition("/")[2]: pkg for path, pkg in paths if "/systemd/system/" in path}
         owners = {u: files.get(re.sub(r"@.*\.", "@.", u), "") for u in self.scan.names("unit")}
         return {u: owner for u, owner in owners.items() if not debian.is_platform_unit(u, owner)}
+
+    @cached_property
+    def _own(self) -> frozenset[str]:
+        """OpenNebula's packages for a front-end."""
+        return frozenset(n for n in self.scan.vendor_packages if re.match("opennebula(?!-node)", n))
+
+    @cached_property
+    def _add_ons(self) -> frozenset[str]:
+        """Other packages with files in OpenNebula's directories, or with its name."""
+        places = ("/var/lib/one/", *(f"{place}/" for place in debian.PROGRAM_DIRECTORIES))
+        names = {name for name, path in self.scan.rows("owned") if path.startswith(places)}
+        names |= {name for name in self._packages if "opennebula" in name}
+        return frozenset(names - self.scan.vendor_packages)
+
+    @cached_property
+    def _unknown(self) -> Mapping[str, list[str]]:
+        """The enabled units that are not known to be harmless, by their package."""
+        given = self._in_image | self._closure(self._own) | self.scan.vendor_packages
+        return grouped(
+            (package, unit)
+            for unit, package in self._units.items()
+            if not (package in given or debian.is_platform_package(package) or self._stays(package))
+            if not package or package in self._add_ons or not services.is_harmless(unit)
+        )
+
+    def _list_unknown(self, name: str) -> list[str]:
+        """Those units that installing a package would bring."""
+        return sorted(u for needed in self._closure([name]) for u in self._unknown.get(needed, ()))
+
+    @cached_property
+    def _sole_owners(self) -> Mapping[str, str]:
+        owners = grouped((path, name) for name, path in self.scan.rows("owned"))
+        return {path: names[0] for path, names in owners.items() if len(names) == 1}
+
+    def find_service(self, path: str) -> str:
+        """The item of the unknown service whose settings are at a path such as ``/etc/NAME``."""
+        stem = path.rpartition("/")[2].partition(".")[0]
+        if debian.is_shared_directory(path) or stem in ("ceph", "opennebula"):
+            return ""  # the drivers need Ceph's files, whatever else of Ceph runs here
+        for package, units in self._unknown.items():
+            named = [unit for unit in units if re.match(rf"{re.escape(stem)}d?\b", unit)]
+            # Another package's directory is not this service's, although it has its name.
+            if named and not package and path not in self.scan.owners:
+                return f"unit:{named[0]}"
+            owner = self.package_items.get(package)
+            is_own = self._sole_owners.get(path) == package and not path.endswith(".d")
+            if owner is not None and (is_own or (named and path not in self.scan.owners)):
+                return owner.id
+        return ""
 
     @cached_property
     def _active(self) -> frozenset[str]:
@@ -89,17 +139,17 @@ class Software:
     @cached_property
     def _chosen(self) -> Mapping[str, Item]:
         """The item of each package that was installed on purpose, not as a dependency."""
-        own = {name for name in self._packages if re.match(r"opennebula(?!-node)", name)}
         if self.scan.is_like_image:
             names = set(self.scan.names("manual"))
             names = {name for name in names if not name.startswith("lib") or name in self._leaves}
-            services = {*self._units.values(), *self._active} - {""}
-            names |= services - self._closure(names) - self._closure(own, recommended=True)
+            running = {*self._units.values(), *self._active} - {""}
+            names |= running - self._closure(names) - self._closure(self._own, recommended=True)
             # No image has these, even if they came as dependencies.
-            names |= set(filter(self._stays, services))
+            names |= set(filter(self._stays, running))
             names &= set(self.scan.names("installed"))
         else:
-            names = {*self._leaves, *self._active, *debian.DEBIAN_NAMES, *own}
+            names = {*self._leaves, *self._active, *debian.DEBIAN_NAMES, *self._own}
+            names |= {*self._add_ons, *self._unknown}
         names = names & self._packages.keys() - self._in_image
         return {name: self._propose(name) for name in sorted(names)}
 
@@ -110,25 +160,49 @@ class Software:
 
     def _propose(self, name: str) -> Item:
         item = Item(f"package:{name}", "package", "baked")
-        system = self.scan.distribution
         if self._stays(name) or (self.scan.is_like_image and debian.is_platform_package(name)):
             return replace(item, fate="dropped")
         if name in map(self.scan.owners.get, self.scan.names("bound")):
             return replace(item, fate="dropped", doubt=SERVES_A_BRIDGE)
-        if self.scan.is_like_image or name.startswith("opennebula"):
-            is_foreign = name in self.scan.names("third-party") and "opennebula" not in name
+        if name in self.scan.vendor_packages:
+            return item
+        if doubt := self._find_doubt(name):
+            return replace(item, fate="dropped", doubt=doubt)
+        if self.scan.is_like_image:
             doubt = "not from Debian: a bake finds it only if Debian has it too"
-            return replace(item, doubt=doubt if is_foreign else "")
+            return replace(item, doubt=doubt if name in self.scan.names("third-party") else "")
+        return self._translate(name, item)
+
+    def _find_doubt(self, name: str) -> str:
+        """Why a package is not proposed for baking."""
+        if name in self._add_ons:
+            return (
+                "an add-on, which is in no repository of the bake. Its files in OpenNebula's "
+                "directories are taken over; if it has others, install it with image.scripts"
+            )
+        units = self._list_unknown(name) if self.scan.is_like_image else self._unknown.get(name)
+        if not units:
+            return ""
+        danger = services.find_danger(name, *units)
+        # Other distributions enable dozens of services. These are named in one decision.
+        is_apart = self.scan.is_like_image or (danger and not debian.is_preinstalled(name))
+        return f"it runs {name_some(units, 3)}: {danger or services.UNKNOWN}" if is_apart else ""
+
+    def _translate(self, name: str, item: Item) -> Item:
+        """The item of another distribution's package."""
+        system = self.scan.distribution
         if name in debian.DEBIAN_NAMES:
             return replace(item, id=f"package:{debian.DEBIAN_NAMES[name]}")
         if name in self._active and not debian.is_platform_package(name):
             doubt = f"configured or listening on {system}: to keep it, bake Debian's package"
             return replace(item, fate="dropped", doubt=doubt)
+        doubt = "new nodes run Debian: bake its packages for those that you need"
+        running = ", ".join(sorted(filter(None, self._unknown)))
         return Item(
             f"package:{system}/{name}",
             f"package of {system}",
             "dropped",
-            doubt="new nodes run Debian: bake its packages for those that you need",
+            doubt=doubt + f". These have enabled services: {running}" * bool(running),
             group=f"package:{system}/*",
         )
 
@@ -181,6 +255,11 @@ class Software:
 
         needs = (row[1:] for row in self.scan.rows("needs") if row[0] == unit)
         lacking = [path for package, path in needs if not is_provided(package, path)]
+        own = [files[path] for path in services.list_unit_files(unit) if path in files]
+        lacking += [file.id for file in own if file.fate == "dropped"]
+        # On onebaton's nodes, a file of the image is no item.
+        if not (own or self._units[unit] or self.scan.is_own):
+            lacking.append("its unit file")
         if item.fate != "baked" or not lacking:
             return item
         doubt = f"new nodes lack {', '.join(lacking)}: to bake the unit, bake or carry that too"
@@ -192,13 +271,18 @@ class Software:
         if unit in debian.HYPERVISOR_UNITS:
             return replace(item, fate="dropped")
         if not package:
-            return item
+            return _propose_own_unit(unit, item)
         owner = self.package_items.get(package)
         # OpenNebula's units have the same names on all distributions.
-        if package.startswith("opennebula") or owner is None:
-            is_same = self.scan.is_like_image or package.startswith("opennebula")
+        if package in self.scan.vendor_packages or owner is None:
+            is_same = self.scan.is_like_image or package in self.scan.vendor_packages
+            if package not in self.scan.vendor_packages and not services.is_harmless(unit):
+                item = _propose_own_unit(unit, item)
             return item if is_same and not is_preset else None
         is_kept = owner.fate == "baked"
+        if is_kept and unit in self._unknown.get(package, ()):
+            doubt = f"to keep it, bake Debian's package with this service: {services.UNKNOWN}"
+            return replace(item, fate="dropped", doubt=doubt, package=owner.id)
         # Another distribution's package has other units than Debian's, except for its main one.
         is_main = item.id == f"unit:{owner.id.removeprefix('package:')}.service"
         if is_kept and not self.scan.is_like_image and not is_main:
@@ -216,6 +300,15 @@ class Software:
             )
             if owner is not None and owner.fate == "baked":
                 yield Item(f"disabled:{unit}", "disabled unit", "baked", package=owner.id)
+
+
+def _propose_own_unit(unit: str, item: Item) -> Item:
+    """For a unit that no package's decision covers."""
+    if snap := services.match_snap(unit):
+        return replace(item, fate="dropped", group=f"unit:{snap[0]}", doubt=snap[1])
+    if danger := services.find_danger(unit):
+        return replace(item, fate="dropped", doubt=danger)
+    return replace(item, doubt=services.UNKNOWN)
 
 
 def _bare(relation: str) -> str:

@@ -52,12 +52,15 @@ _RESERVED = (
     *("/root/.ssh/authorized_keys", "/proc", "/sys", "/dev", "/run"),
 )
 #: The package with the client of each network file system.
-_MOUNT_HELPERS = {
+MOUNT_HELPERS = {
     "nfs": "nfs-common",
     "nfs4": "nfs-common",
     "cifs": "cifs-utils",
+    "smb3": "cifs-utils",
     "ceph": "ceph-common",
+    "fuse.ceph": "ceph-fuse",
     "glusterfs": "glusterfs-client",
+    "fuse.glusterfs": "glusterfs-client",
 }
 #: Mount options that hold a secret.
 SECRET_OPTION = re.compile(r"(?:^|,)(?:pass|password2?|secret)=")
@@ -282,7 +285,7 @@ class InventoryConfig(Section):
         """The baked packages, and those that declared mounts and time servers need."""
         names = {*self.baked_names("package")}
         mounts = self.declared.mounts
-        names |= {_MOUNT_HELPERS[mount.type] for mount in mounts if mount.type in _MOUNT_HELPERS}
+        names |= {MOUNT_HELPERS[mount.type] for mount in mounts if mount.type in MOUNT_HELPERS}
         if self.declared.time_servers and "chrony" not in names:
             names.add("systemd-timesyncd")
         return tuple(sorted(names))

@@ -177,7 +177,8 @@ class Rehearsal:
             ctx.reporter.note(f"{spec.name} was kept, and is being caught up")
         else:
             begin = ctx.clock.monotonic()
-            run_step(Seed(source.host.name, (spec.name,)), ctx, there, again=self.again)
+            seed = Seed(source.host.name, (spec.name,), is_rehearsal=True)
+            run_step(seed, ctx, there, again=self.again)
             self.watch.since(begin, f"seed from {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
         return source, host

@@ -26,6 +26,7 @@ class Machine:
     def package(self, name: str, *paths: str, needs: str = "", is_manual: bool = True) -> None:
         self.add("package", name, needs, "", "", "optional")
         self.add("installed", name)
+        self.records += [("vendor", name)] * (name.startswith("opennebula") and "addon" not in name)
         self.records += [("manual", name)] * is_manual + [("owned", name, path) for path in paths]
 
     def unit(self, name: str, package: str = "") -> None:
@@ -71,15 +72,15 @@ def test_units_are_judged_by_their_package_and_not_by_their_name(machine):
     machine.add("data", "/var/lib/prometheus")
     fates = machine.fates
     units = {name: fate for name, fate in fates.items() if name.startswith("unit:")}
-    assert units == {f"unit:{unit}": "baked" for unit in (*add_on, *own)}
+    assert units == {f"unit:{unit}": "baked" + "?" * (unit in own) for unit in (*add_on, *own)}
     assert (fates["port:9090"], fates["/var/lib/prometheus"]) == ("declared", "dropped?")
 
 
 @pytest.mark.parametrize(
     ("package", "path", "fate"),
     [
-        ("", "/usr/local/bin/report", "baked"),
-        ("jq", "/usr/bin/jq", "baked"),
+        ("", "/usr/local/bin/report", "baked?"),
+        ("jq", "/usr/bin/jq", "baked?"),
         ("", "/root/report.sh", "dropped?"),
         ("lvm2", "/usr/sbin/lvs", "dropped?"),
     ],

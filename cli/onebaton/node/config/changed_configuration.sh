@@ -77,11 +77,9 @@ cut -d ' ' -f 3- "$scratch/digests" > "$scratch/wanted"
 # The migrators from OpenNebula 6 read it (docs/opennebula.md, "Schema").
 [ ! -e etc/one/sunstone-views.yaml ] || echo etc/one/sunstone-views.yaml >> "$scratch/changed"
 while read -r source place kind _; do
-  case "$source $place" in
-    *:*' /var/lib/one/'* | //*' /var/lib/one/'*) ;;
-    *) continue ;;
-  esac
-  awk -v place="$place" '$1 ~ /^[^#].*:|^\/\// && $2 == place { print; found = 1 }
+  [[ $place == /var/lib/one/* ]] || continue
+  [[ $kind =~ ^(fuse\.)?(nfs|cifs|smb3|ceph|glusterfs|beegfs) || $source =~ ^([^/]*:|//) ]] || continue
+  awk -v place="$place" '$1 !~ /^#/ && $2 == place { print; found = 1 }
     END { exit !found }' etc/fstab ||
     echo "$source $place $kind _netdev 0 0"
 done < /proc/mounts > "$scratch/mounts"

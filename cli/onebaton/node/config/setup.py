@@ -64,11 +64,25 @@ class NodeSetup(NodeChanges):
         )
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
 
-    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
+    def apply_inventory(
+        self,
+        sources: Sequence[SshTarget],
+        targets: Sequence[SshTarget],
+        *,
+        is_rehearsal: bool = False,
+    ) -> None:
         archive = carried.read_carried(self.ssh, sources, self.config.fates)
-        on_all(targets, partial(self.write_inventory, archive, [s.name for s in sources]))
+        origins = [source.name for source in sources]
+        on_all(targets, partial(self.write_inventory, archive, origins, is_rehearsal=is_rehearsal))
 
-    def write_inventory(self, archive: bytes, origins: Sequence[str], target: SshTarget) -> None:
+    def write_inventory(
+        self,
+        archive: bytes,
+        origins: Sequence[str],
+        target: SshTarget,
+        *,
+        is_rehearsal: bool = False,
+    ) -> None:
         # The files come first: a mount may need its credentials.
         if archive:
             carried.write_carried(self.ssh, target, archive, self.config.fates, origins)
@@ -77,6 +91,9 @@ class NodeSetup(NodeChanges):
             script = shell.script("node/config/start_failed.sh", units="\n".join(units))
             timeout_s = SHORT_TIMEOUT_S * (1 + len(units))
             self.ssh.run(target, script, timeout_s=timeout_s, what="starting the baked units")
+        if self.config.inventory is not None and self.config.clone is None and not is_rehearsal:
+            script = shell.script("node/config/start_held.sh")
+            self.ssh.run(target, script, timeout_s=60, what="starting the baked services")
 
 
 def _grant_access(database: NodeDatabase, name: str, password: Secret) -> None:
