@@ -18,6 +18,7 @@ from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
 from onebaton.errors import RefusedError, UsageError
+from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
@@ -68,10 +69,10 @@ def adopt_zone(
                 f"--version: the zone runs {installed}, and OpenNebula cannot downgrade",
                 resolution=f"Name {installed} or a later release.",
             )
-        hosting, reasons = None, []
+        storage = read_container_obstacles(open_api(timeout_s=60.0), access.endpoint)
+        found, hosting, reasons = replace(found, storage=storage), None, list[Finding]()
         if platform == "podman" or (platform is None and platform_of(found.machine) != "aws"):
             reporter.progress("examining the front-ends as hosts")
-            storage = read_container_obstacles(open_api(timeout_s=60.0), access.endpoint)
             hosting = examine_front_ends(ssh, found, storage)
             # Front-ends in local containers get further ones beside them.
             if hosting.obstacles and (platform is None or platform_of(found.machine) == "podman"):

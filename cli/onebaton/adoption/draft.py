@@ -25,6 +25,7 @@ from onebaton.config.podman import PRIVILEGED_PACKAGES
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
 from onebaton.model.facts import VENDOR_HOOK, VM_LOGS, describe_bound, is_same_charset
+from onebaton.model.topology import REMOTE
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.
@@ -130,6 +131,8 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
             )
         elif has_hosts and item.package.removeprefix("package:") in PRIVILEGED_PACKAGES:
             yield replace(item, fate="dropped", doubt="")
+        elif item.id == "package:lvm2" and found.san_datastores:
+            yield replace(item, doubt="a datastore without BRIDGE_LIST needs it, and the SAN")
         elif platform == "podman" and (directory := bound_directory(item)):
             volumes.append(f"{directory}:{name}")
         elif is_moved and kind in ("nameserver", "route", "time-server") and not item.doubt:
@@ -312,10 +315,15 @@ def _losses(found: ForeignZone) -> Iterator[str]:
             yield f"the database in SQLite: move {moved} to MariaDB first (`onedb sqlite2mysql`)"
     elif backend != "mysql":
         yield f"the database in {backend}: only SQLite and MariaDB are supported"
-    elif (server := settings.get("DB/SERVER", "localhost")) not in ("localhost", "127.0.0.1"):
+    elif server := found.machine.topology.get(REMOTE):
         yield f"the database on {server}: every server needs a local MariaDB"
     else:
         yield from _database_losses(found.machine)
+    for san in found.san_datastores:
+        yield (
+            f"the SAN of the datastore {san.subjects[0]}: {san.evidence}. {san.remedy} Or give new "
+            "nodes the SAN, and bake package:lvm2"
+        )
     for name, why in found.unread.items():
         yield f"the machine of {name}, which ssh does not reach: {why}"
     for name, machine in found.machines.items():

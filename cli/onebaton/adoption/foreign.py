@@ -4,13 +4,14 @@ import base64
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.model.facts import RaftHook
 from onebaton.model.node import SshTarget
+from onebaton.model.topology import read_topology
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config import oned_conf
@@ -66,6 +67,7 @@ class ForeignMachine:
     size: Size
     mtus: Mapping[str, int]
     vm_logs: int = 0
+    topology: Mapping[str, str] = field(default_factory=dict)
 
     def hook(self, role: str) -> RaftHook:
         name = f"RAFT_{role.upper()}_HOOK"
@@ -73,8 +75,10 @@ class ForeignMachine:
         return RaftHook(role, self.settings.get(f"{name}/COMMAND"), tuple(arguments))
 
 
-def read(ssh: Ssh, host: SshTarget) -> ForeignMachine:
-    script = shell.script("adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED))
+def read(ssh: Ssh, host: SshTarget, reached: str = "") -> ForeignMachine:
+    script = shell.script(
+        "adoption/foreign.sh", managed=" ".join(oned_conf.MANAGED), reached=reached
+    )
     done = ssh.run(host, script, timeout_s=TIMEOUT_S, what="inspecting the machine")
     return parse_or_raise(host.name, lambda: parse(done.stdout))
 
@@ -102,6 +106,7 @@ def parse(output: str) -> ForeignMachine:
         size=Size(*map(int, values["size"].split())),
         mtus={name: int(mtu) for name, mtu in re.findall(r"(\S+),(\d+)", values["mtus"])},
         vm_logs=int(values.get("vm_logs", 0)),
+        topology=read_topology(values),
     )
 
 

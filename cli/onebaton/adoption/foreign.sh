@@ -2,9 +2,11 @@
 # Print the settings of an existing front-end for `onebaton adopt`, as key=value lines.
 # Passwords stay on the machine.
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
+: "${reached?}"  # the address that the operator named
 source ../node/config/read_conf.sh
 source ../node/database/sql.sh
 source ../node/inspection/packages.sh
+source ../node/inspection/topology.sh
 
 coded() { echo "$1=$(base64 -w 0)"; }
 no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; /^(username|password) *=/ d'; }
@@ -27,7 +29,9 @@ echo "size=$(nproc) $(awk '$1 == "MemTotal:" { print int($2 / 1024) }' /proc/mem
 echo "gateway=$(ip -4 route show default | awk '{print $3; exit}')"
 echo "nameservers=$(awk '$1 == "nameserver" && $2 !~ /:|^127/ {print $2}' /etc/resolv.conf | tr '\n' ' ')"
 echo "database_server=$({ mariadbd --version || mysqld --version; } 2>/dev/null | sed 's/.* Ver //' || true)"
-name=$(section /etc/one/oned.conf DB | sed -n -E 's/.*DB_NAME ?= ?"?(\w+).*/\1/Ip' | sed -n 1p)
+find_shared_database
+find_failover "$reached"
+name=$(setting_of DB DB_NAME)
 echo "charset=$(sql "${name:-opennebula}" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
 echo "logins=$(cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | tr -s ' \t\n' '\n' |
   awk 'last == "machine" { printf "%s ", $0 } { last = $0 }' || true)"

@@ -20,8 +20,10 @@ from onebaton.model.facts import FrontEndFacts, Unknown
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
+from onebaton.model.topology import REMOTE, explain_topology
 from onebaton.model.zone import OLDEST_RELEASE, SOLO_ID, RaftState, Server, Zone, version_key
 from onebaton.node.access.answers import query_each
+from onebaton.node.access.names import resolve_locally
 from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.inspection.facts import facts_script, parse_facts
@@ -62,6 +64,7 @@ class ForeignZone:
     :param hypervisors: by name; only examined if new nodes are to run on them.
     :param references: to the front-ends' own addresses and names.
     :param solo_size: the number of servers that replace a front-end without Raft.
+    :param storage: the datastores whose drivers need privileges on a front-end.
     """
 
     access: Access
@@ -77,6 +80,7 @@ class ForeignZone:
     hypervisors: Mapping[str, Candidate | Unknown] = field(default_factory=dict)
     references: tuple[Reference, ...] = ()
     solo_size: int = 3
+    storage: Sequence[Finding] = ()
 
     @property
     def hosts(self) -> list[SshTarget]:
@@ -97,6 +101,10 @@ class ForeignZone:
         return self.all_facts.get(self.host.name)
 
     @property
+    def san_datastores(self) -> list[Finding]:
+        return [found for found in self.storage if found.id == "datastore-lvm"]
+
+    @property
     def size(self) -> int:
         """The number of servers, or one more if it is even."""
         if self.solo is not None:
@@ -115,7 +123,8 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     leader = next((server for server in zone.servers if _leads(api, server)), None)
     reporter.progress("reading the machines")
     hosts = [SshTarget(server.name, server.address) for server in zone.servers]
-    answers = query_each(hosts, lambda host: foreign.read(ssh, host))
+    reached = resolve_locally(urlsplit(access.endpoint).hostname or "")
+    answers = query_each(hosts, lambda host: foreign.read(ssh, host, reached))
     machines = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     if not machines:
@@ -128,8 +137,7 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
     machine = machines[host.name]
-    if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
-        _refuse(too_old(host.name, machine.version))
+    _require_supported(machines)
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = [str(vip.ip) for _, vip in vips_of(machine)]
     all_facts = _read_facts(ssh, read, vips, database)
@@ -169,6 +177,16 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
         inventory=inventory,
         references=references,
     )
+
+
+def _require_supported(machines: Mapping[str, ForeignMachine]) -> None:
+    for name, machine in machines.items():
+        if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
+            _refuse(too_old(name, machine.version))
+        # The draft stays valid when a remote database is moved, so that is only reported.
+        others = {kind: detail for kind, detail in machine.topology.items() if kind != REMOTE}
+        for finding in explain_topology(name, others):
+            _refuse(finding)
 
 
 def _read_facts(

@@ -34,6 +34,11 @@ _MESSAGES = {
         "datastore {name} on {node} failed its check",
         "Give new nodes the shared storage: `mounts` and `links` in inventory.declared.",
     ),
+    "datastore-driver": (
+        "the driver of datastore {name} does not work on {node}",
+        "Set the datastore's BRIDGE_LIST, or give new nodes what its driver needs: its packages "
+        "and files (`onebaton inventory`), and access to the SAN or the storage network.",
+    ),
     "hook": (
         "the hook {name} cannot run on {node}",
         "Bake or carry its command and the packages that it uses: inventory.baked.",

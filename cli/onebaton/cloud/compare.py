@@ -10,6 +10,7 @@ from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
 from onebaton.cloud.checks import Result, Results, confirmed, find_failures, make_failure, passed
 from onebaton.cloud.guard import Cloud, Findings
+from onebaton.cloud.monitors import read_monitors
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import is_accepted
@@ -135,7 +136,12 @@ class SshCloud(Cloud):
         evaluate: Callable[[Seen], list[Finding]],
     ) -> tuple[Seen, list[Finding]]:
         """Check all machines; a failure counts only if it recurs on a retry."""
-        targets, servers = self.probe.read_targets(leader), [s.address for s in world.zone.servers]
+
+        def read_targets() -> Targets:
+            monitors = read_monitors(self.api, leader_of(world).server.endpoint)
+            return replace(self.probe.read_targets(leader), monitors=monitors)
+
+        targets, servers = read_targets(), [server.address for server in world.zone.servers]
         seen = self._check(ctx, leader, others, targets, servers)
         failures = [failure for failure in evaluate(seen) if self._is_required(failure.id)]
         settled = [failure for failure in failures if failure.id.startswith("drivers:")]
@@ -143,7 +149,7 @@ class SshCloud(Cloud):
             ctx.clock.sleep(PAUSE_S)
             names = {failure.id.partition(":")[2] for failure in doubtful}
             back = _reverse_login_hosts(seen, leader)
-            targets = _narrow(self.probe.read_targets(leader), names, back)
+            targets = _narrow(read_targets(), names, back)
             again = self._check(ctx, leader, others, targets, servers, back=back)
             doubtful = confirmed(doubtful, evaluate(again))
         return seen, [*doubtful, *settled]
@@ -351,6 +357,7 @@ def _count(results: Results) -> list[str]:
         "bridge": ("storage server", "storage servers"),
         "way-back": ("login back", "logins back"),
         "datastore": ("datastore", "datastores"),
+        "datastore-driver": ("storage driver", "storage drivers"),
         "hook": ("hook", "hooks"),
         "ldap": ("LDAP server", "LDAP servers"),
     }

@@ -11,6 +11,7 @@ from math import ceil
 
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
+from onebaton.cloud.monitors import Monitor, run_monitors
 from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
 from onebaton.model.node import SshTarget
@@ -61,6 +62,7 @@ class Targets:
     datastores: Mapping[str, str]
     images: Mapping[str, frozenset[str]]
     hooks: Mapping[str, str]
+    monitors: Sequence[Monitor] = ()
 
 
 def parse_targets(output: str) -> Targets:
@@ -174,7 +176,7 @@ class Probe:
         for number, names in targets.images.items():
             keys = ((f"datastore:{number}", name) for name in names)
             results |= {key: Result("fail") for key in keys if key not in results}
-        return results
+        return {**results, **run_monitors(self.ssh, host, targets.monitors)}
 
     def check_logins(self, host: SshTarget, targets: Targets, services: Services) -> Results:
         """Log in to all hypervisors and bridges; publish a managed node's host keys."""

@@ -42,7 +42,7 @@ _BAKED = {
 _OTHER_KINDS = (
     *("host", "nameserver", "search", "time-server", "mount", "route", "interface", "port"),
     *("hypervisor", "bridge", "way-back", "drivers", "monitoring", "datastore", "hook", "ldap"),
-    *("server", "canary", "removed-driver", "web"),
+    *("server", "canary", "removed-driver", "web", "datastore-driver"),
 )
 #: Each machine has its own of these, or onebaton writes them.
 _RESERVED = (

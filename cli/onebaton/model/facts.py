@@ -235,6 +235,7 @@ class Examination:
     :param misfits: values in that file that MariaDB cannot store unchanged and distinct.
     :param unreadable: a path in a datastore on its own disk that oneadmin cannot read.
     :param exported: a directory with such a datastore that it exports by NFS.
+    :param topology: what :mod:`onebaton.model.topology` explains.
     """
 
     clock_offset_s: float
@@ -260,6 +261,7 @@ class Examination:
     corruption: str = ""
     unreadable: str = ""
     exported: str = ""
+    topology: Mapping[str, str] = field(default_factory=dict)
     misfits: tuple[str, ...] = ()
 
 

@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 from onebaton.model.finding import Finding
 from onebaton.zone.api import OneZone
 
-_LVM_DRIVERS = frozenset({"fs_lvm", "fs_lvm_ssh", "lvm"})
+LVM_DRIVERS = frozenset({"fs_lvm", "fs_lvm_ssh", "lvm"})
 
 
 def read_container_obstacles(api: OneZone, endpoint: str) -> list[Finding]:
@@ -14,20 +14,23 @@ def read_container_obstacles(api: OneZone, endpoint: str) -> list[Finding]:
     return [*find_container_obstacles(pool)]
 
 
-def find_container_obstacles(pool: ElementTree.Element) -> Iterator[Finding]:
+def works_on_front_end(datastore: ElementTree.Element) -> bool:
     """Without ``BRIDGE_LIST``, a driver works on the front-end itself."""
-    for datastore in pool:
-        bridges = datastore.findtext("TEMPLATE/BRIDGE_LIST", "").split() or ["localhost"]
-        if not any(name == "localhost" or name.startswith("127.") for name in bridges):
-            continue
+    bridges = datastore.findtext("TEMPLATE/BRIDGE_LIST", "").split() or ["localhost"]
+    return any(name == "localhost" or name.startswith("127.") for name in bridges)
+
+
+def find_container_obstacles(pool: ElementTree.Element) -> Iterator[Finding]:
+    for datastore in filter(works_on_front_end, pool):
         number, driver = datastore.findtext("ID"), datastore.findtext("TM_MAD", "").lower()
         what = f"a container cannot manage the datastore {datastore.findtext('NAME')}"
-        if driver in _LVM_DRIVERS:
+        if driver in LVM_DRIVERS:
             yield Finding(
                 "datastore-lvm",
                 what,
                 f"without BRIDGE_LIST, its driver {driver} needs the SAN's block devices",
                 f"Set BRIDGE_LIST to hypervisors with access: `onedatastore update {number}`.",
+                subjects=(datastore.findtext("NAME", ""),),
             )
         elif datastore.findtext("TEMPLATE/NFS_AUTO_ENABLE", "").lower() == "yes":
             yield Finding(

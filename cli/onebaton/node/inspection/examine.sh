@@ -6,6 +6,7 @@ source ../config/secret_digest.sh
 source datastores.sh
 source ../database/sqlite.sh
 source solo_references.sh
+source topology.sh
 
 conf=/etc/one/oned.conf
 as_oneadmin() { runuser -u oneadmin -- "$@" </dev/null >/dev/null 2>&1; }
@@ -55,6 +56,10 @@ echo "unreadable=$(find_unreadable)"
 echo "exported=$(find_export)"
 [ -z "$old_address" ] || list_solo_references
 echo "charset=$(sql "$database" -e 'SELECT @@character_set_database' 2>/dev/null || true)"
+find_shared_database
+find_failover "$(sed -E 's,/[^ ]*,,g' <<< "$vips")"
+named=$(setting_of DB DB_NAME)
+[[ -z $named || $named == "$database" ]] || uses_sqlite || echo "topology_name=$named"
 secret_files | sed -E 's,^(\w+)  \./(.*),secret_\2=\1,'
 timeout 5 timedatectl show -p NTPSynchronized 2>/dev/null || true
 echo "time=$(date +%s.%N)"

@@ -23,6 +23,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.references import read_references
 from onebaton.model.secret import Secret
+from onebaton.model.topology import read_topology
 from onebaton.node.access.answers import parse_or_raise, query_each
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config import oned_conf
@@ -200,6 +201,7 @@ def parse_examination(output: str, *, now: float, vip: str = "") -> Examination:
         references=tuple(read_references(values, vip)),
         unreadable=values.get("unreadable", ""),
         exported=values.get("exported", ""),
+        topology=read_topology(values),
     )
 
 
