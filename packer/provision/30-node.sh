@@ -29,7 +29,10 @@ for package in $ONEBATON_PACKAGES; do
             systemctl disable "$service"
             mkdir -p /etc/systemd/system/opennebula-hem.service.d
             printf '[Unit]\nWants=%s\nPropagatesStopTo=%s\n' "$service" "$service" \
-                > /etc/systemd/system/opennebula-hem.service.d/onebaton-ks.conf ;;
+                > /etc/systemd/system/opennebula-hem.service.d/onebaton-ks.conf
+            # It fails until the marketplace has been monitored, which outlasts its start limit.
+            mkdir -p "/etc/systemd/system/$service.d"
+            printf '[Unit]\nStartLimitIntervalSec=0\n' > "/etc/systemd/system/$service.d/onebaton.conf" ;;
     esac
 done
 # A recommended package may bring libpam-systemd, which packages.list avoids.

@@ -31,6 +31,8 @@ from onebaton.zone.api import OneZone
 PAUSE_S = 2.0
 CONNECT_S = 2.0
 WEB_LOGIN = ("web:fireedge", "")
+#: The part of a unit's item that says that it ran on the leader.
+_RUNNING = "running"
 #: The failing part of a host in that state. Waiting would not change it.
 _IN_ERROR = "state ERROR"
 _EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
@@ -99,7 +101,7 @@ class SshCloud(Cloud):
             for name in (seen.targets.hypervisors if strict else baseline.monitored)
             if (f"hypervisor:{name}", "") in own and self._is_required(f"monitoring:{name}")
         ]
-        silent = partial(self._silent_ports, ctx, leader, ports, baseline.answered, strict=strict)
+        silent = partial(self._silent_ports, ctx, leader, ports, baseline, strict=strict)
         logins: list[Result] = []
 
         def find_web_failure() -> list[Finding]:
@@ -198,6 +200,7 @@ class SshCloud(Cloud):
             }
         )
         keys = passed(seen.results[leader])
+        keys |= {(f"unit:{unit}", _RUNNING) for unit in seen.services[leader].running - gone}
         return Baseline(
             passed=tuple(sorted(key for key in keys if not key[0].startswith("datastore:"))),
             ports=tuple(ports),
@@ -275,20 +278,24 @@ class SshCloud(Cloud):
         ctx: StepContext,
         leader: SshTarget,
         ports: Sequence[int],
-        answered: Collection[int],
+        baseline: Baseline,
         *,
         strict: bool,
     ) -> list[Finding]:
         services = self.probe.read_services(leader)
         listening = {port for port, _ in self._at_vip(services)}
-        outside = [port for port in ports if port in listening and port in (*answered, ctx.port)]
+        outside = sorted({*ports} & listening & {*baseline.answered, ctx.port})
         reasons = dict.fromkeys(sorted({*ports} - listening), "nothing listens at the virtual IP")
         blocked = {*outside} - {*self._answering(outside)}
         reasons |= dict.fromkeys(sorted(blocked), "it listens, but this machine gets no connection")
-        down = [unit for unit in services.down if strict and self._is_required(f"unit:{unit}")]
+        ran = {unit for unit in services.units if (f"unit:{unit}", _RUNNING) in baseline.passed}
+        down = dict.fromkeys(services.down if strict else (), "it is enabled")
+        if not baseline.is_verified:
+            down |= dict.fromkeys(sorted(ran - services.running), "it ran on the former leader")
+        down = {unit: why for unit, why in down.items() if self._is_required(f"unit:{unit}")}
         return [
             *(make_failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
-            *(make_failure(f"unit:{unit}", leader.name, "it is enabled") for unit in down),
+            *(make_failure(f"unit:{unit}", leader.name, why) for unit, why in down.items()),
         ]
 
     def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Finding]:

@@ -108,6 +108,7 @@ class Services:
     :param units: those of OpenNebula that are installed.
     :param down: services of the leader that are enabled and do not run.
     :param library: the Ruby library that its drivers need on hypervisors; empty if none.
+    :param running: services of the leader that run and listen.
     """
 
     machine: str
@@ -115,6 +116,7 @@ class Services:
     units: frozenset[str]
     down: tuple[str, ...]
     library: str
+    running: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +140,8 @@ class Probe:
 
         ports = tuple((int(row[1]), row[2], row[3]) for row in rows if row[0] == "port")
         machine, library = "".join(of("machine")), "".join(of("library"))
-        return Services(machine, ports, frozenset(of("unit")), tuple(of("down")), library)
+        units, running = frozenset(of("unit")), frozenset(of("running"))
+        return Services(machine, ports, units, tuple(of("down")), library, running)
 
     def read_monitored(self, leader: SshTarget, *, window_s: float) -> Mapping[str, str]:
         """OpenNebula's error for each host in that state, and "" for each that has reported."""

@@ -1,11 +1,17 @@
 # shellcheck shell=bash
-# Print the listening ports, OpenNebula's units, and enabled leader services that are not running.
+# Print the listening ports, OpenNebula's units, and the leader's services that run or should.
 source ../node/inspection/listening.sh
 
 listening | sed 's/^/port\t/'
 find /lib/systemd/system/ /etc/systemd/system -maxdepth 1 -name 'opennebula*.service' -printf 'unit\t%f\n'
-for unit in opennebula-flow.service opennebula-gate.service; do
-  if systemctl is-enabled --quiet $unit 2>/dev/null && ! systemctl is-active --quiet $unit; then
+# By default they listen only on the loopback. One that crashes at its start is active most of the time.
+for name in flow gate form ks; do
+  unit=opennebula-$name.service
+  port=$(awk '$1 == ":port:" { gsub(/[^0-9]/, "", $2); print $2; exit }' /etc/one/one$name-server.conf 2>/dev/null) || true
+  if systemctl is-active --quiet $unit && [[ -z $port || -n $(ss -Hltn "sport = :$port") ]]; then
+    printf 'running\t%s\n' $unit
+  elif systemctl is-enabled --quiet $unit 2>/dev/null ||
+    [ -e /etc/systemd/system/opennebula-hem.service.d/onebaton-$name.conf ]; then
     printf 'down\t%s\n' $unit
   fi
 done

@@ -45,6 +45,8 @@ MOVED_SETTINGS = {
     _ONED_CONF: ("ONEGATE_ENDPOINT",),
     "etc/one/onegate-server.conf": ("host", "bind", "one_xmlrpc", "oneflow_server", "ssl_server"),
     "etc/one/oneflow-server.conf": ("host", "bind", "one_xmlrpc", "subscriber_endpoint"),
+    "etc/one/oneform-server.conf": ("host", "bind", "one_xmlrpc"),
+    "etc/one/oneks-server.conf": ("bind", "one_xmlrpc", "subscriber_endpoint"),
     "etc/one/fireedge-server.conf": ("host", "one_xmlrpc", "oneflow_server", "endpoint"),
 }
 #: FireEdge starts on every server, so it cannot listen at the virtual IP alone.
