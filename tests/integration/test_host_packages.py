@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
+from tests.cases import read_case
 from tests.e2e.containers import run_script
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.hypervisors import software
@@ -22,6 +23,7 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.hypervisors import machines
 from onebaton.hypervisors.model import Inspection, Machine
+from onebaton.hypervisors.preflight import check_sudoers, list_side_effects
 from onebaton.model.secret import Secret
 
 pytestmark = pytest.mark.integration
@@ -70,14 +72,18 @@ class Hypervisor:
         return self.adapter.install(self.machine, NEW, found.packages)
 
 
+def fetch_repository(lab: Lab, directory: str) -> None:
+    packed = base64.b64decode(lab.sh(lab.hosts[0], f"tar -C /srv/www -c {directory} | base64"))
+    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+        archive.extractall(lab.folder)  # noqa: S202 - the test's own
+
+
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with front_ends(tmp_path_factory.mktemp("packages"), 1) as lab:
         lab.sh(lab.hosts[0], PREPARE)
         run_script(lab.hosts[0].name, SCRIPTS / "build_node_debs.sh")
-        packed = base64.b64decode(lab.sh(lab.hosts[0], "tar -C /srv/www -c Debian | base64"))
-        with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-            archive.extractall(lab.folder)  # noqa: S202 - the test's own
+        fetch_repository(lab, "Debian")
         yield lab
 
 
@@ -174,3 +180,92 @@ def test_dnf(host, remote, is_broken):
     host.upgrade()
     assert host.sh("rpm -q --qf '%{VERSION}' opennebula-node-kvm") == NEW
     assert host.sh(f"grep -rl {PASSWORD} /etc /var/tmp /var/log /var/lib/dnf") == "/etc/httpd.conf"
+
+
+@pytest.fixture(params=["deb", pytest.param("rpm", marks=pytest.mark.long)])
+def offer(host: Hypervisor, request: pytest.FixtureRequest):
+    """Installs packages, and offers others in the directory of their release, not of its series."""
+    remove, install, system = "dpkg --purge --force-all", "dpkg -i /srv/old/*.deb", "Debian/12"
+    remove += " $(dpkg-query -Wf '${Package} ' 'opennebula*' 'nodejs*' 'qemu-lab*')"
+    host.repository = host.repository.at(f"{host.lab.folder}/7.4/Debian/13")
+    if request.param == "rpm":
+        host.repository = request.getfixturevalue("remote").at(
+            "http://127.0.0.1:8000/7.4/Debian/13"
+        )
+        host.machine = replace(host.machine, software=software("almalinux 9.4", OLD, "dnf"))
+        remove, system = "rpm -qa | xargs -r rpm -e --force-debian", "AlmaLinux/9/x86_64"
+        install = "rpm -i --force-debian /srv/old/noarch/*"
+
+    def prepare(installed: str, offered: str) -> None:
+        name, script = host.machine.ssh.name, SCRIPTS / "build_from_stanzas.sh"
+        for stanzas, place in ((installed, "/srv/old"), (offered, f"/srv/www/{NEW}/{system}")):
+            run_script(name, script, STANZAS=stanzas, DIRECTORY=place, FORMAT=request.param)
+        host.sh(f"{remove}; {install}")
+        fetch_repository(host.lab, NEW)
+
+    yield prepare
+    host.sh(remove)
+
+
+def stanza(name: str, version: str, **fields: str) -> str:
+    lines = {"Package": name, "Version": version, **fields}
+    return "".join(f"{key}: {value}\n" for key, value in lines.items()) + "\n"
+
+
+@pytest.mark.parametrize(
+    ("add_on", "removed"),
+    [
+        ("", ["opennebula-fireedge"]),
+        (
+            stanza("opennebula-addon", "1.0-1", Depends=f"opennebula (= {OLD}-1)"),
+            ["opennebula", "opennebula-addon", "opennebula-fireedge"],
+        ),
+    ],
+    ids=["alone", "with an add-on"],
+)
+def test_a_retired_front_ends_packages_do_not_block(host, offer, add_on, removed):
+    case = "nodejs-on-old-front-end"
+    offer(add_on + read_case(f"{case}/installed.txt"), read_case(f"{case}/repository.txt"))
+    found = host.inspect()
+    assert found.changes == tuple(("remove", name) for name in removed), found
+    host.adapter.install(host.machine, NEW, found.packages)
+    assert host.inspect() == Inspection()
+
+
+def test_an_add_on_is_not_removed_for_having_opennebulas_name(host, offer):
+    add_on = stanza("opennebula-addon", "1.0-1", Depends=f"opennebula-common (= {OLD}-1)")
+    offer(add_on + stanza("opennebula-common", f"{OLD}-1"), stanza("opennebula-common", f"{NEW}-1"))
+    found = host.inspect()
+    assert (found.cause, "opennebula-addon" in found.evidence) == ("dependencies", True)
+
+
+def test_a_qemu_that_is_pulled_along_is_named_and_a_hold_counts(host, offer):
+    old, new = read_case("qemu-pulled-along/versions.txt").split()
+    offer(
+        stanza("opennebula-common", f"{OLD}-1") + stanza("qemu-lab", old),
+        stanza("opennebula-common", f"{NEW}-1", Depends="qemu-lab-extra")
+        + stanza("qemu-lab-extra", new, Depends=f"qemu-lab (= {new})")
+        + stanza("qemu-lab", new),
+    )
+    installed, upgraded = list_side_effects({"kvm1": host.inspect()})
+    assert f"installs qemu-lab-extra {new}" in installed
+    assert f"upgrades qemu-lab {new}" in upgraded
+    if host.machine.software.manager == "apt":
+        host.sh("apt-mark hold qemu-lab")
+        assert host.inspect().cause == "dependencies"
+
+
+def test_an_edited_sudoers_file_is_named_and_refused_until_it_is_merged(host, offer):
+    def release(version: str, commands: str) -> str:
+        alias, rule = f"Cmnd_Alias ONE_NET = {commands}", "oneadmin ALL=(ALL) NOPASSWD: ONE_NET"
+        node = stanza("opennebula-node-kvm", f"{version}-1", Sudoers=f"opennebula-node-kvm {rule}")
+        return node + stanza("opennebula-common", f"{version}-1", Sudoers=f"opennebula {alias}")
+
+    path, edited = "/etc/sudoers.d/opennebula", read_case("edited-sudoers-kept/sudoers").strip()
+    offer(release(OLD, "/usr/sbin/iptables"), release(NEW, "/usr/sbin/iptables, /usr/sbin/nft"))
+    host.sh(f"echo '{edited}' > {path}; echo '# edited' >> {path}-node-kvm")
+    found = host.inspect()
+    assert (found.edited, found.denied) == ((("kept", path),), ("/usr/sbin/nft",))
+    assert not [*check_sudoers({"kvm1": found}, [path])]
+    host.sh(f"echo '{edited}, /usr/sbin/nft' > {path}")
+    assert host.inspect() == replace(found, denied=())

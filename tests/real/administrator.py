@@ -56,7 +56,9 @@ class Administrator:
             *options,
         ]
 
-    def adopt(self, *options: str, upgrades_hosts: bool = False) -> Outcome:
+    def adopt(
+        self, *options: str, upgrades_hosts: bool = False, keeps_repository: bool = False
+    ) -> Outcome:
         """Write ``cluster.yaml`` with ``onebaton adopt``, then complete it.
 
         :param upgrades_hosts: keep that section; without it, the file is as older ones are.
@@ -68,7 +70,8 @@ class Administrator:
         password.write_text(secrets.token_hex(16))
         with self.edit() as settings:
             image = settings["image"]
-            image["repository"] = self.packages.repository(image["version"])
+            if not keeps_repository:
+                image["repository"] = self.packages.repository(image["version"])
             image["scripts"] = [str(SCRIPTS / name) for name in estate.image_scripts]
             settings["network"]["generations"] = {name: estate.addresses(name) for name in "ab"}
             settings["verify"] = {"template": CANARY}

@@ -70,10 +70,12 @@ class Cloud:
                 interval_s=1,
             )
 
-    def create_image(self, name: str) -> None:
+    def create_image(self, name: str, datastore: int = 1) -> None:
         # The datastore may not be monitored yet. Before 6.10, the argument has the opposite sense.
         skip_capacity_check = version_key(FIRST) >= version_key("6.10.0")
-        image = self._call("one.image.allocate", f"NAME = {name}\n{IMAGE}", 1, skip_capacity_check)
+        image = self._call(
+            "one.image.allocate", f"NAME = {name}\n{IMAGE}", datastore, skip_capacity_check
+        )
 
         def is_ready() -> bool:
             info = ET.fromstring(self._call("one.image.info", image))

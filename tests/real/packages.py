@@ -62,6 +62,12 @@ class Packages:
         """The newest release of Debian that there are packages of the latest release for."""
         return 13 if self.is_remote or Path(self.location, "Debian/13").is_dir() else 12
 
+    @property
+    def has_nodejs(self) -> bool:
+        """Whether the latest release comes with a Node.js of its own, as the vendor's does."""
+        index = read_index(RepositoryConfig.model_validate(self.repository(LATEST)))
+        return any(package.name == "nodejs" for package in index)
+
     def repository(self, version: str, debian: int = 12) -> dict[str, object]:
         """The setting ``image.repository`` for a release."""
         if not self.is_remote:

@@ -11,6 +11,7 @@ from tests.real.cloud import Cloud, set_up_like_minione
 from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT, Estate
 from tests.real.hand_built import build_like_minione, build_single
+from tests.real.hosts import Hosts
 from tests.real.lab import LOGS, Place, built_estate
 from tests.real.packages import LATEST, Packages
 from tests.real.zone import Zone
@@ -40,6 +41,7 @@ def estate(packages: Packages, request: pytest.FixtureRequest) -> Iterator[Estat
 @pytest.fixture(scope="module")
 def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
     if isinstance(estate, MiniHost):
+        estate.run_script(estate.own_address, "install_nodejs.sh")
         cloud = set_up_like_minione(estate)
     else:
         (cloud := Cloud(estate)).set_up()
@@ -60,7 +62,10 @@ def test_adopt(zone: Zone, administrator: Administrator):
         )
         settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
         settings["clones"] = {"subnets": [CLONES]}
-        if not isinstance(estate, MiniHost):
+        if isinstance(estate, MiniHost):
+            settings["image"]["packages"].remove("opennebula-fireedge")
+            settings["inventory"]["dropped"].append("package:opennebula-fireedge")
+        else:
             # A backup has no images: on the host they outlast the node.
             estate.sh(estate.own_address, "install -d -o oneadmin -g oneadmin /srv/datastores")
             settings["platform"]["volumes"].append("/srv/datastores:/var/lib/one/datastores")
@@ -87,6 +92,15 @@ def test_cut_over_again_and_finalize(zone: Zone, administrator: Administrator):
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     with administrator.edit() as settings:
         del settings["zone"]["single_server"]
+
+
+def test_node_js_has_not_held_the_hypervisor_back(zone: Zone, packages: Packages):
+    estate = zone.estate
+    if not isinstance(estate, MiniHost) or not packages.has_nodejs:
+        pytest.skip("the conflict needs a hypervisor with FireEdge, and the vendor's Node.js")
+    assert Hosts(estate).packages() == Hosts(estate).drivers() == [LATEST]
+    states = "dpkg-query -Wf '${db:Status-Status} ' nodejs-doc opennebula opennebula-fireedge"
+    assert estate.sh(estate.hypervisor, states).split() == [*["installed"] * 2, "config-files"]
 
 
 def test_back_up_and_drill(zone: Zone, administrator: Administrator):

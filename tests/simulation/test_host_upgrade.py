@@ -5,6 +5,7 @@ import math
 from dataclasses import replace
 
 import pytest
+from tests.cases import read_case
 from tests.fakes.desired import desired
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import let_die, let_happen
@@ -376,3 +377,19 @@ def test_killed_at_any_point_it_leaves_no_host_disabled():
 @pytest.mark.parametrize("seed", [*range(0, 200, 10), 1770])
 def test_schedules(seed):
     assert play_hosts(seed).end.startswith("hypervisors")
+
+
+def test_a_backup_that_begins_during_the_package_step_is_awaited():
+    tool, hosts = make(1)
+    vm, seconds = map(int, read_case("backup-begins-in-wave/backup.txt").split()[-2:])
+    clock = hosts.cluster.clock
+    hosts.while_installing = lambda _host: hosts.busy_until.update({vm: clock.now() + seconds})
+    tool.upgrade_hosts()  # the host objects to a restart during an operation
+    assert (hosts.of_all("libvirt"), hosts.of_all("state")) == ([NEW], ["on"])
+
+
+def test_an_edited_sudoers_file_that_breaks_the_drivers_is_refused():
+    tool, hosts = make(2)
+    edited = (("kept", "/etc/sudoers.d/opennebula"),)
+    hosts.hosts[1].inspection = Inspection(edited=edited, denied=("/usr/sbin/nft",))
+    assert "/usr/sbin/nft" in refusal(tool.upgrade_hosts, hosts, cause="host-sudoers-edited")

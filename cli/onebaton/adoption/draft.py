@@ -16,6 +16,7 @@ from onebaton.adoption.interpreters import fit_to_system
 from onebaton.adoption.inventory import belongs_to_host
 from onebaton.adoption.item import Item
 from onebaton.adoption.kvm import draft_kvm
+from onebaton.adoption.losses import list_losses
 from onebaton.adoption.network import bound_directory, is_shared_mount
 from onebaton.adoption.podman import Hosting, draft_hosts
 from onebaton.adoption.solo import Solo
@@ -24,8 +25,7 @@ from onebaton.config.packages import is_removed
 from onebaton.config.podman import PRIVILEGED_PACKAGES
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
-from onebaton.model.facts import VENDOR_HOOK, VM_LOGS, describe_bound, is_same_charset
-from onebaton.model.topology import REMOTE
+from onebaton.model.facts import VENDOR_HOOK, VM_LOGS, describe_bound
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.
@@ -90,7 +90,7 @@ def describe(
         )
     draft.settings["hypervisors"], draft.remarks["hypervisors"] = {"upgrade": True}, HYPERVISORS
     draft.settings = {key: section for key, section in draft.settings.items() if section}
-    draft.losses += _losses(found)
+    draft.losses += list_losses(found)
     draft.notes += _notes(found)
     draft.proposals = proposal.propose(_place_items(draft, found, platform))
     return draft
@@ -289,48 +289,3 @@ def _raft(machine: ForeignMachine) -> Iterator[tuple[str, object]]:
         value = int(machine.settings.get(f"RAFT/{name.upper()}", setting.default))
         if value != setting.default:
             yield name, value
-
-
-def _database_losses(machine: ForeignMachine) -> Iterator[str]:
-    server, charset = machine.database
-    encoding = machine.settings.get("DB/ENCODING", "")
-    if server and "mariadb" not in server.lower():
-        yield f"the database in MySQL ({server}): move it to MariaDB first"
-    elif not charset:
-        yield "the database, to which root cannot log in: put its password into /root/.my.cnf"
-    elif not is_same_charset(encoding or charset, charset):
-        yield f"DB/ENCODING {encoding} with a database in {charset}: convert the database first"
-
-
-def _losses(found: ForeignZone) -> Iterator[str]:
-    """What new nodes would not carry over, and what would block a rollout."""
-    settings = found.machine.settings
-    mode = settings.get("FEDERATION/MODE", "STANDALONE")
-    if mode.upper() not in ("STANDALONE", "MASTER", "SLAVE"):
-        yield f"the federation (MODE {mode}): only a master or a slave is supported"
-    backend = settings.get("DB/BACKEND", "sqlite").lower()
-    if backend == "sqlite":
-        if found.solo is None or mode.upper() != "STANDALONE":
-            moved = "it" if mode.upper() == "STANDALONE" else "all zones"
-            yield f"the database in SQLite: move {moved} to MariaDB first (`onedb sqlite2mysql`)"
-    elif backend != "mysql":
-        yield f"the database in {backend}: only SQLite and MariaDB are supported"
-    elif server := found.machine.topology.get(REMOTE):
-        yield f"the database on {server}: every server needs a local MariaDB"
-    else:
-        yield from _database_losses(found.machine)
-    for san in found.san_datastores:
-        yield (
-            f"the SAN of the datastore {san.subjects[0]}: {san.evidence}. {san.remedy} Or give new "
-            "nodes the SAN, and bake package:lvm2"
-        )
-    for name, why in found.unread.items():
-        yield f"the machine of {name}, which ssh does not reach: {why}"
-    for name, machine in found.machines.items():
-        if any(":" in address for _, address in machine.hook("leader").vips):
-            yield f"the virtual IPv6 address of {name}: only IPv4 is moved"
-    for name, why in found.inventory.unread.items():
-        yield f"what was added to {name}, which could not be inventoried: {why}"
-    for name, facts in found.all_facts.items() if len(found.zone.servers) > 1 else ():
-        if facts.local_datastores:
-            yield f"files on the disk of {name}: move {facts.local_places} to shared storage"

@@ -171,7 +171,7 @@ def find_target(machine: ForeignMachine, wanted: str | None) -> Target:
     if source is not None and (source.needs_login or not source.url.startswith("http")):
         return Target(_require_release(wanted, source.url))
     settings = vendors_repository(wanted, choose_for_release(wanted) or baseline())
-    vendors = RepositoryConfig.model_construct(None, **settings)
+    vendors = RepositoryConfig.of_draft(settings)
     lacking = []
     for repository in (*map(_as_config, mirrors.values()), vendors):
         try:

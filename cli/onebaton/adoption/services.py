@@ -1,4 +1,4 @@
-"""What onebaton knows about other people's services. Each one that it does not know is a decision."""
+"""What onebaton knows about other people's services. An unknown one is a decision."""
 
 import re
 from collections.abc import Callable

@@ -1,7 +1,8 @@
 """A package repository in ``cluster.yaml``."""
 
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from pydantic import ValidationInfo, field_validator
 
@@ -39,6 +40,11 @@ class RepositoryConfig(Section):
     def distribution(self) -> Distribution:
         """The system that the packages are for; Debian 12 unless URL or suite name another."""
         return named_by_repository(self.url, self.suite) or baseline()
+
+    @classmethod
+    def of_draft(cls, settings: Mapping[str, Any]) -> Self:
+        """Enough to read the index; the file with the key need not exist yet."""
+        return cls.model_construct(**settings)  # type: ignore[return-value] # of this class
 
     def at(self, url: str) -> Self:
         return self.model_copy(update={"url": url})

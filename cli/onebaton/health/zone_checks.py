@@ -19,6 +19,7 @@ from onebaton.lists import name_some
 from onebaton.model.facts import Unknown, is_same_charset
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import NodeState
+from onebaton.model.topology import explain_topology
 from onebaton.model.world import Health
 from onebaton.model.zone import supports_grpc
 from onebaton.plural import plural
@@ -214,6 +215,15 @@ def encoding(case: DoctorInputs) -> Iterator[Finding]:
             )
     yield from case.not_examined()
     yield seen("DB/ENCODING is not set, or is the database's")
+
+
+@check("topology", because="onebaton copies the local database, and must be able to stop a server")
+def topology(case: DoctorInputs) -> Iterator[Finding]:
+    """Each server has its own local database, and no cluster manager fails it over."""
+    for name, machine in case.machines.items():
+        yield from explain_topology(name, machine.topology)
+    yield from case.not_examined()
+    yield seen("the databases are local; no Pacemaker, keepalived, Galera or DRBD is involved")
 
 
 @check("versions", because="versions should be mixed only during a roll", blocks=False)

@@ -26,7 +26,7 @@ __all__ = ["Choices", "schema"]
 def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) -> Iterator[str]:
     if pipeline is None or not path.exists():
         if is_series(choices.version):
-            repository = RepositoryConfig.model_construct(None, **choose_repository(choices))
+            repository = RepositoryConfig.of_draft(choose_repository(choices))
             choices = replace(choices, version=find_newest(repository, choices.version))
         if choices.platform == "module":
             yield f"wrote {write_module(path.with_name('module'))}; put your machine into it"

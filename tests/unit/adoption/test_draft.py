@@ -142,7 +142,7 @@ def test_the_file_describes_the_zone_and_marks_guesses(tmp_path):
     assert (config.oned.election_timeout_ms, config.oned.log_retention) == (2500, 500000)
     assert (config.database.name, config.database.user) == ("cloud", "one")
     assert config.image.packages == ("opennebula", "opennebula-flow")
-    assert config.image.repository.url == "https://example.org/opennebula/6.10"
+    assert config.image.repository.url == "https://example.org/opennebula/6.10.0"
     assert str(config.network.subnet) == "10.0.0.0/24"
     assert [str(address) for address in config.network.generations.b] == [
         "10.0.0.17",
@@ -195,7 +195,7 @@ def test_a_hook_of_their_own_is_named(tmp_path):
     [
         (CONF.replace("STANDALONE", "CACHE"), {}, "the federation (MODE CACHE)"),
         (CONF.replace("mysql", "sqlite"), {}, "the database in SQLite"),
-        (CONF.replace("localhost", "10.0.0.5"), {}, "the database on 10.0.0.5"),
+        (CONF, {"topology_remote": "10.0.0.5:3306", "charset": ""}, "the database on 10.0.0.5"),
         (CONF.partition("RAFT_")[0], {}, "a virtual IP"),
         (CONF.replace("10.1.0.100/24", "fd00::1/64"), {}, "the virtual IPv6 address of one0"),
     ],
@@ -241,7 +241,7 @@ def test_on_another_distribution_the_vendors_packages_for_debian_are_guessed(tmp
     seen = found(tmp_path, printed(system="ubuntu 22.04 jammy"))
     draft = describe(seen, "podman", tmp_path)
     _, config = written(tmp_path, draft)
-    assert config.image.repository.url == "https://downloads.opennebula.io/repo/6.10/Debian/12"
+    assert config.image.repository.url == "https://downloads.opennebula.io/repo/6.10.0/Debian/12"
     assert "ubuntu 22.04" in draft.remarks["image.repository"]
 
 
@@ -299,7 +299,7 @@ def test_the_login_of_the_enterprise_repository_is_asked_for(tmp_path, source, c
     draft = describe(seen, "podman", tmp_path)
     (tmp_path / "repository_login").touch()
     repository = written(tmp_path, draft)[1].image.repository
-    assert repository.url == f"https://{place}/Debian/12"
+    assert repository.url == f"https://{place}.0/Debian/12"
     assert repository.login.file.name == "repository_login"
     assert ["image.repository.login" in loss for loss in draft.losses] == [True]
 

@@ -125,7 +125,8 @@ def test_explicit_settings_are_baked(tmp_path, version, base, name, warnings):
     [
         ("6.10.0", None, "Debian 12"),
         (CURRENT_RELEASE, None, "Debian 13"),
-        ("7.0.0", "/srv/packages", "Debian 13"),
+        ("7.0.1", "/srv/packages", "Debian 12"),
+        ("7.0.2", "/srv/packages", "Debian 13"),
         ("7.0.0", "/srv/Debian/12", "Debian 12"),
     ],
 )

@@ -54,7 +54,7 @@ def test_it_is_valid_once_its_files_exist(directory, repository):
     config = begin(directory, choices)
     assert (config.zone.name, config.image.version) == ("true", "7.0.2")
     expected = (
-        "https://downloads.opennebula.io/repo/7.0/Debian/13" if repository is None else repository
+        "https://downloads.opennebula.io/repo/7.0.2/Debian/13" if repository is None else repository
     )
     assert config.image.repository.url == expected.replace("${REPO}", "/srv/packages")
 

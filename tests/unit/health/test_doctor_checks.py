@@ -474,6 +474,7 @@ CASES = [
     ("inventory", added(), W, "/etc/cron.d/purge is not in the inventory"),
     ("inventory", added(foreign=True), B, "/etc/cron.d/purge is not in the inventory"),
     ("inventory", added(foreign=True, problem="other content", is_lost=False), W, "other content"),
+    ("topology", on_a2(topology={"remote": "127.0.0.1:6033"}), B, "127.0.0.1:6033"),
     ("encoding", on_a2(encoding="latin1", database_charset="utf8mb4"), B, "DB/ENCODING is latin1"),
     ("secrets", other_secret, B, "onegate_auth: z-a1, z-a3 against z-a2"),
     ("own-configuration", unread, W, "no answer"),

@@ -5,10 +5,11 @@ from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
 import pytest
+from tests.cases import read_case
 
 from onebaton.hypervisors.pool import OneHostPool, parse_vm
 
-LEADER = SimpleNamespace(server=SimpleNamespace(endpoint=""))
+LEADER = SimpleNamespace(version="7.4.0", server=SimpleNamespace(endpoint=""))
 
 
 def vm_xml(number=7, template="", history=((1, 0, 0),), state=(3, 3)) -> str:
@@ -79,3 +80,17 @@ def test_a_migration_that_has_not_begun_is_not_over(began_at, is_busy):
     vm = ET.fromstring(vm_xml(history=((1, 0, 0), (2, 0, 0))))
     ET.SubElement(vm.findall("HISTORY_RECORDS/*")[-1], "STIME").text = str(began_at)
     assert parse_vm(vm).is_busy is is_busy
+
+
+@pytest.mark.parametrize(
+    ("driver", "is_thin", "release", "can_move"),
+    [
+        ("fs_lvm_ssh", "YES", "7.4.1", False),
+        ("fs_lvm_ssh", "YES", "7.4.2", True),
+        ("fs_lvm_ssh", "NO", "7.0.0", True),
+        ("lvm", "", "7.2.0", False),
+    ],
+)
+def test_thin_lvm_is_not_migrated_by_drivers_that_lose_data(driver, is_thin, release, can_move):
+    xml = read_case("drain-on-thin-lvm/vm.xml").replace("fs_lvm_ssh", driver)
+    assert (not parse_vm(ET.fromstring(xml.replace("YES", is_thin)), release).obstacle) == can_move

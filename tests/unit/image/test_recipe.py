@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError
-from onebaton.image import recipe
 from onebaton.image.recipe import Recipe
+from onebaton.image.repository import public_url, render_auth_conf, with_login
 from onebaton.model.secret import Secret
 
 RECIPE = Recipe(
@@ -62,9 +62,9 @@ def test_different_recipes_have_different_digests(one: Recipe, other: Recipe):
 
 def test_the_login_of_a_repository_reaches_apt_and_no_message():
     plain = RepositoryConfig(url="https://enterprise.example.org/repo/6.10/Debian/12")
-    repository = recipe.with_login(plain, Secret("customer:made/up@x:y"))
-    assert recipe.public_url(repository) == plain.url
-    assert recipe.render_auth_conf(repository).endswith("login customer\npassword made/up@x:y\n")
+    repository = with_login(plain, Secret("customer:made/up@x:y"))
+    assert public_url(repository) == plain.url
+    assert render_auth_conf(repository).endswith("login customer\npassword made/up@x:y\n")
     with pytest.raises(ConfigError, match="USER:PASSWORD") as caught:
-        recipe.with_login(plain, Secret("made-up"))
+        with_login(plain, Secret("made-up"))
     assert "made-up" not in caught.value.message

@@ -12,8 +12,7 @@ import pytest
 
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
-from onebaton.image import recipe
-from onebaton.image.repository import public_url, read_index, select
+from onebaton.image.repository import local_directory, public_url, read_index, select
 
 VERSIONS = ("6.9.5-1", "6.10.0-1", "6.10.0-2", "6.10.0-10", "6.10.5-1", "1:7.0.2-1~rc1")
 
@@ -162,7 +161,7 @@ def test_a_suite_without_components_is_refused(tmp_path: Path):
 
 @pytest.mark.parametrize("prefix", ["", "file:", "file://"])
 def test_a_directory_may_be_written_as_an_address(tmp_path: Path, prefix: str):
-    assert recipe.local_directory(RepositoryConfig(url=f"{prefix}{tmp_path}")) == tmp_path
+    assert local_directory(RepositoryConfig(url=f"{prefix}{tmp_path}")) == tmp_path
 
 
 def test_a_password_in_the_address_is_not_shown():

@@ -70,9 +70,9 @@ def test_of_one_statement_each_may_change_another_attribute():
 
 
 def test_two_changes_of_one_value_conflict():
-    found = carried(CONF.replace("ssh,x509", "ssh,ldap"), CONF.replace("ssh,x509", "ssh,saml"))
+    found = carried(CONF.replace("ssh,x509", "-t 1"), CONF.replace("ssh,x509", "-t 2"))
     assert (found.changed, found.conflicts) == ((), ("AUTH_MAD",))
-    assert "ssh,saml" in found.text
+    assert "-t 2" in found.text
 
 
 LINES = st.lists(st.sampled_from("abcdef"), max_size=8).map(lambda x: "".join(f"{i}\n" for i in x))
@@ -112,7 +112,7 @@ def judged(*, present=None, original=None, new=None, name="var/lib/one/remotes/v
         ({"present": "x\n", "new": "y\n"}, "added", "another file of this name"),
         ({"present": "x\n", "original": "o\n", "new": "o\n"}, "changed", ""),
         ({"present": "x\n", "original": "o\n", "new": "y\n"}, "changed", "at the same places"),
-        ({"present": "x\n", "original": "o\n"}, "changed", "has no such file"),
+        ({"present": "x\n", "original": "o\n"}, "changed; the release no longer ships it", ""),
         ({"original": "o\n", "new": "o\n"}, "removed", ""),
         ({"original": "o\n", "new": "y\n"}, "removed", "another version"),
     ],

@@ -1,4 +1,4 @@
-"""Merges two changes of a list in ``oned.conf``, such as ``-t 15 -d shared,ssh`` or ``ssh,ldap``."""
+"""Merges two changes of a list in ``oned.conf``: ``-t 15 -d shared,ssh`` or ``ssh,ldap``."""
 
 import re
 
