@@ -12,7 +12,8 @@ dnf_configure() {
 }
 
 dnf_list_offers() {
-  dnf "${options[@]}" --quiet --repo 'onebaton-*' repoquery --queryformat '%{name} %{version} %{name}-%{version}\n'
+  dnf "${options[@]}" '--disablerepo=*' '--enablerepo=onebaton-*' repoquery \
+    --queryformat '%{name} %{version} %{name}-%{version}\n'
 }
 
 # Read dnf's table. A name that is too long for its column has a line of its own.
@@ -33,7 +34,7 @@ dnf_list_dependents() {
 
 dnf_simulate() {
   request=("${selected[@]}")
-  [ ${#removed[@]} = 0 ] || request+=(--allowerasing "--setopt=onebaton-*.excludepkgs=${removed[*]}")
+  [ ${#removed[@]} = 0 ] || request+=(--allowerasing "--setopt=onebaton-*.excludepkgs=$(IFS=,; echo "${removed[*]}")")
   # A transaction that dnf could run ends with status 1 too, when it is declined.
   dnf "${options[@]}" --assumeno install "${request[@]}" 2>&1 | tee "$work/simulation" ||
     grep -q '^Operation aborted' "$work/simulation" || return

@@ -11,6 +11,7 @@ cd "$DIRECTORY"
 field() { sed -n "s/^$1: //p" "$stanza"; }
 build_deb() {
     mkdir "$root/DEBIAN"
+    touch "$root/etc/$root.stamp"  # dpkg drops a package that has no file of its own
     [ -z "$file" ] || echo "/etc/sudoers.d/$file" >"$root/DEBIAN/conffiles"
     printf 'Architecture: all\nMaintainer: -\nDescription: -\n' | cat "$stanza" - | tee -a Packages >"$root/DEBIAN/control"
     dpkg-deb --build "$root" "$root.deb"
