@@ -122,7 +122,9 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def accepted(self) -> AcceptedLosses:
-        return AcceptedLosses.parse(self.options.accepted)
+        config = self.config
+        reviewed = config.accept_loss.get(config.image.version, ())
+        return AcceptedLosses.parse(self.options.accepted, reviewed)
 
     def read_secret(self, source: SecretSource, key: str) -> Secret:
         return resolve(source, key=key, reporter=self.reporter, aws=self.config.secrets)

@@ -46,6 +46,8 @@ class OnebatonError(Exception):
         self.resolution = resolution
         #: Another danger to the cloud, which is shown last.
         self.alert = ""
+        #: Lines of cluster.yaml that would let the command proceed; shown as they are.
+        self.settings = ""
 
     @property
     def summary(self) -> str:

@@ -12,11 +12,12 @@ from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.checks import CloudError, list_failures, list_remedies
+from onebaton.cloud.checks import NAMED, CloudError, list_failures, list_remedies
 from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
@@ -28,7 +29,6 @@ from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_o
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 
-ACCEPT = "To proceed without an item: --accept-loss ITEM, or name it in inventory.dropped."
 #: A zone with fewer servers survives no failure, and its next server must not wait for checks.
 REDUNDANT = 3
 #: A node that was updated this recently is not updated again before the leader changes.
@@ -153,7 +153,7 @@ class CloudGuard:
                 f"the cloud would not work on {names}; the old generation still serves",
                 details=[*list_failures(findings.failures)],
                 resolution=f"{list_remedies(findings.failures)} Then: {self.again}. For another "
-                f"image, run `onebaton abort` before the bake. {ACCEPT}",
+                f"image, run `onebaton abort` before the bake. {_offer(findings)}",
             )
         if findings.checked:
             self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
@@ -206,7 +206,9 @@ class CloudGuard:
         if findings.failures:
             kept = "The old machines are kept. " if is_due else ""
             back = " `onebaton rollback` restores them." if kept and world.kept_servers else ""
-            raise CloudError(findings.failures, f"{kept}Then: {self.again}.{back} {ACCEPT}")
+            raise CloudError(
+                findings.failures, f"{kept}Then: {self.again}.{back} {_offer(findings)}"
+            )
         if baseline is not None and is_due:
             self.note.save(replace(baseline, is_verified=True))
 
@@ -226,3 +228,8 @@ class CloudGuard:
             if warning not in self.warnings:
                 self.warnings.append(warning)
                 self.ctx.reporter.warn(warning)
+
+
+def _offer(findings: Findings) -> str:
+    options = offer_losses([failure.id for failure in findings.failures[:NAMED]])
+    return f"To proceed without these items, name them in inventory.dropped, or pass: {options}"

@@ -657,6 +657,9 @@ class ClusterConfig(Section):
     verify: VerifyConfig | None = None
     """Cloud checks after a rollout or a restore, and in `onebaton verify`."""
     rollout: RolloutConfig = RolloutConfig()
+    accept_loss: dict[Version, Many[Text]] = Field(default={})
+    """Values of --accept-loss by target release, e.g. {7.4.0: [vm_import]}. Only those of
+    image.version apply, and none lets a rollback discard writes."""
     hypervisors: HostUpgradeConfig | None = None
     """The upgrade of the hypervisors' packages and drivers, in place."""
     timeout_factor: float | None = Field(default=None, ge=1, le=100)

@@ -1,6 +1,8 @@
 """The values of ``--accept-loss``, by what they stand for."""
 
-from collections.abc import Iterable
+import re
+import shlex
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Self
 
@@ -26,8 +28,9 @@ class AcceptedLosses:
     allows_stale_objects: bool = False
 
     @classmethod
-    def parse(cls, values: Iterable[str]) -> Self:
-        words = frozenset(values)
+    def parse(cls, values: Collection[str], configured: Collection[str] = ()) -> Self:
+        """The ``configured`` ones were accepted for an upgrade, and not for its rollback."""
+        words = frozenset((*values, *configured))
         tables = frozenset(word for word in words if not word.startswith("/") and ":" not in word)
         zones = {word for word in words if word.startswith("zone:")}
         return cls(
@@ -35,8 +38,19 @@ class AcceptedLosses:
             tables=tables,
             zones=frozenset(word.removeprefix("zone:") for word in zones),
             items=words - tables - zones | {word for word in tables if "*" in word},
-            allows_stale_objects=STALE_OBJECTS in words,
+            allows_stale_objects=STALE_OBJECTS in values,
         )
 
 
 NO_LOSSES = AcceptedLosses()
+
+
+def offer_losses(items: Collection[str]) -> str:
+    """The options that accept these losses, for a remedy."""
+    return shlex.join(word for item in dict.fromkeys(items) for word in ("--accept-loss", item))
+
+
+def find_offers(text: str) -> list[str]:
+    """The losses that a message offers to accept."""
+    found = re.findall(r"--accept-loss (?:'([^']+)'|([/a-z][^\s`]*[^\s`.,;]))", text)
+    return [*dict.fromkeys(quoted or bare for quoted, bare in found)]

@@ -231,6 +231,8 @@ def error_block(error: OnebatonError, width: int | None = None) -> str:
     lines += [wrap(detail, width, first="  - ", further="    ") for detail in error.details]
     if error.resolution:
         lines.append(wrap(error.resolution, width, first="→ ", further="  "))
+    if error.settings:
+        lines += ["→ To accept these losses in cluster.yaml instead:", error.settings]
     if error.alert:
         lines.append(wrap(f"warning: {error.alert}", width, further="  "))
     return "\n".join(lines) + "\n"

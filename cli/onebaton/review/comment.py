@@ -47,7 +47,7 @@ def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) 
 
 
 def refusal_comment(zone: str, error: OnebatonError) -> str:
-    return _render("comments/refused.md.j2", zone, error=error)
+    return _render("comments/refused.md.j2", zone, error=error, fence=fence(error.settings))
 
 
 def _render(template: str, zone: str, **variables: object) -> str:

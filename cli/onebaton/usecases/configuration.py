@@ -48,6 +48,8 @@ def check(options: Options, *, files: bool) -> Iterator[str]:
         path, version, state = options.config, options.version, options.state
         config = load(path, version=version, state=state, files=files, warn=reporter.warn)
         system = check_base(config, reporter.warn)
+        for release in sorted(config.accept_loss.keys() - {config.image.version}):
+            reporter.warn(f"accept_loss.{release} has no effect: it is not for image.version")
         yield f"ok: {path}"
         zone = config.zone
         yield f"ok: zone {zone.name} of {zone.size}, virtual IP {zone.vip.address}"

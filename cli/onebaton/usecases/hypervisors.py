@@ -22,6 +22,7 @@ from onebaton.review.use import HostsGuard
 from onebaton.rollout.steps.step import leader_of
 from onebaton.usecases.change import begin_change, require_no_clone
 from onebaton.usecases.host_run import HostRun, list_host_warnings, observe_hosts
+from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import HOUR_S, read_key, read_settings
 from onebaton.usecases.review import NoGuard, open_plan_file, require_trusted
@@ -93,7 +94,8 @@ def upgrade_hosts(
 
 
 def _decide(context: Context, world: World, upgrade: FleetUpgrade) -> PlanView:
-    upgrade.check(world, _check_zone(context, world, upgrade.goal.request))
+    with suggesting_settings(context):
+        upgrade.check(world, _check_zone(context, world, upgrade.goal.request))
     waves = upgrade.plan(world)
     works = [work for wave in waves for work in wave.works]
     releases = (work.machine.software.release for work in works)

@@ -5,6 +5,7 @@ from functools import partial
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
 from onebaton.rollout.plan import plan_restarts
@@ -43,7 +44,8 @@ def require_nothing_added(
             details=[f"{found}{f': {found.problem}' * bool(found.problem)}" for found in added],
             resolution="The old generation still serves. Put a file into inventory.carried, then: "
             f"{change.resume_command}. For a package or a baked file, run `onebaton abort`, update "
-            "inventory.baked, and bake again. To do without an item: --accept-loss ITEM.",
+            "inventory.baked, and bake again. To do without them: "
+            + offer_losses([found.item for found in added]),
         )
 
 

@@ -14,6 +14,7 @@ from onebaton.rollout.steps.step import Stopwatch, leader_of
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
+from onebaton.usecases.losses import suggest_settings, suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView
@@ -40,11 +41,12 @@ def rehearse(
         details=view.refusals,
         resolution="Production was not touched. Correct that, then rehearse again.",
     )
+    suggest_settings(context, refusal)
     return view, refusal if view.refusals else None
 
 
 def _migrate(context: Context, *, keep: bool) -> RehearsalView:
-    with begin_change(context, "rehearse") as change:
+    with suggesting_settings(context), begin_change(context, "rehearse") as change:
         ctx, retry = make_step_context(context), change.resume_command
         _require_storable(context, retry)
         if context.config.podman_hosts:

@@ -23,6 +23,7 @@ from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
+from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.new_nodes import require_nothing_added, restart_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
@@ -37,6 +38,7 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
     """
     with (
         open_plan_file(given, Artefact) as (context, file),
+        suggesting_settings(context),
         begin_change(context, "rollout") as change,
     ):
         world = observe(context, with_rate=True)

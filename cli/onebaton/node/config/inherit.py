@@ -7,6 +7,7 @@ from onebaton import shell
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
@@ -75,7 +76,8 @@ class NodeChanges(NodeAdapter):
             raise RefusedError(
                 f"changed configuration files of {origin} conflict with the new image",
                 details=[f"{change}: {change.conflict}" for change in lost],
-                resolution=configuration.REMEDY,
+                resolution="Make each change in a script of image.scripts and bake again, or "
+                f"discard it: {offer_losses([change.path for change in lost])}",
             )
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)

@@ -1,0 +1,26 @@
+"""Adds the lines for ``cluster.yaml`` to a refusal that ``--accept-loss`` would lift."""
+
+import contextlib
+from collections.abc import Iterator
+
+from onebaton.config.starter import render_value
+from onebaton.context import Context
+from onebaton.errors import OnebatonError
+from onebaton.model.losses import find_offers
+
+
+def suggest_settings(context: Context, error: OnebatonError) -> None:
+    if offered := find_offers("\n".join((*error.details, error.resolution or ""))):
+        version = context.config.image.version
+        items = dict.fromkeys((*context.config.accept_loss.get(version, ()), *offered))
+        lines = (f"    - {render_value(item)}" for item in items)
+        error.settings = "\n".join(("accept_loss:", f"  {version}:", *lines))
+
+
+@contextlib.contextmanager
+def suggesting_settings(context: Context) -> Iterator[None]:
+    try:
+        yield
+    except OnebatonError as error:
+        suggest_settings(context, error)
+        raise
