@@ -31,7 +31,7 @@ from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.planner import PlanRow, PlanView
 from onebaton.report.console import error_block
 from onebaton.report.status import StatusView
-from onebaton.usecases import logs, plan, rollout
+from onebaton.usecases import logs, proposal, rollout
 from onebaton.views import ReportView
 
 
@@ -188,7 +188,7 @@ def plan_view(*, steps: int) -> PlanView:
 def test_plan_says_by_its_status_whether_there_is_something_to_do(
     steps, status, monkeypatch, capsys
 ):
-    monkeypatch.setattr(plan, "show_plan", lambda _options: plan_view(steps=steps))
+    monkeypatch.setattr(proposal, "make_plan", lambda *_: (plan_view(steps=steps), ""))
     assert main.main(["plan"]) == status
     assert "6.10.0 → 6.10.5, surge" in capsys.readouterr().out
 

@@ -34,14 +34,19 @@ def plan(
     sign: Annotated[
         Path | None, Option(metavar="FILE", help="Only sign this existing plan.")
     ] = None,
+    *,
+    bake: Annotated[bool, Option("--bake", help="Bake the image first, if it is missing.")] = False,
+    rehearse: Annotated[
+        bool, Option("--rehearse", help="Rehearse first, if a cut-over has no valid rehearsal.")
+    ] = False,
 ) -> Answer:
-    """Show what a rollout would do now, and why; change nothing.
+    """Show what a rollout would do now, and why; change nothing in the zone.
 
+    If `image.version` was set back before `finalize`, the plan is the rollback.
     The status is 3 if there is something to do, 0 if not.
     """
-    view, comment = usecases.plan.make_plan(
-        call.obj, out=out, markdown=markdown, key=sign_key, sign=sign
-    )
+    request = usecases.proposal.PlanRequest(out, markdown, sign_key, sign, bake, rehearse)
+    view, comment = usecases.proposal.make_plan(call.obj, request)
     shown = comment.rstrip("\n") if comment and markdown == "-" else view
     return Answer(shown, pending_if(view and view.steps))
 
@@ -63,12 +68,16 @@ def approve(
     by: Annotated[
         str | None, Option("--as", metavar="NAME", help="Who approves; by default user@machine.")
     ] = None,
+    *,
+    reviewed: Annotated[
+        bool, Option("--reviewed", help="As --plan, with the plan that the rollout began with.")
+    ] = False,
 ) -> Answer:
     """Approve the next stage of a waiting rollout, and resume the rollout.
 
     The approval is only for the steps that were left when the rollout stopped.
     """
-    return _answer(usecases.rollout.approve_and_resume(call.obj, by))
+    return _answer(usecases.rollout.approve_and_resume(call.obj, by, is_reviewed=reviewed))
 
 
 def _answer(report: ReportView) -> Answer:

@@ -100,6 +100,10 @@ def too_old(name: str, version: str) -> Finding:
     )
 
 
+#: The findings that another rehearsal removes.
+NEEDS_REHEARSAL = ("not-rehearsed", "rehearsal-of-other-schema", "rehearsal-too-old")
+
+
 def rehearsed(situation: Situation) -> Iterator[Finding]:
     cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal

@@ -192,7 +192,25 @@ class HostsArtefact:
     warnings: tuple[str, ...]
 
 
-AnyArtefact = TypeVar("AnyArtefact", bound=Artefact | HostsArtefact)
+@strict_dataclass(frozen=True, slots=True, config=_STRICT)
+class RollbackArtefact:
+    """A plan to roll back the cut-over with the id ``cutover``, keeping all writes."""
+
+    zone: str
+    onebaton: str
+    created_at: float
+    expires_at: float
+    asked: PlanOptions
+    cutover: str
+    from_version: str | None
+    to_version: str
+    settings: dict[str, str]
+    steps: tuple[PlanRow, ...]
+    warnings: tuple[str, ...]
+
+
+WrittenPlan = Artefact | HostsArtefact | RollbackArtefact
+AnyArtefact = TypeVar("AnyArtefact", bound=WrittenPlan)
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,7 +234,7 @@ class Envelope:
     signatures: tuple[Signature, ...]
 
 
-def plain(artefact: Artefact | HostsArtefact) -> dict[str, object]:
+def plain(artefact: WrittenPlan) -> dict[str, object]:
     data: dict[str, object] = json.loads(json.dumps(asdict(artefact)))
     return data
 

@@ -8,9 +8,13 @@ from collections import Counter
 from collections.abc import Sequence
 
 from onebaton.errors import OnebatonError
+from onebaton.hypervisors.step import hosts_in
+from onebaton.hypervisors.waves import KINDS
 from onebaton.model.finding import Verdict
-from onebaton.review.artefact import Artefact, PlannedFinding, essence
+from onebaton.plural import plural
+from onebaton.review.artefact import Artefact, PlannedFinding, RollbackArtefact, essence
 from onebaton.templates import render_template
+from onebaton.views import RehearsalView
 
 #: GitHub takes 65,536 characters in a comment; GitLab a million.
 MAX_LENGTH = 60_000
@@ -27,7 +31,10 @@ STRATEGIES = {
 _WORST_FIRST = (Verdict.BLOCKER, Verdict.UNKNOWN, Verdict.WARNING)
 
 
-def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) -> str:
+def plan_comment(
+    artefact: Artefact, *, command: str, rollback: str, rehearsal: RehearsalView | None = None
+) -> str:
+    """``rollback`` says in Markdown whether one will be possible."""
     findings = sorted(
         artefact.findings, key=lambda f: (_WORST_FIRST.index(f.verdict), f.check, f.what)
     )
@@ -42,8 +49,24 @@ def plan_comment(artefact: Artefact, *, command: str, ways_back: Sequence[str]) 
         doctor=_count(findings),
         command=command,
         fence=fence(command),
-        ways_back=ways_back,
+        rollback=rollback,
+        rehearsal=rehearsal,
+        hypervisors=_describe_waves(artefact),
     )
+
+
+def rollback_comment(artefact: RollbackArtefact, *, command: str) -> str:
+    template = "comments/rollback.md.j2"
+    return _render(template, artefact.zone, plan=artefact, command=command, fence=fence(command))
+
+
+def _describe_waves(artefact: Artefact) -> str:
+    parts = []
+    for kind, what in zip(KINDS, ("the packages", "the drivers"), strict=True):
+        if waves := [step.id for step in artefact.steps if step.kind == kind]:
+            hosts = plural(len(hosts_in(waves)), "host")
+            parts.append(f"{what} of {hosts} in {plural(len(waves), 'wave')}")
+    return "; then ".join(parts) or "none is upgraded"
 
 
 def refusal_comment(zone: str, error: OnebatonError) -> str:

@@ -30,7 +30,9 @@ from onebaton.review.artefact import (
     Artefact,
     Envelope,
     HostsArtefact,
+    RollbackArtefact,
     Signature,
+    WrittenPlan,
     plain,
 )
 from onebaton.state.store import canonical, digest_of, read_json
@@ -39,9 +41,15 @@ from onebaton.state.store import canonical, digest_of, read_json
 LARGEST_BYTES = 16 * 1024 * 1024
 #: Signed together with the plan, so that a signature of something else is never valid for one.
 CONTEXT = b"onebaton plan 1\n"
+#: A field that only this kind of plan has.
+_KINDS = {"request": HostsArtefact, "cutover": RollbackArtefact}
 
 
-def write(path: Path, artefact: Artefact | HostsArtefact, key: Secret | None) -> str:
+class OtherPlanError(UnreadableError):
+    """The file has another kind of plan."""
+
+
+def write(path: Path, artefact: WrittenPlan, key: Secret | None) -> str:
     plan = plain(artefact)
     signatures = (sign(canonical(plan), key),) if key is not None else ()
     digest = digest_of(plan)
@@ -65,8 +73,12 @@ def write_text(path: Path, text: str) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def read(path: Path) -> "PlanFile[Artefact]":
-    return read_as(path, Artefact)
+def read(path: Path) -> "PlanFile[Artefact] | PlanFile[RollbackArtefact]":
+    """Read a file of ``onebaton plan``."""
+    try:
+        return read_as(path, Artefact)
+    except OtherPlanError:
+        return read_as(path, RollbackArtefact)
 
 
 def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
@@ -76,7 +88,7 @@ def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
     :raises RefusedError: if the digest is not that of the plan.
     """
     what = f"the plan {path}"
-    writer = "plan" if kind is Artefact else "hypervisors plan"
+    writer = "hypervisors plan" if kind is HostsArtefact else "plan"
     resolution = f"Name a file that `onebaton {writer} --out` wrote, with this version of onebaton."
     try:
         with path.open("rb") as opened:
@@ -98,8 +110,9 @@ def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
             resolution="Use the file as `onebaton plan` wrote it, or create a new plan.",
         )
     body = canonical(file.plan)
-    if isinstance(file.plan, dict) and ("request" in file.plan) != (kind is HostsArtefact):
-        raise UnreadableError(f"{what} is for another command", resolution=resolution)
+    fields = file.plan if isinstance(file.plan, dict) else {}
+    if next((found for key, found in _KINDS.items() if key in fields), Artefact) is not kind:
+        raise OtherPlanError(f"{what} is for another command", resolution=resolution)
     artefact = read_json(body, kind, what=what, resolution=resolution)
     return PlanFile(artefact, digest, body, file.signatures)
 

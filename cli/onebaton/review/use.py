@@ -11,7 +11,12 @@ from pydantic.dataclasses import dataclass as strict_dataclass
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.step import hosts_in
 from onebaton.ports import Clock, Store
-from onebaton.review.artefact import AnyArtefact, Artefact, HostsArtefact
+from onebaton.review.artefact import (
+    AnyArtefact,
+    HostsArtefact,
+    RollbackArtefact,
+    WrittenPlan,
+)
 from onebaton.review.plan_file import PlanFile
 from onebaton.review.settings import changed_settings
 from onebaton.state.store import read_json
@@ -29,7 +34,7 @@ class Deviation:
 
 
 def changed_setup(
-    artefact: Artefact | HostsArtefact, onebaton: str, settings: Mapping[str, str]
+    artefact: WrittenPlan, onebaton: str, settings: Mapping[str, str]
 ) -> Iterator[Deviation]:
     if onebaton != artefact.onebaton:
         yield Deviation("onebaton", artefact.onebaton, onebaton)
@@ -151,3 +156,15 @@ class HostsGuard(SingleUse[HostsArtefact]):
 
     def begin(self, onebaton: str, settings: Mapping[str, str]) -> None:
         self._refuse([*self._load_use(), *changed_setup(self._file.artefact, onebaton, settings)])
+
+
+class RollbackGuard(SingleUse[RollbackArtefact]):
+    """Guards a reviewed rollback: it is of the same cut-over, with the same settings."""
+
+    def begin(self, onebaton: str, settings: Mapping[str, str], cutover: str | None) -> None:
+        artefact = self._file.artefact
+        found = [*self._load_use(), *changed_setup(artefact, onebaton, settings)]
+        # The rollback removes the cut-over's record before it restores the hypervisors' drivers.
+        if cutover != artefact.cutover and (cutover is not None or self._use is None):
+            found.append(Deviation("cut-over", artefact.cutover, cutover or "none"))
+        self._refuse(found)

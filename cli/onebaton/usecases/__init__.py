@@ -25,7 +25,7 @@ if TYPE_CHECKING:
         images,
         logs,
         park,
-        plan,
+        proposal,
         recover,
         rehearse,
         replace,

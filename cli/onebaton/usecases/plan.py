@@ -1,4 +1,4 @@
-"""``plan``: decides what is left of a rollout, shows it, and writes it down for review."""
+"""Decides what is left of a rollout, and composes that for a review."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -8,7 +8,6 @@ import onebaton
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
-from onebaton.errors import RefusedError, UsageError
 from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
 from onebaton.health.host_checks import list_warnings
@@ -22,9 +21,7 @@ from onebaton.model.world import World
 from onebaton.options import Options
 from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll
-from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, PlanOptions
-from onebaton.review.comment import plan_comment, refusal_comment
 from onebaton.review.compose import compose, first_nodes
 from onebaton.review.settings import settings_of
 from onebaton.rollout.plan import Plan
@@ -121,28 +118,8 @@ def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None 
 
 
 def show_plan(context: Context) -> PlanView:
-    context.platform.check()
     world = observe(context, with_rate=True)
     return add_hosts(context, decide(context, Target(context).desired, world)).describe()
-
-
-def make_plan(
-    context: Context, *, out: Path | None, markdown: str | None, key: str | None, sign: Path | None
-) -> tuple[PlanView | None, str]:
-    """Show, write or only sign a plan; returns it, and its comment if one was composed."""
-    if (sign or key is not None) and (key is None or (out is None) == (sign is None)):
-        raise UsageError(
-            "--sign-key signs one file of a plan",
-            resolution="Name a file to write (--out FILE), or an existing one (--sign FILE).",
-        )
-    if sign is not None:
-        private_key = read_key(context, key)
-        digest = plan_file.write(sign, plan_file.read(sign).artefact, private_key)
-        context.reporter.note(f"signed the plan {sign}, {digest}")
-        return None, ""
-    if out is None and markdown is None:
-        return show_plan(context), ""
-    return _write_plan(context, out, Path(markdown) if markdown not in (None, "-") else None, key)
 
 
 def read_settings(options: Options) -> dict[str, str]:
@@ -170,28 +147,7 @@ def _ask_doctor(
     return inputs
 
 
-def _write_plan(
-    context: Context, out: Path | None, comment_file: Path | None, key: str | None
-) -> tuple[PlanView, str]:
-    context.platform.check()
-    try:
-        decision, artefact = _compose(context, observe(context, with_rate=True))
-    except RefusedError as error:
-        if comment_file is not None:
-            # An older comment would be mistaken for this plan's.
-            plan_file.write_text(comment_file, refusal_comment(context.config.zone.name, error))
-        raise
-    private_key = read_key(context, key)
-    comment = _comment(replace(context.options, plan=out), artefact)
-    if out is not None:
-        digest = plan_file.write(out, artefact, private_key)
-        context.reporter.note(f"wrote the plan {out}, {digest}")
-    if comment_file is not None:
-        plan_file.write_text(comment_file, comment)
-    return decision.describe(), comment
-
-
-def _compose(context: Context, world: World) -> tuple[Decision, Artefact]:
+def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
     """As :func:`decide`, with the platform's preview, which is made while the zone is watched."""
 
     def ask_platform() -> tuple[StateIdentity | None, Preview]:
@@ -223,18 +179,6 @@ def _compose(context: Context, world: World) -> tuple[Decision, Artefact]:
         created_at=now,
         expires_at=now + context.config.plans.max_age_hours * HOUR_S,
     )
-
-
-def _comment(options: Options, artefact: Artefact) -> str:
-    ways_back = ["if it is killed or stopped, the same command resumes it"]
-    if artefact.cut_way is None:
-        ways_back += ["before the hand-over, `onebaton abort` returns to the old generation"]
-    else:
-        ways_back += [
-            "`onebaton rollback` restores the old generation; `--check` says if writes are kept",
-            "`onebaton finalize` destroys it",
-        ]
-    return plan_comment(artefact, command=options.command_line("rollout"), ways_back=ways_back)
 
 
 def read_key(context: Context, text: str | None) -> Secret | None:

@@ -3,6 +3,7 @@
 import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, replace
+from pathlib import Path
 
 import onebaton
 from onebaton.context import Context
@@ -16,9 +17,12 @@ from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.events import Event
 from onebaton.rollout.plan import Plan
-from onebaton.state.store import digest_of
+from onebaton.state.store import DirectoryStore, digest_of
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, read_settings
+
+#: In the state: a copy of the plan file that the latest rollout was run with.
+KEPT_PLAN = "reviewed-plan.json"
 
 
 class NoGuard:
@@ -58,6 +62,22 @@ def open_plan_file(
     digest = file.artefact.image.digest if isinstance(file.artefact, Artefact) else None
     with context.derive(**asdict(asked), image_digest=digest) as planned:
         yield planned, file
+
+
+def keep_plan_file(context: Context) -> None:
+    """The approval of a stage may come from another machine, which lacks the file."""
+    if (path := context.options.plan) is not None:
+        context.store.write(KEPT_PLAN, path.read_bytes())
+    elif context.store.read(KEPT_PLAN) is not None:
+        context.store.delete(KEPT_PLAN)
+
+
+def fetch_plan_file(context: Context) -> Path | None:
+    """A local copy of that file; ``None`` if the rollout was run without one."""
+    if (content := context.store.read(KEPT_PLAN)) is None:
+        return None
+    DirectoryStore(context.config.local_directory).write(KEPT_PLAN, content)
+    return context.config.local_directory / KEPT_PLAN
 
 
 def require_trusted(

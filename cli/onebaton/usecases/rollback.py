@@ -3,13 +3,14 @@
 from collections.abc import Sequence
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context import Confirm, Context
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
+from onebaton.review.use import RollbackGuard
 from onebaton.rollback import losses, refusals
 from onebaton.rollback.methods import (
     DiscardWrites,
@@ -35,8 +36,12 @@ _EFFECTS = {
 }
 
 
-def roll_back(context: Context, *, discard: bool = False) -> ReportView:
-    command = "rollback" + " --discard-writes" * discard
+def roll_back(
+    context: Context, *, discard: bool = False, reviewed: RollbackGuard | None = None
+) -> ReportView:
+    """A ``reviewed`` rollback is not confirmed, and never discards a write."""
+    command = "rollout" if reviewed else "rollback" + " --discard-writes" * discard
+    confirm = (lambda _question, _word: None) if reviewed else context.confirm
     context.platform.check()
     if Records(context.store).is_rolling_back and context.notes.cutover.load() is None:
         with begin_change(context, command) as change:
@@ -45,18 +50,23 @@ def roll_back(context: Context, *, discard: bool = False) -> ReportView:
             return change.report(title, notes=notes, nothing=notes)
     world = _observe(context)
     if is_to_be_undone(world, discard=discard):
-        _return_to_new(context, world, command)
+        _return_to_new(context, world, command, confirm)
         world = _observe(context)
     record, step = require_possible(world), choose_rollback(world)
     _require_reversible(context, world, record)
     method = _choose_method(context, world, record, command, discard=discard)
+    if reviewed is not None and method.kind is RollbackMethod.DISCARD:
+        raise RefusedError(
+            "the reviewed rollback keeps all writes, but this one would discard them",
+            resolution="See `onebaton rollback --check`.",
+        )
     stopped, started = ", ".join(step.stop), ", ".join(server.name for server in step.servers)
-    context.confirm(
-        f"stop {stopped or 'no node'} and bring {started} back{_EFFECTS[method.kind]}", ""
-    )
+    confirm(f"stop {stopped or 'no node'} and bring {started} back{_EFFECTS[method.kind]}", "")
     with begin_change(context, command) as change:
         _require_unchanged(context, record)
         _require_reversible(context, world, record)
+        if reviewed is not None:
+            reviewed.take(change.run)
         return _carry_out(change, record, method)
 
 
@@ -89,9 +99,9 @@ def _carry_out(change: Change, record: CutoverRecord, method: Method) -> ReportV
     return change.report(title, notes=notes)
 
 
-def _return_to_new(context: Context, world: World, command: str) -> None:
+def _return_to_new(context: Context, world: World, command: str, confirm: Confirm) -> None:
     step = ReturnToNew(context.reversal)
-    context.confirm(f"{step}, before the interrupted rollback begins again", "")
+    confirm(f"{step}, before the interrupted rollback begins again", "")
     with begin_change(context, command) as change:
         _require_unchanged(context, world.last_cutover)
         change.take_steps(partial(plan_return, step=step), observer=_observe, probed="vip")

@@ -12,7 +12,8 @@ from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.report.cut import CutReport
-from onebaton.review.artefact import Artefact
+from onebaton.review import plan_file
+from onebaton.review.artefact import Artefact, RollbackArtefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
@@ -27,7 +28,15 @@ from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.new_nodes import require_nothing_added, restart_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
-from onebaton.usecases.review import NoGuard, confirm_plan, guard_plan, open_plan_file
+from onebaton.usecases.revert import apply_revert
+from onebaton.usecases.review import (
+    NoGuard,
+    confirm_plan,
+    fetch_plan_file,
+    guard_plan,
+    keep_plan_file,
+    open_plan_file,
+)
 from onebaton.views import ReportView
 
 
@@ -36,6 +45,9 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
 
     :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
+    path = given.options.plan
+    if path is not None and isinstance(plan_file.read(path).artefact, RollbackArtefact):
+        return apply_revert(given)
     with (
         open_plan_file(given, Artefact) as (context, file),
         suggesting_settings(context),
@@ -63,7 +75,9 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
         return rollout.finish()
 
 
-def approve_and_resume(context: Context, approver: str | None) -> ReportView:
+def approve_and_resume(
+    context: Context, approver: str | None, *, is_reviewed: bool = False
+) -> ReportView:
     """Approve the next stage of a waiting rollout, for the steps that were left, and resume it."""
     name, notes = approver or f"{getpass.getuser()}@{socket.gethostname()}", context.notes
     with context.hold_lock("continue"):
@@ -82,6 +96,9 @@ def approve_and_resume(context: Context, approver: str | None) -> ReportView:
             context.reporter.note(
                 f"{name} approves the stage {stage}, with {len(steps)} steps left"
             )
+    if is_reviewed and context.options.plan is None:
+        with context.derive(plan=fetch_plan_file(context)) as reviewed:
+            return roll_out(reviewed)
     return roll_out(context)
 
 
@@ -150,6 +167,7 @@ class Rollout:
     def begin(self) -> Iterator[None]:
         """Record the rollout, and notify the webhook of its beginning and of a failure."""
         self._guard.take(self._change.run)
+        keep_plan_file(self._context)
         self._context.notes.rollout.save(self._record)
         with self._context.open_webhook() as self._webhook:
             self._notify("begun", f"begun: {self._title}", ())

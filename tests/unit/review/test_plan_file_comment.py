@@ -16,7 +16,7 @@ COMMAND = "onebaton rollout --config cluster.yaml --plan plan.json"
 
 
 def text_of(artefact: Artefact) -> str:
-    return plan_comment(artefact, command=COMMAND, ways_back=("`onebaton abort`",))
+    return plan_comment(artefact, command=COMMAND, rollback="`onebaton abort`")
 
 
 def as_read(text: str) -> str:

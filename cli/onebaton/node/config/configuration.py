@@ -25,10 +25,6 @@ from onebaton.node.config.web_views import place_in
 
 #: The files of an image as they were baked, on each of its nodes (``85-configuration.sh``).
 IMAGE_ARCHIVE = "/usr/share/onebaton/configuration.tar.gz"
-REMEDY = (
-    "Make the change in a script of image.scripts and bake again, or discard it: `--accept-loss` "
-    "with the file's path."
-)
 #: It is in these archives only if it is not UTC.
 TIME_ZONE = "etc/localtime"
 #: The path under which changed mounts are reported.

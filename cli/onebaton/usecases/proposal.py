@@ -1,0 +1,116 @@
+"""``plan``: all that a pull request does before its merge, and the files for its review."""
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from onebaton.context import Context
+from onebaton.cutover.rules import NEEDS_REHEARSAL
+from onebaton.errors import OnebatonError, UsageError
+from onebaton.model.finding import BlockedError
+from onebaton.planner import PlanView, plan_roll
+from onebaton.review import plan_file
+from onebaton.review.artefact import Artefact, WrittenPlan
+from onebaton.review.comment import plan_comment, refusal_comment, rollback_comment
+from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollout.situation import schema_of
+from onebaton.usecases.bake import bake
+from onebaton.usecases.losses import suggesting_settings
+from onebaton.usecases.observation import observe
+from onebaton.usecases.plan import HOUR_S, Decision, compose_plan, read_key, show_plan
+from onebaton.usecases.rehearse import rehearse
+from onebaton.usecases.revert import is_reverted, plan_revert
+from onebaton.usecases.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class PlanRequest:
+    """The options of ``onebaton plan``."""
+
+    out: Path | None = None
+    markdown: str | None = None
+    key: str | None = None
+    sign: Path | None = None
+    bakes: bool = False
+    rehearses: bool = False
+
+
+def make_plan(context: Context, request: PlanRequest) -> tuple[PlanView | None, str]:
+    """Show, write or only sign a plan; returns it, and its comment if one was composed."""
+    out, key, sign = request.out, request.key, request.sign
+    if (sign or key is not None) and (key is None or (out is None) == (sign is None)):
+        raise UsageError(
+            "--sign-key signs one file of a plan",
+            resolution="Name a file to write (--out FILE), or an existing one (--sign FILE).",
+        )
+    private_key = read_key(context, key)
+    if sign is not None:
+        digest = plan_file.write(sign, plan_file.read(sign).artefact, private_key)
+        context.reporter.note(f"signed the plan {sign}, {digest}")
+        return None, ""
+    zone, markdown = context.config.zone.name, request.markdown
+    comment_file = Path(markdown) if markdown not in (None, "-") else None
+    try:
+        with suggesting_settings(context):
+            view, artefact, comment = _propose(context, request)
+    except OnebatonError as error:
+        if comment_file is not None:
+            # An older comment would be mistaken for this plan's.
+            plan_file.write_text(comment_file, refusal_comment(zone, error))
+        raise
+    if out is not None and artefact is not None:
+        digest = plan_file.write(out, artefact, private_key)
+        context.reporter.note(f"wrote the plan {out}, {digest}")
+    if comment_file is not None:
+        plan_file.write_text(comment_file, comment)
+    return view, comment
+
+
+def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenPlan | None, str]:
+    context.platform.check()
+    options = replace(context.options, plan=request.out)
+    if is_reverted(context):
+        view, rollback = plan_revert(context)
+        command = options.command_line("rollout" if request.out else "rollback")
+        return view, rollback, rollback_comment(rollback, command=command)
+    if request.bakes:
+        bake(context, force=False)
+    if request.rehearses and _needs_rehearsal(context):
+        # The plan repeats the rehearsal's refusals.
+        rehearse(context, None, in_clone=False, keep=False)
+    if request.out is None and request.markdown is None:
+        return show_plan(context), None, ""
+    decision, artefact = compose_plan(context, observe(context, with_rate=True))
+    comment = plan_comment(
+        artefact,
+        command=options.command_line("rollout"),
+        rollback=_describe_rollback(decision, artefact),
+        rehearsal=decision.desired.cut.rehearsal if artefact.rehearsal else None,
+    )
+    return decision.describe(), artefact, comment
+
+
+def _needs_rehearsal(context: Context) -> bool:
+    """A rehearsal is reused only if it is still valid when the plan expires."""
+    desired = Target(context).desired
+    cut = desired.cut
+    if context.notes.rollout.load() is None:
+        lifetime_s = min(context.config.plans.max_age_hours * HOUR_S, cut.rehearsal_max_age_s / 2)
+        cut = replace(cut, rehearsal_age_s=cut.rehearsal_age_s + lifetime_s)
+    try:
+        plan_roll(replace(desired, cut=cut), observe(context))
+    except BlockedError as error:
+        return any(finding.id in NEEDS_REHEARSAL for finding in error.findings)
+    return False
+
+
+def _describe_rollback(decision: Decision, artefact: Artefact) -> str:
+    old, desired = schema_of(decision.world), decision.desired
+    if artefact.cut_way is None:
+        return "until the hand-over by `abort`; afterwards by a rollout of the former image"
+    if desired.role == "master":
+        return "**not possible** once a slave has newer records of this master"
+    if desired.role == "slave":
+        return "until `finalize`, but **without the writes since the cut**: the zone is federated"
+    if old is None or not Chain(old.local, desired.image.schema.local, old.local).is_complete:
+        return "until `finalize`, but **without the writes since the cut**: there is no conversion"
+    return "until `finalize`, with all writes, unless an object uses a feature of the new release"
