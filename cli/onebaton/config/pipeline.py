@@ -1,6 +1,7 @@
 """Writes CI workflows. Each cluster has its own, named after its path; they share scripts."""
 
 import re
+import sysconfig
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,16 +27,23 @@ _WORKFLOWS: dict[System, dict[str, str]] = {
     },
     "gitlab": {"gitlab/pipeline.yml.j2": ".gitlab/onebaton-{slug}.gitlab-ci.yml"},
 }
+#: What no configuration can provide.
+RUNNERS: dict[System, str] = {
+    "github": "the jobs run on your self-hosted runner, so keep the repository private",
+    "gitlab": "the jobs run on your runner with the tag onebaton, and reach the merge request with "
+    "the token in the variable ONEBATON_GITLAB_TOKEN",
+}
 #: The only file that GitLab reads by default. An existing one is never changed.
 _GITLAB_ENTRY = ".gitlab-ci.yml"
 
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """The files written, and the operator's remaining tasks."""
+    """The files written, what the configuration still lacks, and the scripts' directory."""
 
     written: tuple[Path, ...]
     needs: tuple[str, ...]
+    directory: Path
 
 
 def write_pipeline(system: System, config: Path, *, force: bool) -> Pipeline:
@@ -58,12 +66,12 @@ def write_pipeline(system: System, config: Path, *, force: bool) -> Pipeline:
         with writing(path):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
-    needs = [*_needs_of(cluster, root), *_needs_of_system(system, cluster.platform.kind)]
-    if has_entry:
-        included = next(name for name in files if name.endswith(".yml"))
+    needs = [*_needs_of(cluster, root), *_needs_variables(cluster)]
+    included = next(name for name in files if name.endswith(".yml"))
+    if has_entry and included not in (root / _GITLAB_ENTRY).read_text("utf-8", "replace"):
         entry = f"Add to {_GITLAB_ENTRY}, which was not changed: include: [{{local: {included}}}]"
         needs.insert(0, entry)
-    return Pipeline(tuple(sorted(new)), tuple(needs))
+    return Pipeline(tuple(sorted(new)), tuple(needs), root / f".{system}/onebaton")
 
 
 def render_pipeline(system: System, config: Path, zone: str) -> dict[str, str]:
@@ -74,6 +82,7 @@ def render_pipeline(system: System, config: Path, zone: str) -> dict[str, str]:
         "folder": config.parent.as_posix().removeprefix("."),
         "config": config.as_posix(),
         "zone": zone,
+        "python": sysconfig.get_python_version(),
     }
     files = {
         name.format(slug=slug): render_template(f"pipelines/{template}", variables)
@@ -107,11 +116,18 @@ def _differs(path: Path, text: str) -> bool:
     return not path.is_file() or path.read_text(encoding="utf-8", errors="replace") != text
 
 
-def _needs_of_system(system: System, platform: str) -> list[str]:
-    """What the CI system must provide on this platform."""
-    variables = {"system": system, "podman": platform == "podman"}
-    text = render_template("pipelines/needs.txt.j2", variables)
-    return [" ".join(paragraph.split()) for paragraph in text.strip().split("\n\n")]
+def _needs_variables(cluster: ClusterConfig) -> Iterator[str]:
+    """The variables of the CI system that this configuration cannot do without."""
+    sources = (source.model_dump(exclude_none=True) for _, source in secrets_in(cluster))
+    has_aws_secret = any(source.keys() - {"env", "file", "command"} for source in sources)
+    has_aws_state = "://" in cluster.state and cluster.s3.endpoint_url is None
+    if cluster.platform.kind == "aws" or has_aws_state or has_aws_secret:
+        yield (
+            "The jobs reach AWS: set the variables ONEBATON_AWS_REGION, ONEBATON_AWS_PLAN_ROLE and "
+            "ONEBATON_AWS_ROLLOUT_ROLE, unless the runner has a role of its own."
+        )
+    if cluster.plans.require_signature:
+        yield "Plans must be signed: set the variable ONEBATON_SIGN_KEY to a key on the runner."
 
 
 def _needs_of(cluster: ClusterConfig, root: Path) -> Iterator[str]:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from onebaton.config.base import check_base
 from onebaton.config.load import load, schema
-from onebaton.config.pipeline import System, write_pipeline
+from onebaton.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own, pin_installation
+from onebaton.config.pipeline import RUNNERS, System, write_pipeline
 from onebaton.config.release_urls import is_series
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ModuleConfig
@@ -34,10 +35,21 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
         yield f"wrote {path}; put your addresses, and the files that it names beside it"
         yield f"then: onebaton config check --config {path}"
     if pipeline is not None:
-        workflows = write_pipeline(pipeline, path, force=force)
-        yield from (f"wrote {file}" for file in workflows.written)
-        if not workflows.written:
-            yield "the workflows are up to date"
+        yield from _init_pipeline(pipeline, path, force=force)
+
+
+def _init_pipeline(system: System, path: Path, *, force: bool) -> Iterator[str]:
+    workflows = write_pipeline(system, path, force=force)
+    yield from (f"wrote {file}" for file in workflows.written)
+    if not workflows.written:
+        yield "the workflows are up to date"
+    if is_operators_own(workflows.directory):
+        yield f"the jobs install your own {workflows.directory / REQUIREMENTS}"
+    else:
+        size_mib = pin_installation(workflows.directory) >> 20
+        yield f"pinned this onebaton in {workflows.directory / PACKAGES} ({size_mib} MiB)"
+    yield f"{RUNNERS[system]} (docs/pipelines.md)"
+    if workflows.needs:
         yield from ("", "What they need from you:")
         yield from (f"{number:2}. {need}" for number, need in enumerate(workflows.needs, start=1))
 

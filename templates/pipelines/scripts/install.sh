@@ -8,14 +8,20 @@ set -euo pipefail
 
 requirements=$(dirname "$0")/requirements.txt
 if [ -e "$requirements" ]; then
-  python3 -m venv "$1"
-  "$1/bin/pip" install --quiet --disable-pip-version-check \
-    --require-hashes --only-binary :all: --requirement "$requirements"
+  python=python$(sed -n 's/^# Python \([0-9.]*\) .*/\1/p' "$requirements")
+  [ "$python" != python ] || python=python3
+  if ! "$python" -m venv --clear "$1" ||
+    ! "$1/bin/pip" install --quiet --disable-pip-version-check --no-compile \
+      --require-hashes --only-binary :all: --requirement "$requirements"; then
+    printf 'This machine cannot install %s. It needs %s with venv.\n' "$requirements" "$python" >&2
+    printf 'For another Python or architecture, run onebaton init --pipeline with that one.\n' >&2
+    exit 1
+  fi
   PATH="$1/bin:$PATH"
 elif ! command -v onebaton > /dev/null; then
   printf 'onebaton is not on this machine, and there is no %s to install it from\n' \
     "$requirements" >&2
-  printf 'docs/pipelines.md of onebaton shows how to generate that file.\n' >&2
+  printf 'onebaton init --pipeline writes that file.\n' >&2
   exit 69
 fi
 onebaton version

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Plans the rollout: writes the plan to plan.json and its comment to plan.md.
+# Bakes and rehearses if that is needed, and plans: writes the plan to plan.json and its comment to plan.md.
 #
-# ONEBATON_ZONE    name of the zone; identifies the comment
+# ONEBATON_ZONE      name of the zone; identifies the comment
+# ONEBATON_BAKE      false: do not bake
+# ONEBATON_REHEARSE  false: do not rehearse
 set -euo pipefail
 
 rm -f plan.json plan.md plan.log
-status=0
-onebaton plan --plain --out plan.json --markdown plan.md > plan.log 2>&1 || status=$?
-cat plan.log
+status=0 options=()
+[ "${ONEBATON_BAKE:-}" = false ] || options+=(--bake)
+[ "${ONEBATON_REHEARSE:-}" = false ] || options+=(--rehearse)
+onebaton plan --plain --out plan.json --markdown plan.md "${options[@]}" 2>&1 | tee plan.log ||
+  status=$?
 case $status in
   # 3: changes are pending.
   0 | 3) exit 0 ;;
