@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 from onebaton.clone.isolation import CloneNodes, list_endpoints
 from onebaton.clone.scrub import Identity, Production, ScrubRule
 from onebaton.config.aws import AwsConfig
-from onebaton.config.podman import PodmanConfig
+from onebaton.config.podman import HOST_SETTINGS, PodmanConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.errors import RefusedError, StepFailedError
@@ -62,6 +62,7 @@ class Clone:
     :param made_at: when the copy was taken; until then, when the creation began.
     :param source: describes where its data came from; empty until they are copied.
     :param dump: the source dump; ``None`` for the running zone.
+    :param router: the settings of ``clone.router`` when it was created on a podman host.
     """
 
     name: str
@@ -76,6 +77,7 @@ class Clone:
     phase: ClonePhase = ClonePhase.MAKING
     source: str = ""
     dump: str | None = None
+    router: dict[str, Any] | None = None
 
 
 def zone_name(zone: str, clone: str) -> str:
@@ -149,14 +151,24 @@ def derive_config(
         "apart_from": [str(production.network.subnet)],
     }
     if isinstance(platform, PodmanConfig):
-        # Only this machine's private network can be fenced.
-        data["platform"] = {"kind": platform.kind, "memory_mib": platform.memory_mib}
-        if platform.hosts:
-            data["ssh"]["user"] = "root"
+        kept = ("kind", "memory_mib", *(HOST_SETTINGS if clone.router else ()))
+        data["platform"] = {key: value for key, value in data["platform"].items() if key in kept}
+        if clone.router:
+            data["platform"]["hosts"] = [clone.router["host"]]
+            data["clone"]["router"] = clone.router
     if isinstance(platform, AwsConfig):
         del data["image"]["base"]  # platform.source_ami takes its place
         _move_on_aws(data, platform, clone)
     return data
+
+
+def describe_router(production: ClusterConfig) -> dict[str, Any] | None:
+    router, network = production.clones and production.clones.router, production.network
+    if not router:
+        return None
+    uplink = {"subnet": str(network.subnet), "gateway": str(network.gateway_address)}
+    host = router.host or production.podman_hosts[0]
+    return {**router.model_dump(mode="json"), "host": host, **uplink}
 
 
 def _move_on_aws(data: dict[str, Any], platform: AwsConfig, clone: Clone) -> None:

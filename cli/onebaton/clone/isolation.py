@@ -5,6 +5,7 @@ by a different method, and any remaining production data is reported.
 """
 
 import base64
+import posixpath
 import re
 import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -21,10 +22,12 @@ from onebaton.clone.scrub import (
     ScrubRule,
     TableChange,
 )
+from onebaton.model.facts import HOOKS
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import GRPC_PORT
 from onebaton.node.access.reachability import find_reachable
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.carried import read_paths
 from onebaton.node.config.secrets import write_auth
 from onebaton.node.database.mariadb import Database, NodeDatabase
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
@@ -253,6 +256,19 @@ class CloneNodes:
             what=what,
         )
         return counts
+
+    def copy_hooks(self, source: SshTarget, targets: Sequence[SshTarget]) -> None:
+        """Copy the commands of the hooks that the scrubbed copy on the first target has kept."""
+        with scrub.open_copy(self._db(targets[0])) as copy:
+            found = (element for _, hook in copy.objects("hook_pool") for element in hook)
+            commands = [scrub.readable(one.text) for one in found if one.name == "COMMAND"]
+        paths = {posixpath.join(HOOKS, command.partition(" ")[0]) for command in commands}
+        # The system's own programs are the image's.
+        paths = {path for path in paths if not re.match(r"(/usr)?/s?bin/", path)}
+        archive = read_paths(self.production, [source], paths, paths.__contains__)
+        for target in targets:
+            unpack = "umask 022; tar -x -p -C /"
+            self.ssh.run(target, unpack, stdin=archive, what="writing the hooks' commands")
 
     def prove(
         self,

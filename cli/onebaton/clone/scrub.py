@@ -1,6 +1,6 @@
 """Scrubs a clone's database before its first start.
 
-Users get new passwords; hosts, storage and marketplaces are disabled and get dummy drivers; hooks,
+Users get new passwords; hosts and storage get simulated drivers; marketplaces are disabled; hooks,
 scheduled actions and documents are emptied; the zone lists only the clone's first server. The
 operator's rules (:class:`ScrubRule`) come last.
 
@@ -62,6 +62,8 @@ class Identity:
 
     :param endpoint: for clients, at the virtual IP.
     :param password: of onebaton's ``user``, and of the first user, as whom servers call each other.
+    :param testers: the passwords of further users, by their names.
+    :param hooks: the names of those that keep their commands.
     """
 
     zone_id: int
@@ -70,6 +72,8 @@ class Identity:
     endpoint: str
     user: str
     password: Secret
+    testers: Mapping[str, Secret] = field(default_factory=dict)
+    hooks: tuple[str, ...] = ()
 
 
 #: Tables whose rows hold a body with elements.
@@ -115,10 +119,10 @@ class ScrubRule(Section):
         return self
 
 
-#: A driver that does nothing, and for which ``oned`` starts no process.
+#: The driver that ``node/config/simulation.py`` provides.
 DUMMY = b"dummy"
-#: STATE of a disabled host, and of a disabled marketplace.
-HOST_DISABLED, MARKET_DISABLED = b"4", b"1"
+#: STATE of a disabled marketplace.
+MARKET_DISABLED = b"1"
 #: The last second that fits the column of scheduled actions: they never run.
 NEVER = 2147483647
 #: The first user of all, and the one that the services beside ``oned`` log in with.
@@ -194,16 +198,12 @@ def changes(
         TableChange("user_pool", lambda oid, body: _user(oid, body, identity, service)),
         TableChange(
             "host_pool",
-            _replacing(
-                {
-                    "/HOST/STATE": HOST_DISABLED,
-                    "/HOST/PREV_STATE": HOST_DISABLED,
-                    "/HOST/IM_MAD": DUMMY,
-                    "/HOST/VM_MAD": DUMMY,
-                },
-                blank_secrets=True,
-            ),
-            {"state": HOST_DISABLED.decode()},
+            _replacing({"//IM_MAD": DUMMY, "//VM_MAD": DUMMY}, blank_secrets=True),
+        ),
+        TableChange(
+            "network_pool",
+            _replacing({"//IPAM_MAD": b"internal"}),
+            where="body LIKE '%<IPAM_MAD>%'",
         ),
         TableChange(
             "datastore_pool",
@@ -217,7 +217,7 @@ def changes(
                 {"/MARKETPLACE/STATE": MARKET_DISABLED, "//MARKET_MAD": DUMMY}, blank_secrets=True
             ),
         ),
-        TableChange("hook_pool", _replacing({"//COMMAND": b"/bin/true", "//REMOTE": b"NO"})),
+        TableChange("hook_pool", partial(_hook, identity.hooks)),
         TableChange(
             "schedaction_pool", _replacing({"//TIME": str(NEVER).encode()}), {"time": str(NEVER)}
         ),
@@ -257,12 +257,12 @@ def zone_body(body: bytes, identity: Identity) -> bytes:
     return renamed.replace(empty, b"<TEMPLATE>" + endpoint + b"</TEMPLATE>")
 
 
-def compile_rules(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[str, Body]:
-    """Compile the rules into one function per table. ``user`` keeps its name.
+def compile_rules(rules: Sequence[ScrubRule], key: str, *users: str) -> Mapping[str, Body]:
+    """Compile the rules into one function per table. ``users`` keep their names.
 
     :param key: for the digests of ``hash``; equal texts stay equal.
     """
-    kept = KEPT_NAMES | {user.encode()}
+    kept = KEPT_NAMES | {user.encode() for user in users}
     editing = [rule for rule in rules if rule.action != "keep"]
 
     def transform(rule: ScrubRule, oid: int, element: Element) -> New:
@@ -284,16 +284,14 @@ def compile_rules(rules: Sequence[ScrubRule], key: str, user: str) -> Mapping[st
 
 def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
     """A user with a new password, and without tokens."""
-    named = selector("/USER/NAME")
-    is_ours = oid == ONEADMIN_ID or any(
-        named(e.path) and e.text == identity.user.encode() for e in elements(body)
-    )
-    driver = b"core"
-    if is_ours:
+    name, driver = readable(_name(body) or b""), b"core"
+    if oid == ONEADMIN_ID or name == identity.user:
         password = stored(identity.password.reveal())
     elif oid == SERVERADMIN_ID:
         # The services use their own auth driver, with the same password format.
         password, driver = stored(service), b"server_cipher"
+    elif name in identity.testers:
+        password = stored(identity.testers[name].reveal())
     else:
         password = stored(secrets.token_hex(32))
     replace_values = _replacing(
@@ -307,6 +305,11 @@ def _user(oid: int, body: bytes, identity: Identity, service: str) -> bytes:
         blank_secrets=True,
     )
     return replace_values(oid, body)
+
+
+def _hook(kept: Sequence[str], oid: int, body: bytes) -> bytes:
+    command = {} if readable(_name(body) or b"") in kept else {"//COMMAND": b"/bin/true"}
+    return _replacing({**command, "//REMOTE": b"NO"})(oid, body)
 
 
 def _replacing(values: Mapping[str, New], *, blank_secrets: bool = False) -> Body:
@@ -494,6 +497,7 @@ def change(
     counts: Counter[str] = Counter()
     with open_copy(database) as copy:
         _require_tables(rules, copy)
+        _require_names(copy, identity)
         for name in copy.triggers():  # none is OpenNebula's, and one could undo a change
             copy.change(f"DROP TRIGGER `{name}`")
         for table in EMPTIED_TABLES:
@@ -510,7 +514,7 @@ def change(
             if column in copy.columns.get(table, ()):
                 counts[table] += copy.count_changed(_drivers_sql(table, column))
         key = secrets.token_hex(32)
-        for table, body in compile_rules(rules, key, identity.user).items():
+        for table, body in compile_rules(rules, key, identity.user, *identity.testers).items():
             # oned regenerates the JSON at the next change of the object.
             desired = TableChange(table, body, {"body_json": "'{}'"}, renames=True)
             counts[table] += _change_table(copy, desired)
@@ -576,6 +580,16 @@ def _require_tables(rules: Sequence[ScrubRule], copy: Copy) -> None:
             f"rules name tables that the copy does not have: {', '.join(sorted(missing))}",
             resolution="Correct the file that `clones.scrub` names, then retry.",
         )
+
+
+def _require_names(copy: Copy, identity: Identity) -> None:
+    for kind, names in (("user", [*identity.testers]), ("hook", [*identity.hooks])):
+        for name in names:
+            if not copy.count_rows(f"{kind}_pool", f"BINARY name = {literal(name)}"):
+                raise RefusedError(
+                    f"clones.{kind}s: the zone has no {kind} {name!r}",
+                    resolution=f"Correct the name (`one{kind} list`), then retry.",
+                )
 
 
 def _drivers_sql(table: str, column: str) -> str:

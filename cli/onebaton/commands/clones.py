@@ -44,10 +44,11 @@ def create(
     """Create a clone of the zone.
 
     Production is only read, from a follower, without locks. The clone has production's version, or
-    that of `image.version` if it comes from a dump; --version names another. After an
+    that of `image.version` if it comes from a dump; --version names another, and bakes its image if
+    there is none. Hosts and storage are simulated. After an
     interruption, run the same command again to resume.
     """
-    request = usecases.clones.CloneRequest(name, size, ttl, dump)
+    request = usecases.clones.CloneRequest(name, size, ttl, dump, is_for_people=True)
     return Answer(usecases.clones.create_clone(call.obj, request))
 
 
@@ -56,7 +57,7 @@ def refresh(
     call: Call, name: Name, size: Size = None, ttl: Ttl = None, dump: Dump = None
 ) -> Answer:
     """Re-create a clone, from the zone as it is now or the same dump, with a new password."""
-    request = usecases.clones.CloneRequest(name, size, ttl, dump)
+    request = usecases.clones.CloneRequest(name, size, ttl, dump, is_for_people=True)
     return Answer(usecases.clones.refresh_clone(call.obj, request))
 
 

@@ -237,6 +237,18 @@ def _clones_fenced(config: ClusterConfig) -> Iterator[Conflict]:
         yield "clones.fence", f"must be own: the platform {platform.kind} fences no network"
 
 
+def _clones_routed(config: ClusterConfig) -> Iterator[Conflict]:
+    if config.clones is None or (router := config.clones.router) is None:
+        return
+    if not config.podman_hosts:
+        yield "clones.router", "needs the platform podman with platform.hosts"
+    if router.address not in config.network.subnet:
+        yield "clones.router.address", f"must be in network.subnet, {config.network.subnet}"
+    for key, address in (*node_addresses(config), *_vips(config)):
+        if address == router.address:
+            yield "clones.router.address", f"is that of {key}: choose a free one"
+
+
 def _clones_fit(config: ClusterConfig) -> Iterator[Conflict]:
     if config.clones is None:
         return
@@ -281,5 +293,6 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _seeds,
     _clones_isolated,
     _clones_fenced,
+    _clones_routed,
     _clones_fit,
 )

@@ -32,6 +32,7 @@ from onebaton.config.types import (
     ExistingFile,
     ExistingFolder,
     HookWord,
+    HostName,
     Interface,
     Many,
     Name,
@@ -568,6 +569,17 @@ class SecretsConfig(Section):
 Fence = Literal["platform", "own"]
 
 
+class RouterConfig(Section):
+    """The router that onebaton runs on a podman host, between its network and the clones."""
+
+    address: Address
+    """A free address in network.subnet. Clients need a route to clones.subnets through it."""
+    clients: Some[Subnet]
+    """Address ranges that may connect to clones: this machine, and your browsers and tests."""
+    host: HostName | None = None
+    """The machine that runs the router and the clones. Default: the first of platform.hosts."""
+
+
 class ClonesConfig(Section):
     """Isolated copies of the zone, for tests (`onebaton clone NAME`)."""
 
@@ -584,6 +596,13 @@ class ClonesConfig(Section):
     fence: Fence = "platform"
     """platform: the platform gives each clone a network without egress. own: you isolate the
     subnets yourself. Both are tested before a clone starts."""
+    users: dict[Text, SecretSource] = Field(default={})
+    """Users who can log in to a clone, each with the source of a password that production does not
+    use, e.g. {tester: {env: STAGING_PASSWORD}}."""
+    hooks: Many[Text] = ()
+    """Names of the hooks that run in a clone. Their commands are copied from production."""
+    router: RouterConfig | None = None
+    """Runs clones on a podman host, behind a router that fences them. Default: on this machine."""
 
 
 class KeepConfig(Section):
@@ -610,6 +629,21 @@ class BackupConfig(Section):
     """Limit on reading the database, in MiB/s, so that clients are not slowed."""
 
 
+class UplinkConfig(Section):
+    """A clone's router, with the network that it is connected to."""
+
+    address: Address
+    """Its address in that network."""
+    clients: Some[Subnet]
+    """Address ranges that may connect to the clone."""
+    host: HostName
+    """The machine that runs it."""
+    subnet: Subnet
+    """The network of the router's address."""
+    gateway: Address
+    """The gateway of that network."""
+
+
 class CloneConfig(Section):
     """Written by `onebaton clone` into a clone's own file."""
 
@@ -625,6 +659,8 @@ class CloneConfig(Section):
     """Address ranges of that zone and its hypervisors, to which the clone has no route."""
     reaches: Many[Subnet] = ()
     """Address ranges that its machines may reach besides each other, on port 443 (aws)."""
+    router: UplinkConfig | None = None
+    """Its router, if it runs on a podman host."""
 
 
 #: Settings of earlier releases, with the reason for their removal. They produce a warning.

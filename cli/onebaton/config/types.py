@@ -338,5 +338,7 @@ def secrets_in(section: Section, prefix: str = "") -> Iterator[tuple[str, Secret
             yield from secrets_in(value, f"{prefix}{name}.")
         elif isinstance(value, dict):
             for key, entry in value.items():
-                if isinstance(entry, Section):
+                if isinstance(entry, SecretSource):
+                    yield f"{prefix}{name}.{key}", entry
+                elif isinstance(entry, Section):
                     yield from secrets_in(entry, f"{prefix}{name}.{key}.")

@@ -22,6 +22,9 @@ from onebaton.ports import Clock, Platform, Reporter
 if TYPE_CHECKING:
     from onebaton.image.packer import PlatformBuild
 
+#: In the local directory: the ssh keys of podman hosts.
+KNOWN_HOSTS = "known_podman_hosts"
+
 
 def make_platform(
     config: ClusterConfig,
@@ -44,13 +47,14 @@ def make_platform(
             return PodmanPlatform(fenced=fence is not None, **common)
         to_hosts = Ssh(
             config.ssh.model_copy(update=settings.ssh.model_dump(exclude_none=True)),
-            known_hosts=config.local_directory / "known_podman_hosts",
+            known_hosts=config.local_directory / KNOWN_HOSTS,
             host_key=str,
             deadline_factor=config.deadline_factor,
         )
         return HostedPodmanPlatform(
             ssh=connections.enter_context(to_hosts),
             api_port=config.zone.port,
+            router=clone.router if clone is not None else None,
             vip_interfaces=[vip.interface for vip in config.zone.vips],
             backend=_choose_backend(config, settings.kind),
             **common,

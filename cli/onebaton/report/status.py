@@ -287,7 +287,8 @@ def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:
 
 
 def clone_row(clone: Clone, now: float) -> CloneRow:
-    shown = {key: value for key, value in asdict(clone).items() if key not in ("ttl", "dump")}
+    hidden = ("ttl", "dump", "router")
+    shown = {key: value for key, value in asdict(clone).items() if key not in hidden}
     return CloneRow(**shown, expired=clone.expires_at <= now)
 
 

@@ -14,21 +14,25 @@ from onebaton.usecases.target import Target
 
 
 def bake(context: Context, *, force: bool) -> Image:
+    with context.hold_lock("bake"):
+        return bake_while_locked(context, force=force)
+
+
+def bake_while_locked(context: Context, *, force: bool) -> Image:
     config, reporter = context.config, context.reporter
     login = config.image.repository.login
     check_base(config, reporter.warn)
-    with context.hold_lock("bake"):
-        require_no_clone(context, "images")
-        packer = PackerBuilder(
-            config.image,
-            make_build(config, reporter, context.clock),
-            config.local_directory / "bake",
-            reporter,
-            context.clock,
-            fates=config.fates,
-            login=context.read_secret(login, "image.repository.login") if login else None,
-        )
-        return bake_image(packer, context.platform, context.catalogue, reporter, force=force)
+    require_no_clone(context, "images")
+    packer = PackerBuilder(
+        config.image,
+        make_build(config, reporter, context.clock),
+        config.local_directory / "bake",
+        reporter,
+        context.clock,
+        fates=config.fates,
+        login=context.read_secret(login, "image.repository.login") if login else None,
+    )
+    return bake_image(packer, context.platform, context.catalogue, reporter, force=force)
 
 
 def rebake(context: Context, out: Path | None) -> tuple[Image, tuple[PackageRow, ...]]:

@@ -10,6 +10,7 @@ from onebaton.clone.clone import (
     PREFIX,
     PRODUCTION_FILE,
     Clone,
+    describe_router,
     find_clones,
     noted,
     remembered,
@@ -42,7 +43,8 @@ def refresh_clone(context: Context, request: CloneRequest) -> CloneView:
     with context.hold_lock(f"clone refresh {request.name}"):
         known = _require(context, request.name)
         _destroy_machines(context, known)
-        return cloning.build_clone(context, request, replace(known, phase=ClonePhase.MAKING))
+        anew = replace(known, phase=ClonePhase.MAKING, router=describe_router(context.config))
+        return cloning.build_clone(context, request, anew)
 
 
 def list_clones(context: Context) -> ClonesView:

@@ -20,10 +20,12 @@ from onebaton.errors import OnebatonError, RefusedError, UnavailableError, Usage
 from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.model.world import World
 from onebaton.node.seeding.seed_pipes import Dump, DumpFile
+from onebaton.platform.factory import KNOWN_HOSTS
 from onebaton.report.status import CloneView, clone_row
 from onebaton.rollout.situation import choose_source
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.backup import choose_backup
+from onebaton.usecases.bake import bake_while_locked
 from onebaton.usecases.bootstrap import complete_zone
 from onebaton.usecases.change import begin_change, make_step_context, require_no_clone
 from onebaton.usecases.observation import observe, observe_once
@@ -39,6 +41,7 @@ class CloneRequest:
     """``None`` means as configured, or as it was.
 
     :param examine: is given the clone, its builder and production, before the copy is scrubbed.
+    :param is_for_people: it gets ``clones.users`` and ``clones.hooks``, unlike a drill.
     """
 
     name: str
@@ -46,6 +49,7 @@ class CloneRequest:
     ttl: str | None = None
     dump: str | None = None
     examine: Callable[[Context, CloneBuilder, World | None], None] | None = None
+    is_for_people: bool = False
 
     def __post_init__(self) -> None:
         if (problem := find_problem(self.name, Name)) is not None:
@@ -88,8 +92,15 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
         password.write_text(f"{secrets.token_urlsafe(PASSWORD_BYTES)}\n")
         note.save(clone)
     with context.derive(clone=request.name, version=None) as copy:
+        if (
+            context.options.version == clone.version
+            and not Target(copy).desired_or_unbaked.image.digest
+        ):
+            bake_while_locked(context, force=False)
         with begin_change(copy, command):
             builder, began = make_builder(context, copy, world), copy.clock.monotonic()
+            if request.is_for_people:
+                builder = _admit_testers(context, settings, builder)
             clone, changed = _fill_and_prove(context, copy, builder, clone, world, request=request)
         with begin_change(copy, command) as change:
             complete_zone(change)
@@ -97,6 +108,13 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
         note.save(clone)
         builder.watch.since(began, "in total")
         return replace(describe(copy, clone, builder), changed=changed)
+
+
+def _admit_testers(context: Context, settings: ClonesConfig, builder: CloneBuilder) -> CloneBuilder:
+    sources = settings.users.items()
+    testers = {name: context.read_secret(one, f"clones.users.{name}") for name, one in sources}
+    identity = replace(builder.identity, testers=testers, hooks=settings.hooks)
+    return replace(builder, identity=identity)
 
 
 def _plan_clone(
@@ -130,6 +148,7 @@ def _plan_clone(
         expires_at=now + duration_s(ttl),
         ttl=ttl,
         dump=_make_absolute(request.dump),
+        router=known.router if known else clones.describe_router(config),
     )
 
 
@@ -171,6 +190,12 @@ def _fill_and_prove(
                 request.examine(copy, builder, world)
         clones.remember(production, path)
         changed = tuple(builder.change().items())
+        if builder.identity.hooks and world is not None:
+            builder.nodes.copy_hooks(
+                choose_source(world).host, [*dict.fromkeys((builder.first, *builder.running()))]
+            )
+        elif builder.identity.hooks:
+            context.reporter.warn("production does not answer: only baked hooks have a command")
         clone = replace(
             clone,
             phase=ClonePhase.CHANGED,
@@ -264,6 +289,9 @@ def write_config(context: Context, clone: Clone) -> None:
     head = f"Written by `onebaton clone`: {clone.name}, a copy of {clone.of}."
     text = written(clones.derive_config(context.config, clone, directory.absolute()), head=head)
     (directory / clones.CONFIG_FILE).write_text(text)
+    if clone.router and (keys := context.config.local_directory / KNOWN_HOSTS).exists():
+        with contextlib.suppress(FileExistsError):
+            (directory / KNOWN_HOSTS).symlink_to(keys)
 
 
 def describe(copy: Context, clone: Clone, builder: CloneBuilder) -> CloneView:

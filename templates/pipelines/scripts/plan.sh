@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Bakes and rehearses if that is needed, and plans: writes the plan to plan.json and its comment to plan.md.
+# Bakes and rehearses if that is needed, and plans.
+# Writes the plan to plan.json and its comment to plan.md.
 #
 # ONEBATON_ZONE      name of the zone; identifies the comment
 # ONEBATON_BAKE      false: do not bake

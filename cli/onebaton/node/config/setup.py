@@ -16,6 +16,7 @@ from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.config import carried, oned_conf
 from onebaton.node.config.declared import apply_declared
 from onebaton.node.config.inherit import NodeChanges
+from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
 from onebaton.parallel import on_all
 
@@ -40,6 +41,10 @@ class NodeSetup(NodeChanges):
             base64.b64decode(line).decode("utf-8", "surrogateescape")
             for line in found.splitlines()[:3]
         )
+        if config.clone is not None:
+            install_simulator(self.ssh, host)
+            vip = config.zone.vips[0].address
+            packaged, monitord = with_simulated_drivers(packaged, monitord, vip)
         password = self.password or Secret(known or token_hex(20))
         managed = oned_conf.render_managed(
             config, password=password, server_id=server_id, election_timeout_ms=election_timeout_ms

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from onebaton.config.schema import UplinkConfig
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.lists import grouped
 from onebaton.model.hosts import Placement
@@ -19,6 +20,7 @@ from onebaton.platform.podman import APPLY_TIMEOUT_S, PodmanPlatform
 from onebaton.platform.podman_hosts.examine import HostExaminer
 from onebaton.platform.podman_hosts.images import HostImages
 from onebaton.platform.podman_hosts.machine import HostedMachine
+from onebaton.platform.podman_hosts.probe import require_route
 from onebaton.platform.podman_hosts.survey import HostFacts, target_of
 from onebaton.platform.podman_inventory import (
     Container,
@@ -37,15 +39,19 @@ class HostedPodmanPlatform(PodmanPlatform):
 
     :param ssh: reaches the hosts.
     :param vip_interfaces: the interfaces that the virtual IPs need on each node.
+    :param router: of a clone.
     """
 
     ssh: Ssh
     api_port: int
     vip_interfaces: Sequence[str] = ()
+    router: UplinkConfig | None = None
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self._examiner = HostExaminer(self.ssh, self.settings, self.network, self.api_port)
+        self._examiner = HostExaminer(
+            self.ssh, self.settings, self.network, self.api_port, self.router
+        )
         self._images = HostImages(self.ssh, self.podman, self.reporter, self.cluster)
         self._warnings: set[str] = set()
         #: The containers of the latest inventory, and the replaced ones that it has left out.
@@ -175,7 +181,7 @@ class HostedPodmanPlatform(PodmanPlatform):
         require_placeable(placement)
         hosts = {name: placement.host_of[name] for name in placement.new}
         self._require_free_names([c for c in self._listed if hosts.get(c.name) == c.host], todo)
-        machine = partial(HostedMachine, self.settings, self.network)
+        machine = partial(HostedMachine, self.settings, self.network, router=self.router)
         self._new = {s.name: (hosts[s.name], machine(s, facts[hosts[s.name]])) for s in new}
         return inventory, replace(todo, hosts=hosts)
 
@@ -227,7 +233,10 @@ class HostedPodmanPlatform(PodmanPlatform):
 
     def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
         super()._verify(desired, todo)
-        self._images.prune(self.settings.hosts)
+        is_gone = self.router is not None and not desired
+        self._images.prune(self.settings.hosts, discarded="*" * is_gone)
+        if self.router is not None and desired:
+            require_route(self.router, self.network.subnet, (desired[0].address, self.api_port))
 
     def _remove_leftover(self, identity: str) -> None:
         for container in self._listed:

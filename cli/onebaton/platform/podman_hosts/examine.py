@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton.config.podman import PodmanConfig
-from onebaton.config.schema import NetworkConfig
+from onebaton.config.schema import NetworkConfig, UplinkConfig
 from onebaton.errors import OnebatonError
 from onebaton.lists import grouped
 from onebaton.model.finding import Finding
@@ -28,6 +28,7 @@ class HostExaminer:
     settings: PodmanConfig
     network: NetworkConfig
     port: int
+    router: UplinkConfig | None = None
     #: Hosts and addresses whose probe has succeeded in this run.
     _reached: set[tuple[str, str]] = field(default_factory=set)
 
@@ -56,12 +57,14 @@ class HostExaminer:
     def _examine(
         self, host: str, specs: Sequence[NodeSpec], replaced: Mapping[str, str]
     ) -> tuple[HostFacts, list[Finding]]:
-        facts, freed = survey_host(self.ssh, host, self.settings), [*replaced.values()].count(host)
-        site = self.settings, self.network.subnet, os.uname().machine
+        facts = survey_host(self.ssh, host, self.settings, has_router=self.router is not None)
+        freed = [*replaced.values()].count(host)
+        site = self.settings, (self.router or self.network).subnet, os.uname().machine
         problems = [*Preflight(*site, host, facts, len(specs), freed).find_problems()]
         if facts.missing_tools or any(p.blocks and p.id != PACKAGES_MISSING for p in problems):
             return facts, problems
-        for spec in specs:
+        # The addresses of a clone's nodes exist only behind their router.
+        for spec in () if self.router else specs:
             if spec.address not in replaced and (host, spec.address) not in self._reached:
                 machine = HostedMachine(self.settings, self.network, spec, facts)
                 problems += (found := [*probe_address(self.ssh, host, machine, self.port)])

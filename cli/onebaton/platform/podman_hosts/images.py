@@ -90,7 +90,7 @@ class HostImages:
                 raise explain_failure(error.completed, host, what) from None
 
     def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
-        """``discarded`` is the digest of an image that no future node needs."""
+        """``discarded`` is the digest of an image that no future node needs; ``*`` for all."""
         script = shell.script(
             "platform/podman_hosts/prune_images.sh",
             repository=self._repository,

@@ -2,12 +2,12 @@
 
 import hashlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Interface
 
 from onebaton import shell
 from onebaton.config.podman import PodmanConfig, PodmanLink
-from onebaton.config.schema import NetworkConfig
+from onebaton.config.schema import NetworkConfig, UplinkConfig
 from onebaton.model.node import NodeSpec
 from onebaton.platform.placement import derive_mac, further_address
 from onebaton.platform.podman_hosts.survey import HostFacts
@@ -20,12 +20,13 @@ MAX_TASKS = 32768
 
 @dataclass(frozen=True, slots=True)
 class HostedMachine:
-    """A new node on a host that has passed the pre-flight."""
+    """A new node on a host that has passed the pre-flight; a clone's is behind a router."""
 
     settings: PodmanConfig
     network: NetworkConfig
     spec: NodeSpec
     facts: HostFacts
+    router: UplinkConfig | None = None
 
     def describe(self, created_at: float) -> dict[str, object]:
         """The node's entry in the module's variable ``machines``."""
@@ -44,6 +45,7 @@ class HostedMachine:
             volumes="\n".join(f"{p}:{directories[p].mount_point}" for p, _ in self.settings.mounts),
             sysctls=sysctls,
             is_replaced=guard.read_text(),
+            router=self._router_script(self.router) if self.router else "",
         )
         return {"program": program, "runtime": runtime, "options": [*self._list_options(runtime)]}
 
@@ -58,6 +60,23 @@ class HostedMachine:
             wait_s=wait_s,
         )
 
+    def _router_script(self, router: UplinkConfig) -> str:
+        """All clones on the host share its uplink, which is like that of a node at its address."""
+        name, subnet = f"router.{router.address}", self.network.subnet
+        spec = replace(self.spec, name=name, address=str(router.address))
+        uplink = replace(self, spec=spec, router=None)
+        address = IPv4Interface((router.address, router.subnet.prefixlen))
+        return shell.script(
+            "platform/podman_hosts/router.sh",
+            runtime=f"{RUNTIME}/{name}",
+            links=uplink.format_link(0, self.settings, address, created_at=0),
+            gateway=router.gateway,
+            own_address=router.address,
+            bridge=f"clone{subnet.network_address.packed.hex()}",
+            bridge_address=f"{self.network.gateway_address}/{subnet.prefixlen}",
+            clients=",".join(map(str, router.clients)),
+        )
+
     def _list_options(self, runtime: str) -> Iterator[str]:
         """Arguments of ``podman create``."""
         yield f"--network=ns:{runtime}/net"
@@ -70,20 +89,23 @@ class HostedMachine:
 
     def _list_links(self, created_at: float) -> Iterator[str]:
         first = IPv4Interface((self.spec.address, self.network.subnet.prefixlen))
-        yield self._format_link(0, self.settings, first, created_at)
+        yield self.format_link(0, self.settings, first, created_at)
         for number, link in enumerate(self.settings.interfaces, 1):
             address = further_address(self.network, link.addresses, self.spec.address)
-            yield self._format_link(number, link, address, created_at)
+            yield self.format_link(number, link, address, created_at)
 
-    def _format_link(
+    def format_link(
         self, number: int, link: PodmanLink, address: IPv4Interface, created_at: float
     ) -> str:
         """A line of the parameter ``links`` of ``network.sh``."""
-        device = self.facts.find_device(link, address.network)
+        device = self.facts.find_device(
+            link, self.router.subnet if self.router else address.network
+        )
         if device is None:
             raise LookupError(f"the pre-flight has accepted a host without {address.network}")
         mac = derive_mac(self.spec.address, number, created_at)
         # Network managers leave interfaces alone whose names begin with veth.
         port = f"vethob{hashlib.sha256(f'{self.spec.name} {mac}'.encode()).hexdigest()[:8]}"
-        fields = (f"eth{number}", address, mac, device.kind, device.name, port)
+        kind = "routed" if self.router else device.kind
+        fields = (f"eth{number}", address, mac, kind, device.name, port)
         return "|".join(map(str, (*fields, link.vlan or "", link.mtu or device.mtu)))

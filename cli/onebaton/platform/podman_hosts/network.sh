@@ -37,6 +37,12 @@ create_pair() {
 }
 
 create_link() {
+  # A clone's node. Its port stays down until it is behind the router (router.sh).
+  if [ "$kind" = routed ]; then
+    create_pair "$name" "$mac"
+    inside ip link set "$name" up
+    return
+  fi
   if [ "$kind" = macvlan ]; then
     ip link add link "$device" name "${port}n" address "$mac" mtu "$mtu" netns "$runtime/net" \
       type macvlan mode bridge

@@ -19,9 +19,9 @@ ARCHIVE_MIB = 3072
 #: The id of the finding that one command removes.
 PACKAGES_MISSING = "packages-missing"
 _PACKAGES = {
-    "apt-get": {"arping": "iputils-arping", "sysctl": "procps"},
-    "dnf": {"arping": "iputils", "sysctl": "procps-ng"},
-    "zypper": {"arping": "iputils", "sysctl": "procps"},
+    "apt-get": {"arping": "iputils-arping", "nft": "nftables", "sysctl": "procps"},
+    "dnf": {"arping": "iputils", "nft": "nftables", "sysctl": "procps-ng"},
+    "zypper": {"arping": "iputils", "nft": "nftables", "sysctl": "procps"},
 }
 #: The SELinux boolean that opens a file system to containers, by the start of its type.
 _BOOLEANS = {

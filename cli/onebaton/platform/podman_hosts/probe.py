@@ -4,7 +4,10 @@ import contextlib
 import socket
 from collections.abc import Callable, Iterator
 from functools import partial
+from ipaddress import IPv4Network
 
+from onebaton.config.schema import UplinkConfig
+from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.node.access.reachability import find_reachable
@@ -54,6 +57,20 @@ def probe_address(ssh: Ssh, host: str, machine: HostedMachine, port: int) -> Ite
             "forged transmits, on Proxmox by turning the MAC filter off. Check firewalls too, also "
             "the host's FORWARD chain for a bridge. In a public cloud, use another platform.",
         )
+
+
+def require_route(router: UplinkConfig, subnet: IPv4Network, node: tuple[str, int]) -> None:
+    """A clone's node answers this machine, if only with a refusal."""
+    try:
+        with contextlib.suppress(ConnectionRefusedError):
+            socket.create_connection(node, timeout=WAIT_S).close()
+    except OSError as error:
+        raise RefusedError(
+            f"this machine does not reach the clone at {node[0]}: {error.strerror or error}",
+            resolution=f"Add its route, here or on your gateway: `ip route add {subnet} via "
+            f"{router.address}`. Then run the same command again. If clones.router.clients lacks "
+            "this machine, add it, and run `onebaton clone refresh`.",
+        ) from None
 
 
 def _choose_witness(

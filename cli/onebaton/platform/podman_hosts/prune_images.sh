@@ -1,10 +1,10 @@
 # shellcheck shell=bash
 # Remove the zone's images that no container uses. The one of the latest new node stays: a rollout
 # needs it after a rehearsal or a rollback. An image that has another name too only loses this one.
-: "${repository:?}" "${discarded?}"  # the id of an image that goes even if it is the latest
+: "${repository:?}" "${discarded?}"  # the id of an image that goes even if it is the latest, or *
 
 kept=$(podman image inspect --format '{{ .Id }}' "$repository:latest" 2>/dev/null) || kept=
-if [[ -n $kept && $kept == "$discarded" ]]; then
+if [[ -n $kept && ($kept == "$discarded" || $discarded == '*') ]]; then
   podman image rm "$repository:latest" >/dev/null
   kept=
 fi

@@ -17,6 +17,7 @@ set_routes() {
 # IP can be on the host, on the node, or on neither.
 update_link() {
   local of_host of_node
+  [ "$kind" != routed ] || return 0
   if [ "$kind" != macvlan ]; then
     [ -e "/sys/class/net/$port/master" ] || attach_port
     return

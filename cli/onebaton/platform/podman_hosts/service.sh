@@ -3,6 +3,7 @@
 # call podman, which can therefore be updated.
 : "${node:?}"
 : "${is_replaced:?}"  # the text of that script
+: "${router?}"  # the text of router.sh; empty unless the node is a clone's
 : "${sysctls:?}"  # a container cannot set them itself
 source network.sh
 source routes.sh
@@ -30,7 +31,11 @@ clean() {
   podman stop --time 0 "$node" &>/dev/null || true
   podman container cleanup "$node" &>/dev/null || true
   remove_namespace
+  bash -c "$router" - clean
 }
+
+# shellcheck disable=SC2154 # for_each_link sets the variables of a link
+attach_to_router() { bash -c "$router" - attach "$port"; }
 
 # shellcheck disable=SC2154 # for_each_link sets the variables of a link
 end_if_replaced() {
@@ -48,6 +53,7 @@ run() {
   podman container exists "$node" || { echo "there is no container $node"; exit 1; }
   for_each_volume require_volume
   create_namespace
+  for_each_link attach_to_router
   for_each_link end_if_replaced
   inside sysctl -q -p - <<< "$sysctls"
   for_each_link add_address

@@ -80,9 +80,15 @@ def target_of(host: str) -> SshTarget:
     return SshTarget(host, host)
 
 
-def survey_host(ssh: Ssh, host: str, settings: PodmanConfig) -> HostFacts:
+def survey_host(
+    ssh: Ssh, host: str, settings: PodmanConfig, *, has_router: bool = False
+) -> HostFacts:
     directories = [directory for directory, _ in settings.mounts]
-    script = shell.script("platform/podman_hosts/survey.sh", directories="\n".join(directories))
+    script = shell.script(
+        "platform/podman_hosts/survey.sh",
+        directories="\n".join(directories),
+        tools="arping sysctl" + " nft" * has_router,
+    )
     done = ssh.run(target_of(host), script, timeout_s=TIMEOUT_S, what="examining the host")
     return parse_or_raise(host, lambda: parse_facts(done.stdout, directories))
 

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Print what a host offers to nodes, as key=value lines. Changes nothing.
 : "${directories?}"  # of the volumes, a line each
+: "${tools:?}"
 source ../../node/inspection/datastores.sh
 
 yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
@@ -15,7 +16,7 @@ free_mib() {
 echo "hostname=$HOSTNAME"
 echo "architecture=$(uname -m)"
 for manager in zypper dnf apt-get; do ! has $manager || echo "manager=$manager"; done
-echo "missing=$(for tool in arping sysctl; do has $tool || printf '%s ' $tool; done
+echo "missing=$(for tool in $tools; do has $tool || printf '%s ' $tool; done
   ! has arping || [[ $(arping -V 2>&1) == *iputils* ]] || echo arping)"
 yes_or_no systemd test -d /run/systemd/system
 yes_or_no namespaces unshare --net --mount ip link add one type veth peer name two
