@@ -144,6 +144,7 @@ test: setup lint ## Lint, then run the unit, simulation, contract, integration a
 	@$(summarize)
 
 test-faults: setup ## Inject real faults into two local zones, then run the tests too long for `make test`
+	@$(SETUP) runners
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)
 	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)

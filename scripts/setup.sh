@@ -5,6 +5,7 @@
 #   setup.sh operator CONFIG [bake] the tools for the configured platform, and for baking its images
 #   setup.sh demo                   the tools for a zone of containers on this machine
 #   setup.sh tests                  the tools for all tests
+#   setup.sh runners                the local runners of GitHub and GitLab, for the longer tests
 #   setup.sh clean                  destroys the zones of the demo and the tests
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -154,6 +155,18 @@ install_for_tests() {
         log "actionlint is not on PATH: its test will be skipped"
 }
 
+# The programs that run the generated pipelines in `make test-faults`.
+install_runners() {
+    has act || install_from_conda_forge act act || log "act is not on PATH: its tests will be skipped"
+    has gitlab-ci-local && return 0
+    if has npm; then
+        install_packages rsync
+        npm install --silent --ignore-scripts --global --prefix "$TOOLS" gitlab-ci-local@4.60.1
+    else
+        log "gitlab-ci-local needs npm and Node.js 20: its tests will be skipped"
+    fi
+}
+
 destroy_zones() {
     local config
     [ -x "$VENV/bin/onebaton" ] || return 0
@@ -171,9 +184,10 @@ case ${1:-} in
         install_terraform
         ;;
     tests) install_for_tests ;;
+    runners) install_runners ;;
     clean) destroy_zones ;;
     *)
-        log "usage: setup.sh python [EXTRA] | operator CONFIG [bake] | demo | tests | clean"
+        log "usage: setup.sh python [EXTRA] | operator CONFIG [bake] | demo | tests | runners | clean"
         exit 2
         ;;
 esac

@@ -248,7 +248,7 @@ def assert_apart(lab: Lab, endpoint: str) -> None:
     hosts = call(endpoint, own, "one.hostpool.info")[1]
     assert lab.addresses("a")[0] in hosts
     assert "kvm" not in hosts
-    assert "<STATE>0</STATE>" not in hosts
+    assert "dummy" in hosts
 
 
 def private_key(lab: Lab) -> str:

@@ -17,7 +17,8 @@ from tests.e2e.podman_hosts import (
     switch_off,
     switch_on,
 )
-from tests.e2e.running import run, wait_until
+from tests.e2e.routes import route
+from tests.e2e.running import Outcome, run, wait_until
 
 from onebaton import shell
 
@@ -217,6 +218,43 @@ def test_the_node_of_a_returning_host_yields_to_its_replacement(lab: HostedLab, 
     lab.onebaton("replace", node, "--yes")
     assert (list_nodes(PLAIN), len(lab.containers())) == ([node], 3)
     wait_whole(lab)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("host", [BRIDGED, PLAIN])
+def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLab, host):
+    subnet, address, node = "10.202.1.0/28", f"{lab.net}.90", "hosted-try-a1"
+    router = {"address": address, "clients": [f"{lab.net}.1/32"], "host": lab.hosts[host]}
+    section = f"clones: {json.dumps({'subnets': [subnet], 'router': router})}\nstate:"
+    config, before = lab.variant("clones", ("state:", section)), run_script(host, NETWORK)
+
+    def clone(*words: str) -> Outcome:
+        return run(lab.command("clone", *words, config=config), timeout_s=900)
+
+    def answers(source: str, target: str) -> bool:
+        said = run_script(
+            source, f"timeout 2 bash -c ': < /dev/tcp/{target}/22' 2>&1 && echo open || :"
+        )
+        return "open" in said or "refused" in said
+
+    try:
+        with route("unreachable", subnet):
+            assert f"ip route add {subnet} via {address}" in clone("try").err
+        with route(subnet, "via", address):
+            created = clone("try")
+            assert (created.status, node in list_nodes(host)) == (0, True), created.err
+            other = next(name for name in lab.hosts if name != host)
+            run_script(other, f"ip route add {subnet} via {address}")
+            run_script(host, f"nft flush ruleset; systemctl restart onebaton-node-{node}")
+            wait_until("the clone's return", lambda: clone("check", "try").status == 0)
+            for target in (*lab.hosts.values(), f"{lab.net}.1", address, "10.202.1.1"):
+                assert not answers(node, target), target
+            assert (answers(node, "10.202.1.3"), answers(other, "10.202.1.3")) == (True, False)
+            run_script(other, f"ip route del {subnet}")
+    finally:
+        assert clone("destroy", "try", "--yes").status == 0
+    assert run_script(host, NETWORK) == before
+    assert "hosted-try" not in run_script(host, "podman images")
 
 
 def test_destroy_leaves_nothing_on_the_hosts(lab: HostedLab):

@@ -203,7 +203,7 @@ def test_changed_it_is_nobodys_but_its_own_and_all_else_is_there(copied):
     assert ask(copied, "SELECT COUNT(*) FROM vm_pool WHERE body LIKE '%<CONTEXT>%'") == [
         (str(MACHINES),)
     ]
-    assert ask(copied, "SELECT state FROM host_pool") == [("4",)]
+    assert ask(copied, "SELECT state FROM host_pool") == [("2",)]
     assert ask(copied, "SELECT time FROM schedaction_pool") == [("2147483647",)]
     note = "<NOTE><![CDATA[it's \\ ä\n]]></NOTE>"
     for (_, was), (_, now) in zip(
@@ -309,8 +309,8 @@ def test_rules_reach_every_row_and_the_columns_beside_the_body(copied):
             "history names a real driver (1 row)",
         ),
         (
-            "UPDATE host_pool SET state = 2",
-            "host_pool has another state (1 row)",
+            "UPDATE host_pool SET body = REPLACE(body, 'dummy', 'kvm')",
+            "host_pool: object 3 is not disabled, or holds production credentials",
         ),
         (
             "INSERT INTO logdb VALUES (1, 1, 'abc', 1, 1, 1)",

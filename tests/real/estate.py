@@ -132,6 +132,21 @@ class Estate(Lab):
             (directory / f"{self._container(address)}.log").write_text(logs)
 
 
+class CloneEstate(Estate):
+    """A clone of one server, in the first /28 of its ``net``."""
+
+    @classmethod
+    def of(cls, production: Estate, name: str, net: str) -> "CloneEstate":
+        return cls(production.folder / "state/clones" / name, f"{production.name}-{name}", net, 1)
+
+    @property
+    def vips(self) -> list[str]:
+        return [f"{self.net}.2"]
+
+    def _container(self, _address: str) -> str:
+        return f"{self.name}-a1"
+
+
 class OneMachineEstate(Estate):
     """The first front-end is the hypervisor."""
 

@@ -54,7 +54,7 @@ def mirror(estate: Estate, packages: Packages) -> Iterator[Mirror]:
 
 
 def add_datastore(zone: Zone, generation: str, datastore: str, transfer: str) -> None:
-    """An image datastore on the shared storage, with an image of the transfer driver's name."""
+    """An image datastore on the shared storage, a system datastore, and an image."""
     estate, template = zone.estate, f"NAME={transfer}\nDS_MAD={datastore}\nTM_MAD={transfer}"
     number = estate.call(estate.vip, "one.datastore.allocate", template, -1)
     target, link = f"{SHARED}/{number}", f"/var/lib/one/datastores/{number}"
@@ -62,11 +62,14 @@ def add_datastore(zone: Zone, generation: str, datastore: str, transfer: str) ->
         estate.sh(
             address, f"install -d -o oneadmin {target}; rm -df {link}; ln -sT {target} {link}"
         )
+    system = f"NAME=system-{transfer}\nTYPE=SYSTEM_DS\nTM_MAD={transfer}"
+    estate.call(estate.vip, "one.datastore.allocate", system, -1)
     zone.cloud.create_image(transfer, number)
 
 
 def run_vm(zone: Zone, image: str) -> None:
-    zone.cloud.create_terminated_vm(f"CPU = 0.1\nMEMORY = 32\nDISK = [ IMAGE = {image} ]")
+    disk = f'DISK = [ IMAGE = {image} ]\nSCHED_DS_REQUIREMENTS = "TM_MAD = {image}"'
+    zone.cloud.create_terminated_vm(f"CPU = 0.1\nMEMORY = 32\n{disk}")
 
 
 def adopt(administrator: Administrator, version: str) -> tuple[str, str]:

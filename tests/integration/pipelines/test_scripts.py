@@ -154,7 +154,7 @@ def respond_to_rebake(runner: Runner, version: str) -> None:
 def test_pending_changes_are_a_successful_plan(runner):
     runner.respond(plan=PENDING_PLAN)
     assert runner.script("plan.sh").status == 0
-    assert runner.calls == ["plan --plain --out plan.json --markdown plan.md"]
+    assert runner.calls == ["plan --plain --out plan.json --markdown plan.md --bake --rehearse"]
     assert runner.read("plan.json") == "planned"
 
 
@@ -234,7 +234,8 @@ def test_a_refused_rollout_does_not_show_the_report_of_another_run(runner):
 
 @both_systems
 @pytest.mark.parametrize(
-    ("command", "options"), [("continue", "--as op"), ("abort", "--yes"), ("rollback", "--yes")]
+    ("command", "options"),
+    [("continue", "--reviewed --as op"), ("abort", "--yes"), ("rollback", "--yes")],
 )
 def test_manual_commands(runner, system, command, options):
     runner.respond(report={}, **{command: {"status": 1}})
@@ -252,10 +253,10 @@ def test_github_rejects_other_manual_commands(runner):
 
 @gitlab_only
 def test_gitlab_plans_and_comments_without_signing(runner, service):
-    runner.respond(config={}, bake={}, plan=PENDING_PLAN)
+    runner.respond(config={}, plan=PENDING_PLAN)
     env = {"CI_MERGE_REQUEST_SOURCE_BRANCH_SHA": HEAD, "ONEBATON_SIGN_KEY": "key.pem"}
     assert run_gitlab_job(runner, "plan", **env).status == 0
-    assert [call.split()[0] for call in runner.calls] == ["config", "bake", "plan"]
+    assert [call.split()[0] for call in runner.calls] == ["config", "plan"]
     assert "--sign" not in runner.calls[-1]
     assert runner.read("plan.commit") == HEAD
     assert service.by(BOT) == [f"{PLAN}\nthe plan"]
@@ -267,6 +268,7 @@ def test_gitlab_comments_on_a_refusal_if_it_has_a_token(runner, service, token):
     runner.respond(config={}, plan=REFUSAL)
     result = run_gitlab_job(runner, "plan", ONEBATON_BAKE="false", ONEBATON_GITLAB_TOKEN=token)
     assert result.status == 4
+    assert "--bake" not in runner.calls[-1]
     assert service.by(BOT) == ([runner.read("plan.md")] if token else [])
 
 
@@ -388,9 +390,18 @@ def build_wheel(directory: Path) -> Path:
     return wheel
 
 
+def test_the_pinned_onebaton_is_installed_without_an_index(runner, tmp_path):
+    (runner.bin / "onebaton").unlink()
+    result = runner.script("install.sh", f"{tmp_path}/venv")
+    assert result.status == 0, result.output
+    assert runner.shell(f"{tmp_path}/venv/bin/onebaton init -c new.yaml").status == 0
+    assert "zone:" in runner.read("new.yaml")
+
+
 def test_packages_are_installed_only_with_matching_hashes(runner, tmp_path):
     venv, wheel = str(tmp_path / "venv"), build_wheel(tmp_path)
     runner.respond(version={"out": "the fake"})
+    (requirements := runner.checkout / ".github/onebaton/requirements.txt").unlink()
     assert runner.script("install.sh", venv).status == 0
     (runner.bin / "onebaton").unlink()
     assert runner.script("install.sh", venv).status == 69
@@ -401,7 +412,6 @@ def test_packages_are_installed_only_with_matching_hashes(runner, tmp_path):
         f"--hash=sha256:{'0' * 64}": "DO NOT MATCH THE HASHES",
         f"--hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}": "the fake",
     }.items():
-        requirements = runner.checkout / ".github/onebaton/requirements.txt"
         requirements.write_text(f"file://{wheel} {option}\n")
         result = runner.script("install.sh", venv)
         assert expected in result.output

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.integration
 
 BIN = Path(sys.executable).parent
 WORKFLOWS = ("night", "plan", "rebake", "rollout")
-MANUAL = ("continue", "abort", "rollback", "finalize")
+MANUAL = ("continue", "abort", "rollback", "rollback-discarding-writes", "finalize")
 #: The variables that give a job more than read access, or a runner that has it.
 PRIVILEGE = re.compile(r"ONEBATON_(AWS_[A-Z]+_ROLE|SIGN_KEY|ROLLOUT_RUNNER)")
 ROLLOUT_PRIVILEGES = {"AWS_ROLLOUT_ROLE", "ROLLOUT_RUNNER"}

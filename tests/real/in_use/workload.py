@@ -28,9 +28,11 @@ POLL_S = 0.5
 class Workload:
     """Runs during its ``with`` block. After it, users only watch their last requests."""
 
-    def __init__(self, site: Site, seed: int) -> None:
+    def __init__(self, site: Site, seed: int, starting_s: float = STARTING_S) -> None:
+        self._starting_s = starting_s
         self._site, self._stop = site, threading.Event()
         self.requests: list[Request] = []
+        self.refusals: list[str] = []
         users = [self._use_vms] * VM_USERS + [self._use_images_and_service]
         self._threads = [
             threading.Thread(target=use, args=(random.Random(f"{seed}:{number}"),), daemon=True)  # noqa: S311 - seeded
@@ -98,8 +100,9 @@ class Workload:
                     vms[ready[0]] = time.monotonic() + POLL_S
                     continue
                 if request.kind in ("deploy", "resume"):
-                    vms[request.id] = time.monotonic() + STARTING_S
-            except UNACKNOWLEDGED:
+                    vms[request.id] = time.monotonic() + self._starting_s
+            except UNACKNOWLEDGED as error:
+                self.refusals.append(str(error))
                 time.sleep(POLL_S)
 
     def _use_images_and_service(self, dice: random.Random) -> None:
@@ -113,7 +116,8 @@ class Workload:
                     size = 1 if service["roles"][0]["cardinality"] > 1 else 2
                     choices += [partial(operations.scale, site, size)] * 2
                 self._carry_out(dice.choice(choices))
-            except UNACKNOWLEDGED:
+            except UNACKNOWLEDGED as error:
+                self.refusals.append(str(error))
                 time.sleep(POLL_S)
 
 

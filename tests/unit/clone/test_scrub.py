@@ -123,7 +123,7 @@ def test_the_recorded_zone_lists_the_clones_first_server_alone(version):
 @pytest.mark.parametrize(
     ("table", "body", "path", "value"),
     [
-        ("host_pool", "<HOST><STATE>2</STATE></HOST>", "/HOST/STATE", "4"),
+        ("host_pool", "<HOST><STATE>2</STATE></HOST>", "/HOST/STATE", "2"),
         (
             "host_pool",
             "<HOST><VM_MAD><![CDATA[kvm]]></VM_MAD><TEMPLATE><VM_MAD>x</VM_MAD></TEMPLATE></HOST>",

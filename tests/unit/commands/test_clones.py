@@ -52,11 +52,11 @@ def asked(monkeypatch) -> list[tuple[object, ...]]:
 @pytest.mark.parametrize(
     ("words", "calls"),
     [
-        (["clone", "try"], [("create_clone", CloneRequest("try"))]),
-        (["clone", "create", "try"], [("create_clone", CloneRequest("try"))]),
+        (["clone", "try"], [("create_clone", CloneRequest("try", is_for_people=True))]),
+        (["clone", "create", "try"], [("create_clone", CloneRequest("try", is_for_people=True))]),
         (
             ["clone", "try", "--size", "3", "--ttl", "2h", "--from", "s3://b/k"],
-            [("create_clone", CloneRequest("try", 3, "2h", "s3://b/k"))],
+            [("create_clone", CloneRequest("try", 3, "2h", "s3://b/k", is_for_people=True))],
         ),
         (["clone", "destroy", "try", "--yes"], [("remove_clone", "try")]),
         (

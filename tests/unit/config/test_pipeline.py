@@ -40,7 +40,7 @@ def test_the_files_that_it_names_may_be_elsewhere(repository):
     with pytest.raises(ConfigError, match=r"cluster\.yaml"):
         load(repository / "cluster.yaml", examples=True)
     assert load(repository / "cluster.yaml", files=False, examples=True).zone.name == "lab"
-    assert "A runner that reaches the zone" in needs(repository)
+    assert "`state` is inside the checkout" in needs(repository)
 
 
 def test_what_a_checkout_cannot_keep_is_reported(repository):
@@ -55,6 +55,10 @@ def test_what_a_checkout_cannot_keep_is_reported(repository):
     reported = needs(repository)
     assert "the checkout" not in reported
     assert "comes from the environment variable ONE_PASSWORD" in reported
+    assert "ONEBATON_AWS_REGION" in reported
+    change(repository, "env: ONE_PASSWORD", "file: /etc/onebaton/oneadmin")
+    change(repository, "s3://bucket/lab", "/var/lib/onebaton/lab")
+    assert needs(repository) == ""
 
 
 @pytest.mark.parametrize(
@@ -100,10 +104,11 @@ def test_actions_are_pinned_and_few():
     actions = {line.partition("uses: ")[2] for line in lines}
     assert {action.partition("@")[0] for action in actions} == {
         "actions/checkout",
+        "actions/setup-python",
         "actions/upload-artifact",
         "aws-actions/configure-aws-credentials",
     }
-    assert len(actions) == 3
+    assert len(actions) == 4
     assert all(action.partition("@v")[2].count(".") == 2 for action in actions)
 
 
@@ -112,11 +117,10 @@ COMMAND_LINES = (
     ("onebaton version", "version"),
     ("onebaton config check --without-files", "config check --without-files"),
     ("onebaton config check\n", "config check"),
-    ("onebaton bake --plain", "bake --plain"),
-    ("onebaton plan --plain --out plan.json", "plan --plain --out p --markdown m"),
+    ("onebaton plan --plain --out plan.json", "plan --out p --markdown m --bake --rehearse"),
     ("onebaton plan --sign plan.json --sign-key", "plan --sign p --sign-key k --plain"),
     ("rollout.sh rollout --plan plan.json --plain", "rollout --plan plan.json --plain"),
-    ('rollout.sh continue --as "$GITHUB_ACTOR" --plain', "continue --as op --plain"),
+    ('continue --reviewed --as "$GITHUB_ACTOR" --plain', "continue --reviewed --as op --plain"),
     ('rollout.sh "$COMMAND" --yes --plain', "abort --yes --plain"),
     ('rollout.sh "$COMMAND" --yes --plain', "rollback --yes --plain"),
     ('rollout.sh "$COMMAND" --yes --plain', "finalize --yes --plain"),
