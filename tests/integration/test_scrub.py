@@ -110,8 +110,8 @@ INSERT INTO user_pool VALUES (0, 'oneadmin', '{user("oneadmin", "a1")}', 0, 0, 1
 INSERT INTO host_pool VALUES (3, 'h1', '<HOST><ID>3</ID><NAME>host-1.example</NAME><STATE>2</STATE>
 <IM_MAD><![CDATA[kvm]]></IM_MAD><VM_MAD><![CDATA[kvm]]></VM_MAD><TEMPLATE></TEMPLATE></HOST>',
   2, 0, 0, 1, 0, 0, 0);
-INSERT INTO hook_pool VALUES (0, 'h', '<HOOK><TEMPLATE><COMMAND>mail</COMMAND></TEMPLATE></HOOK>',
-  0, 0, 1, 0, 0, 1);
+INSERT INTO hook_pool VALUES (0, 'h',
+  '<HOOK><NAME>h</NAME><TEMPLATE><COMMAND>mail</COMMAND></TEMPLATE></HOOK>', 0, 0, 1, 0, 0, 1);
 INSERT INTO hook_log VALUES (0, 0, 1, 0, '<HOOK_EXECUTION_RECORD/>');
 INSERT INTO schedaction_pool VALUES (0, 1, 'VM', '<SCHED_ACTION><TIME>17</TIME></SCHED_ACTION>',
   17, -1);
@@ -164,6 +164,21 @@ def test_a_copy_says_whom_it_must_not_meet(copied):
     assert scrub.digest("key", ALICE.encode()) in found.digests
     assert scrub.digest("key", b"t-alice") in found.digests
     assert len(found.digests) == 6
+
+
+def test_named_users_and_hooks_work_in_the_clone(copied):
+    production = scrub.read_production(copied, "key")
+    identity = replace(IDENTITY, testers={"alice": Secret("staged")}, hooks=("h",))
+    scrub.change(copied, identity, (), service="service")
+    assert scrub.stored("staged") in ask(copied, "SELECT body FROM user_pool WHERE oid = 7")[0][0]
+    assert "mail" in ask(copied, "SELECT body FROM hook_pool")[0][0]
+    assert not [*isolation.find_production_data(copied, identity, (), production, started=False)]
+
+
+@pytest.mark.parametrize("named", [{"hooks": ("H'",)}, {"testers": {"H'": Secret("staged")}}])
+def test_an_unknown_user_or_hook_is_refused(copied, named):
+    with pytest.raises(RefusedError, match=r"the zone has no .*H'"):
+        scrub.change(copied, replace(IDENTITY, **named), (), service="service")
 
 
 def test_unchanged_it_is_refused_for_all_there_is(copied):
