@@ -161,7 +161,7 @@ install_runners() {
     has gitlab-ci-local && return 0
     if has npm; then
         install_packages rsync
-        npm install --silent --ignore-scripts --global --prefix "$TOOLS" gitlab-ci-local@4.60.1
+        npm install --silent --ignore-scripts --global --prefix "$TOOLS" gitlab-ci-local@4.63.0
     else
         log "gitlab-ci-local needs npm and Node.js 20: its tests will be skipped"
     fi

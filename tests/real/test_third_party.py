@@ -21,6 +21,8 @@ pytestmark = pytest.mark.timeout(3600)
 
 NEWER, SERIES = "7.4.1", "7.4/Debian/12"
 LIBRARY, SUDOERS = "/usr/lib/one/ruby/acme_driver.rb", "/etc/sudoers.d/opennebula"
+#: The first test leaves a node of another image in generation a.
+NEW = "b"
 KEY = "/etc/apt/keyrings/opennebula.asc"
 
 
@@ -119,7 +121,7 @@ def test_an_edited_sudoers_file_is_refused(estate: Estate, administrator: Admini
 
 
 def test_a_node_on_which_the_driver_fails_is_refused(estate: Estate, administrator: Administrator):
-    node = estate.addresses("a")[0]
+    node = estate.addresses(NEW)[0]
     estate.sh(node, f"mv {LIBRARY} /root")
     assert "datastore-driver:100" in administrator.onebaton("rollout", status=REFUSED).err
     estate.sh(node, f"mv /root/acme_driver.rb {LIBRARY}")
@@ -128,7 +130,7 @@ def test_a_node_on_which_the_driver_fails_is_refused(estate: Estate, administrat
 def test_cut_over(zone: Zone, administrator: Administrator):
     with zone.under_writes("cut-over with a third party's driver"):
         administrator.onebaton("rollout")
-    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    zone.verify(NEW, LATEST, led_by=[HAND_BUILT, NEW])
     zone.cloud.require_drivers(LATEST)
 
 
@@ -136,6 +138,6 @@ def test_that_driver_and_the_new_ones_work(zone: Zone):
     listing = zone.estate.sh(zone.estate.leader(), "pgrep -af 'one_[t]m|one_[d]atastore'")
     drivers = {*listing.replace(",", " ").split()}
     assert drivers & {"acme", "local", "virtiofs", "vcenter"} == {"acme", "local", "virtiofs"}
-    add_datastore(zone, "a", "fs", "local")
+    add_datastore(zone, NEW, "fs", "local")
     for image in ("acme", "local"):
         run_vm(zone, image)
