@@ -108,23 +108,26 @@ class SshCloud(Cloud):
             logins.append(self._log_in_to_web(ctx, leader))
             return find_failures(leader.name, {WEB_LOGIN: logins[-1]}, (), strict=True)
 
-        waits: list[tuple[str, Callable[[], list[Finding]]]] = [
-            ("the ports of the virtual IP", silent),
-            ("the monitoring", partial(self._unmonitored, leader, hosts)),
-        ]
-        if self._is_required(WEB_LOGIN[0]) and (strict or WEB_LOGIN in baseline.passed):
-            waits.append(("a login to FireEdge", find_web_failure))
-        for what, find in waits:
-            # Once the result is known, nothing is waited for.
-            if all(map(self._is_warning, failures)):
-                failures += self._wait(ctx, what, find)
-            else:
-                failures += [failure for failure in find() if _IN_ERROR in failure.subjects]
+        def is_working() -> bool:
+            return all(map(self._is_warning, failures))
+
+        # Once the result is known, nothing is waited for.
+        if is_working():
+            failures += self._wait(ctx, "the ports of the virtual IP", silent)
+        unmonitored = partial(self._unmonitored, leader, hosts)
+        failures += [failure for failure in unmonitored() if _IN_ERROR in failure.subjects]
+        has_web = self._is_required(WEB_LOGIN[0]) and (strict or WEB_LOGIN in baseline.passed)
+        if has_web and is_working():
+            failures += self._wait(ctx, "a login to FireEdge", find_web_failure)
+        canary = Findings()
+        if is_working():
+            # The hosts report on a timer, which runs meanwhile.
+            canary = self._run_canary(ctx, leader)
+            failures += (*self._wait(ctx, "the monitoring", unmonitored), *canary.failures)
         checked = [plural(len(ports), "port answers", "ports answer")]
         checked += ["a user logged in to FireEdge"] if Result("ok") in logins else []
         checked += [plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
-        findings = self._classify(failures, checked=checked)
-        return findings if findings.failures else self._run_canary(ctx, leader, findings)
+        return self._classify(failures, checked=(*checked, *canary.checked))
 
     def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         return survey_cloud(self.probe, self.api, leader, log_in=log_in)
@@ -316,17 +319,17 @@ class SshCloud(Cloud):
     def _log_in_to_web(self, ctx: StepContext, leader: SshTarget) -> Result:
         return self.probe.log_in_to_web(leader, ctx.vips[0].address, *ctx.credentials())
 
-    def _run_canary(self, ctx: StepContext, leader: SshTarget, findings: Findings) -> Findings:
+    def _run_canary(self, ctx: StepContext, leader: SshTarget) -> Findings:
         settings = self.probe.config.verification
         template = settings.template
         if template is None or not self._is_required(f"canary:{template}"):
-            return findings
+            return Findings()
         try:
             Canary(ctx, self.api, ctx.vip_endpoint, template, settings.timeout_s).run()
         except (StepFailedError, RefusedError) as error:
             failure = make_failure(f"canary:{template}", leader.name, error.message)
-            return replace(findings, failures=(failure,))
-        return replace(findings, checked=(*findings.checked, "a canary VM ran"))
+            return Findings(failures=(failure,))
+        return Findings(checked=("a canary VM ran",))
 
 
 def _ports(services: Services) -> set[int]:

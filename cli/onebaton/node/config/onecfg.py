@@ -68,10 +68,15 @@ def make_copies(whole: Files, edited: Edited, migrated: Collection[str]) -> dict
     stock = {**whole, **edited.originals}
     own = {**stock, **{name: edited.present[name] for name in migrated}}
     return {
-        f"{prefix}{name}": file
+        f"{prefix}{name}": _without_server_id(file) if name in STATEMENT_FILES else file
         for prefix, files in ((_STOCK, stock), (_EDITED, own))
-        for name, file in files.items()
+        for name, file in sorted(files.items())
     }
+
+
+def _without_server_id(file: File) -> File:
+    """All servers then have the same input, and share one result. A new node gets its own id."""
+    return file.with_text(re.sub(r"(?m)^([^#\n]*\bSERVER_ID\s*=\s*\"?)\d+", r"\g<1>-1", file.text))
 
 
 def rebase(

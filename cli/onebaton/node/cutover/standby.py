@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from onebaton import shell
-from onebaton.errors import RefusedError, StepFailedError
+from onebaton.errors import RefusedError, StepFailedError, ZoneRefusal
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftStatus, Server, xmlrpc_endpoint
+from onebaton.model.zone import RaftState, RaftStatus, Server, xmlrpc_endpoint
 from onebaton.node.config import oned_conf
 from onebaton.node.cutover.auto_restart import DECISION
 from onebaton.node.cutover.copies import SshCopies
@@ -79,8 +79,16 @@ class SshStandBy:
             )
             self.copies.reporter.progress(f"starting oned on {host.name}, behind its fence")
             nodes.start_fenced(host, text, timeout_s=timeout_s)
+            self._end_warm_up(host)
         self.copies.set_stage(host, PremigrationStage.HELD)
         return not runs
+
+    def _end_warm_up(self, host: SshTarget) -> None:
+        """Without a heartbeat, it waits 15 s longer before it stands for election."""
+        status = self.held_status(host)
+        if status is not None and status.state is RaftState.FOLLOWER:
+            with suppress(NoAnswerError, ZoneRefusal):
+                self.heartbeat(host, status.term + 1)
 
     @contextmanager
     def suspended(self, host: SshTarget, *, outside: Sequence[str]) -> Iterator[None]:
