@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
+from onebaton.cutover.duration import estimate_duration
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model.finding import refuse_if_any
@@ -63,6 +64,8 @@ class PlanView:
     carried: tuple[str, ...] = ()
     #: The host of each new node by its name, on a platform that chooses hosts.
     hosts: Mapping[str, str] = field(default_factory=dict)
+    #: An estimate for the front-ends' steps; ``None`` without a rehearsal.
+    duration_s: float | None = None
 
 
 def plan_roll(desired: DesiredState, world: World) -> Plan:
@@ -115,6 +118,7 @@ def describe_roll(
         to_version=desired.image.version,
         steps=tuple(describe_step(*numbered) for numbered in enumerate(plan, start=1)),
         warnings=warnings,
+        duration_s=estimate_duration(plan, desired.cut.rehearsal),
     )
 
 

@@ -44,6 +44,9 @@ class Clock(Protocol):
 class Reporter(Protocol):
     def note(self, text: str) -> None: ...
 
+    def detail(self, text: str) -> None:
+        """A note that only ``--verbose`` shows."""
+
     def progress(self, text: str) -> None:
         """Show what the run is waiting for; the next call replaces this line."""
 

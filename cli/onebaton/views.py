@@ -15,6 +15,18 @@ NOT_IN_JSON = {"json": False}
 Ending = Literal["finished", "stopped", "waiting", "failed", "interrupted", "unfinished"]
 
 
+class DetailNote(str):
+    """A note for ``--verbose`` and the stored report only."""
+
+    __slots__ = ()
+
+
+class ClosingNote(str):
+    """A note for the last lines of a run: what to do next."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class StepRow:
     """A step of a run.

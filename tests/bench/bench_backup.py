@@ -47,7 +47,7 @@ def main() -> int:
     def timed(*words: str, line: str = "") -> tuple[float, float, float]:
         """Run the command; when it began, wrote this line, and ended."""
         begin = time.monotonic()
-        with running(lab.command(*words)) as command:
+        with running(lab.command(*words, "--verbose")) as command:
             command.wait_for_line(line)
             reached = time.monotonic()
             outcome = command.finish()

@@ -190,7 +190,7 @@ def test_a_migrator_that_numbers_rows_is_found_out_and_the_plain_way_is_taken(cu
     assert rehearsal.status == 0, rehearsal.err
     assert "migrated ahead: not proved: " in unfolded(rehearsal.out)
     assert "vm_pool: contents differ" in unfolded(rehearsal.out)
-    assert "a rollout will take: the offline migration" in unfolded(rehearsal.out)
+    assert " s, offline" in unfolded(rehearsal.out)
     plan = run(cut.command("plan", *ACCEPTED))
     plan.show("plan")
     assert plan.status == CHANGES, plan.err
@@ -284,7 +284,7 @@ def test_under_writes_of_every_pool_nothing_is_lost(cut: Lab):
     rehearsal = run(cut.command("rehearse", *ACCEPTED, "--keep"))
     rehearsal.show("rehearse with the migrator as it is")
     assert rehearsal.status == 0, rehearsal.err
-    assert "a rollout will take: the held stand-by" in unfolded(rehearsal.out)
+    assert " s offline)" in unfolded(rehearsal.out)
     refuse_a_change_that_does_not_fit(cut)
     killed_while_held(cut)
     used, notes = cut_over(cut, LATEST)

@@ -125,7 +125,7 @@ def test_a_zone_without_a_machine_is_restored_from_its_backup(kept: Lab):
     bake(kept, whole["version"])
     again = kept.command("restore", "--yes", "--version", whole["version"])
     for place in KILLED_AT:
-        with running(again) as command:
+        with running([*again, "--verbose"]) as command:
             command.wait_for_line(place)
             command.signal(signal.SIGKILL)
             command.finish()

@@ -13,6 +13,8 @@ class ListReporter:
         """A line that stays."""
         self.notes.append(text)
 
+    detail = note
+
     def progress(self, text: str) -> None:
         """What is waited for."""
         self.waits.append(text)

@@ -54,7 +54,7 @@ class Command(Running):
     ) -> None:
         self._journal = lab.folder / "state" / "journal"
         self._began = time.time()
-        super().__init__(lab.command(*words, config=config), env=env)
+        super().__init__(lab.command(*words, "--verbose", config=config), env=env)
 
     def transitions(self) -> list[Transition]:
         """What this run has written so far, in order."""

@@ -102,7 +102,10 @@ def switch_over_with_gates(site: Site, administrator: Administrator, *, takes_ef
     """The gates open only when the recovery waits at them."""
     with administrator.edit() as settings:
         settings["rollout"] = {"probe": {"enabled": False}}
-    interruptions, argv = Interruptions(site), site.estate.command("switchover", "--json")
+    interruptions, argv = (
+        Interruptions(site),
+        site.estate.command("switchover", "--json", "--verbose"),
+    )
     with interruptions.held(), running(argv) as command:
         command.wait_for_line("driver still works on", timeout_s=600)
         interruptions.release(takes_effect=takes_effect)

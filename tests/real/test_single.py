@@ -99,7 +99,7 @@ def test_killed_three_times_it_becomes_a_zone_of_one(zone: Zone, administrator: 
     zone.estate = zone.estate.resized(1)
     with zone.under_writes("killed three times"):
         for line in KILLED_AT:
-            with running(zone.estate.command("rollout")) as command:
+            with running(zone.estate.command("rollout", "--verbose")) as command:
                 command.wait_for_line(line)
                 command.signal(signal.SIGKILL)
                 command.finish()

@@ -123,12 +123,14 @@ class Answer:
     :param ends: the exit status, or an error that is shown after the result.
     :param empty: shown in place of an empty table.
     :param is_endless: ^C is the way to end it, and no failure.
+    :param is_detailed: as with ``--verbose``.
     """
 
     shown: "Shown | str | bytes | Iterator[str] | Callable[[], Shown] | None"
     ends: Status | OnebatonError | None = None
     empty: str = ""
     is_endless: bool = False
+    is_detailed: bool = False
 
 
 def _shared_command() -> TyperCommand:
@@ -207,7 +209,7 @@ def _show(answer: Answer, given: _Invocation) -> None:
             raise UsageError("--json cannot be combined with --watch", resolution="Leave one out.")
         console.show_again(shown, every_s=2.0)
     elif shown is not None:
-        console.show(shown, as_json=given.json, verbose=given.verbose)
+        console.show(shown, as_json=given.json, verbose=given.verbose or answer.is_detailed)
 
 
 def print_lines(lines: Iterable[str]) -> None:

@@ -112,7 +112,9 @@ def show(
     out: Annotated[Path | None, Option(help="File to write; its ending names the format.")] = None,
 ) -> Answer:
     """Show the report of a run, or write it to a file."""
-    return Answer(usecases.reports.read_report(call.obj, run, form, out), empty=NO_REPORTS)
+    return Answer(
+        usecases.reports.read_report(call.obj, run, form, out), empty=NO_REPORTS, is_detailed=True
+    )
 
 
 @command(app, "logs")

@@ -30,7 +30,7 @@ class Downtime:
             wait_first_write(self.ctx)
         now = self.ctx.clock.now()
         self.save(self.record.as_served(now))
-        self.ctx.reporter.note(f"write downtime: {now - self.record.began_at:.1f} s at most")
+        self.ctx.reporter.detail(f"write downtime: {now - self.record.began_at:.1f} s at most")
 
     def require_time(self) -> float:
         limit_s = self.limit_s

@@ -68,7 +68,7 @@ class Prepare(Step):
                 ctx.configure(host, SOLO_ID)
                 ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
                 run = ctx.copies.begin(host, timeout_s=ONEDB_TIMEOUT_S)
-                ctx.reporter.note(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
+                ctx.reporter.detail(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
             catch_up_in_batches(ctx, source, host)
 
         on_all([host_named(world, name) for name in self.targets], prepare)
@@ -113,7 +113,8 @@ class Hold(Step):
         source = host_named(world, self.source)
         others = [host_named(world, name) for name in self.others]
         start_followers(ctx, server, others)
-        hold(ctx, source, host, server, production=servers)
+        # The cut looks again at what has changed during this start.
+        hold(ctx, source, host, server, production=servers, max_starts=1)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         """Wait for the end of its warm-up, for which there is no time in the cut-over."""
@@ -159,6 +160,7 @@ def hold(
     *,
     production: Sequence[Server],
     others: Sequence[SshTarget] = (),
+    max_starts: int = MAX_STARTS,
 ) -> None:
     """Run the next release on its copy, in sync with the zone and unable to win an election.
 
@@ -168,7 +170,7 @@ def hold(
 
     :param production: servers that it must not reach, nor their virtual IP.
     """
-    for _ in range(MAX_STARTS):
+    for _ in range(max_starts):
         catch_up_in_batches(ctx, source, host, *others)
         ctx.configure(host, server.id, (server,), steered=True)
         is_new = ctx.standby.hold(

@@ -17,6 +17,7 @@ import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 
+from onebaton.cutover import duration
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
@@ -168,7 +169,7 @@ class Rehearsal:
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, again=self.again)
         run_step(Provision((spec,)), ctx, situation.world, again=self.again)
-        self.watch.since(begin, "one node of the new image")
+        self.watch.since(begin, duration.NODE)
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.migrations.clear(host)
@@ -179,7 +180,7 @@ class Rehearsal:
             begin = ctx.clock.monotonic()
             seed = Seed(source.host.name, (spec.name,), is_rehearsal=True)
             run_step(seed, ctx, there, again=self.again)
-            self.watch.since(begin, f"seed from {source.host.name}, without locks")
+            self.watch.since(begin, f"{duration.SEED} {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
         return source, host
 
@@ -284,12 +285,12 @@ class Rehearsal:
         begin = ctx.clock.monotonic()
         ctx.reporter.progress("copying the database beside the warm one")
         migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
-        watch.since(begin, "copy beside the warm database")
+        watch.since(begin, f"{duration.COPY} replica")
         before = migrations.contents(host)
         ctx.reporter.progress("onedb upgrade of the copy")
         upgrade = migrations.upgrade(host, timeout_s=ONEDB_TIMEOUT_S)
         self._require_migrated(upgrade, view)
-        watch.note("onedb upgrade of the copy", upgrade.seconds)
+        watch.note(duration.UPGRADE, upgrade.seconds)
         after = migrations.contents(host)
         proof = failed or self._prove(host)
         view = replace(view, removed=migrations.list_removed(host))
@@ -415,7 +416,7 @@ class Rehearsal:
         ctx, migrations = self.ctx, self.migrations
         ctx.reporter.progress("starting the next oned on the copy, fenced off")
         start_s = migrations.start_fenced(host, outside=outside, timeout_s=ctx.timeouts.start_s)
-        self.watch.note("start of the next oned, fenced off", start_s)
+        self.watch.note(f"{duration.START}, fenced off", start_s)
         begin = ctx.clock.monotonic()
         pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
         self.watch.since(begin, f"{len(pools)} pools read")
@@ -505,8 +506,8 @@ def changed_files(before: Mapping[str, str], after: Mapping[str, str]) -> tuple[
 # Estimating the write downtime
 
 _MEASURED_HERE = "measured in this rehearsal"
-_MEASURED_BEFORE = "measured on a real zone of three, not here"
-_STOP = PartRow("SIGKILL and mask the old servers, virtual IP off", 0.7, _MEASURED_BEFORE)
+_MEASURED_BEFORE = "typical"
+_STOP = PartRow("stopping the old servers", 0.7, _MEASURED_BEFORE)
 #: The longest election that was measured.
 _ELECTION_S = 1.0
 
@@ -516,10 +517,10 @@ def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]
     return (
         _STOP,
         PartRow("the last log records", 0.7, _MEASURED_BEFORE),
-        PartRow("the real server list", 1.0, _MEASURED_BEFORE),
+        PartRow("writing the server list", 1.0, _MEASURED_BEFORE),
         PartRow("onedb upgrade of the whole database", upgrade_s, _MEASURED_HERE),
         PartRow("start of the next oned", start_s, _MEASURED_HERE),
-        PartRow("warm-up ended by one empty heartbeat, election", _ELECTION_S, _MEASURED_BEFORE),
+        PartRow("election", _ELECTION_S, _MEASURED_BEFORE),
     )
 
 
@@ -529,10 +530,8 @@ def estimate_standby(*, records_s: float, batch_s: float, steered_s: float) -> t
     return (
         _STOP,
         PartRow("the last log records", records_s, _MEASURED_HERE),
-        PartRow("changed rows through the migrator and in place", batch_s, _MEASURED_HERE),
-        PartRow(
-            "the real server list, one empty heartbeat, election", election_s, _MEASURED_BEFORE
-        ),
+        PartRow("migrating the last changes", batch_s, _MEASURED_HERE),
+        PartRow("election", election_s, _MEASURED_BEFORE),
         PartRow("virtual IP, first write", 0.3, _MEASURED_BEFORE),
     )
 

@@ -397,17 +397,17 @@ def known_servers(case: DoctorInputs) -> Iterator[Finding]:
         known = member.facts.known_servers if member.facts is not None else frozenset()
         others = [m.server for m in case.members if m is not member]
         missing = [server.name for server in others if server.known_as not in known]
-        if not known:
+        if member.facts is None:
             silent.append(name)
-        elif missing:
+        # Only a server that onebaton has started has a record of what it knows.
+        elif known and missing:
             yield warning(
                 f"{name} was not restarted since others joined",
                 f"{', '.join(missing)} came later: it could not forward writes to them",
                 restart,
             )
-    reason = "it could not be examined, or onebaton never started its oned"
-    yield from unknown(silent, reason, "No action is needed: the first rollout replaces them.")
-    yield seen(f"every follower knows {', '.join(m.server.name for m in case.members)}")
+    yield from unknown(silent, "it could not be examined", "Check `onebaton status`.")
+    yield seen("each follower reaches the leader, and none is recorded with an older server list")
 
 
 @check("leftovers", because="a masked or disabled unit does not start after a reboot", blocks=False)

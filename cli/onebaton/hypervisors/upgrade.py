@@ -4,6 +4,7 @@ import contextlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Self
 
 from onebaton.config.inventory import VerifyConfig
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
@@ -46,6 +47,11 @@ class FleetUpgrade:
     fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
     _progress: Progress = field(default_factory=Progress)
     _inspections: dict[int, Inspection] = field(default_factory=dict)
+    _reused: dict[int, Inspection] = field(default_factory=dict)
+
+    def reuse(self, earlier: Self) -> None:
+        """Judge what ``earlier`` has just read on the hosts, without reading it again."""
+        self.fleet, self._reused = earlier.fleet, earlier._inspections
 
     def observe(self, world: World) -> None:
         leader, named = _require_serving(world), self.goal.request.hosts
@@ -123,6 +129,8 @@ class FleetUpgrade:
         return [*preflight.list_side_effects(named)]
 
     def _inspect(self, work: Work) -> Inspection:
+        if work.host.id in self._reused:
+            return self._reused[work.host.id]
         is_simulated = work.packages and not self.goal.settings.command
         return self.machines.inspect(work.machine, self.goal.release if is_simulated else None)
 

@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -38,6 +39,8 @@ SHOWN_LINES = 15
 _VERSION = re.compile(r"^Packer v(\d+\.\d+\.\d+)", re.MULTILINE)
 #: A script's output looks like "    docker.node: text", Packer's own like "==> docker.node: text".
 _DECORATION = re.compile(r"^(==> |--> )?\s*([a-z-]+\.node( \([a-z-]+\))?: )?")
+_APT_TOTAL = re.compile(r"(\d+) upgraded, (\d+) newly installed")
+_APT_STEPS = {"Get:": "downloaded", "Unpacking ": "unpacked", "Setting up ": "installed"}
 _SCRIPT = "Provisioning with shell script: "
 #: What Packer prints while it cleans up after a failure; the cause is in the lines before.
 _CLEANUP = re.compile(
@@ -68,6 +71,10 @@ class BuildLog:
 
     reporter: Reporter
     lines: list[str] = field(default_factory=list)
+    _phase: str = "starting Packer"
+    #: Of the present run of apt.
+    _packages: int = 0
+    _done: Counter[str] = field(default_factory=Counter)
 
     def feed(self, line: str) -> None:
         """Process one line of ``-machine-readable`` output."""
@@ -77,9 +84,22 @@ class BuildLog:
                 continue
             self.lines.append(text)
             if text.startswith(MILESTONE):
-                self.reporter.note(text.removeprefix(MILESTONE))
+                self._phase, self._packages = text.removeprefix(MILESTONE), 0
+                self.reporter.note(self._phase)
             else:
-                self.reporter.progress(text)
+                self.reporter.detail(text)
+                self._count(text)
+
+    def _count(self, text: str) -> None:
+        if total := _APT_TOTAL.match(text):
+            self._packages, self._done = sum(map(int, total.groups())), Counter()
+        verb = next((done for start, done in _APT_STEPS.items() if text.startswith(start)), "")
+        if verb and self._done[verb] < self._packages:
+            self._done[verb] += 1
+            counted = f"{self._done[verb]} of {self._packages} packages {verb}"
+            self.reporter.progress(f"{self._phase}: {counted}")
+        elif not self._packages:
+            self.reporter.progress(self._phase)
 
     @property
     def findings(self) -> tuple[str, ...]:

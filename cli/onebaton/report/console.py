@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 from onebaton.report.wrapping import wrap
 
 #: In a log, progress gets a line at most this often, and only if it changed.
-PROGRESS_INTERVAL_S = 5.0
+PROGRESS_INTERVAL_S = 60.0
 #: A log gets a line after this many seconds of silence: pipelines end jobs that print nothing.
 SILENCE_S = 60.0
 
@@ -35,7 +35,7 @@ class PlainReporter:
     """Writes lines ``HH:MM:SS  text`` from any thread; ``verbose`` logs all progress."""
 
     def __init__(self, stream: TextIO, *, verbose: bool = False) -> None:
-        self._stream = stream
+        self._stream, self._verbose = stream, verbose
         self._interval_s = 0.0 if verbose else PROGRESS_INTERVAL_S
         self._lock = threading.Lock()
         self._shown = ""
@@ -48,6 +48,10 @@ class PlainReporter:
         with self._lock:
             self._doing, self._doing_since = "still working", time.monotonic()
             self._write(text)
+
+    def detail(self, text: str) -> None:
+        if self._verbose:
+            self.note(text)
 
     def warn(self, text: str) -> None:
         with self._lock:
@@ -70,6 +74,7 @@ class PlainReporter:
         with self._lock:
             now = time.monotonic()
             if self._doing and now - self._written_at >= SILENCE_S:
+                self._shown_at = now
                 self._write(f"{self._doing} (for {now - self._doing_since:.0f} s)")
 
     def _write(self, text: str) -> None:
@@ -97,6 +102,10 @@ class LiveReporter:
             self._display.reset(self._line)
         self._display.update(self._line, description="")
         self._display.console.print(text)
+
+    def detail(self, text: str) -> None:
+        if self._verbose:
+            self.note(text)
 
     def warn(self, text: str) -> None:
         self._display.console.print(f"warning: {text}", style="yellow")

@@ -10,12 +10,12 @@ from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.repair import SURVIVES_ONE
 from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.steps.step import Timed
-from onebaton.views import StepRow
+from onebaton.views import ClosingNote, DetailNote, StepRow
 
 
 class CutReport:
-    def __init__(self, clock: Clock, world: World) -> None:
-        self._clock = clock
+    def __init__(self, clock: Clock, world: World, *, is_probed: bool) -> None:
+        self._clock, self._is_probed = clock, is_probed
         self._world = world
         self._is_cutting = False
         self._parts: list[Timed | Warned] = []
@@ -48,8 +48,12 @@ class CutReport:
             return ()
         way = "offline migration" if last_cutover.is_offline else "held stand-by"
         seconds = last_cutover.served_at - last_cutover.began_at
-        notes = [f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"]
-        notes += [f"in the cut: {line}" for line in self._parts]
+        took = f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"
+        # The probe measures what a client sees, so its figure is the one to show.
+        notes: list[str] = [DetailNote(took) if self._is_probed else ClosingNote(took)]
+        for part in self._parts:
+            line = f"in the cut: {part}"
+            notes.append(DetailNote(line) if isinstance(part, Timed) else line)
         if size < SURVIVES_ONE:
             notes.append(f"redundancy: a zone of {plural(size, 'server')} survives no loss")
         elif self._redundant_at is not None:
@@ -57,5 +61,7 @@ class CutReport:
             # observation after it.
             ends = [step.started_at + (step.duration_s or 0.0) for step in taken]
             at = max((end for end in ends if end <= self._redundant_at), default=self._redundant_at)
-            notes.append(f"time without redundancy: {at - last_cutover.served_at:.0f} s")
-        return (*notes, *kept_generation(last_cutover))
+            notes.append(
+                DetailNote(f"time without redundancy: {at - last_cutover.served_at:.0f} s")
+            )
+        return (*notes, *map(ClosingNote, kept_generation(last_cutover)))

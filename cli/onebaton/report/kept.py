@@ -60,6 +60,10 @@ def headline(view: ReportView) -> str:
 
     E.g. ``6.10.0 → 6.10.5, one election, write downtime 1.1 s, no acknowledged write lost``.
     """
+    return ", ".join(list_results(view))
+
+
+def list_results(view: ReportView) -> list[str]:
     versions = [sample.version for sample in view.samples if sample.version]
     is_upgrade = view.ending == "finished" and len(set(versions)) > 1
     parts = [f"{versions[0]} → {versions[-1]}" if is_upgrade else view.title]
@@ -76,7 +80,7 @@ def headline(view: ReportView) -> str:
     if view.ending != "finished" and view.samples:
         last = view.samples[-1]
         parts.append(f"{last.healthy} of {last.voters} servers healthy at the end")
-    return ", ".join(parts)
+    return parts
 
 
 def is_restart(view: ReportView, server: str, first: float | None, last: float | None) -> bool:

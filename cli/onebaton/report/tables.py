@@ -1,15 +1,14 @@
 """Terminal output, drawn by rich: one function for each view."""
 
+import math
 import os
 import re
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
-from typing import NamedTuple, TextIO
+from typing import TextIO
 from urllib.parse import urlsplit
 
-from rich.cells import cell_len
 from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
@@ -17,7 +16,6 @@ from rich.text import Text
 from onebaton.health.check import Diagnosis
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
-from onebaton.health.evidence import amount
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
 from onebaton.lists import grouped
@@ -27,10 +25,21 @@ from onebaton.model.node import ClonePhase
 from onebaton.model.world import Health
 from onebaton.planner import PlanRow, PlanView
 from onebaton.plural import plural
-from onebaton.report.kept import KeptRow, headline
+from onebaton.report.kept import KeptRow
+from onebaton.report.parts import (
+    Columns,
+    Line,
+    Parts,
+    as_lines,
+    format_counts,
+    format_date,
+    tabulate_seconds,
+)
+from onebaton.report.rehearsal import describe_rehearsal
+from onebaton.report.run import describe_run
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
-from onebaton.views import BackupRow, GapRow, PartRow, RehearsalView, ReportView, RollbackView
+from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
 
 Shown = (
     StatusView
@@ -53,83 +62,7 @@ Shown = (
 LOG_WIDTH = 200
 #: Maximum width of a plan, also in a log.
 PLAN_WIDTH = 100
-#: Minimum readable width of a text column.
-READABLE = 40
 _WORD = re.compile(r"[\w.-]+")
-
-#: Green is normal, yellow needs attention, red is broken or blocking.
-_STYLES = {
-    Health.HEALTHY.value: "green",
-    Health.LAGGING.value: "yellow",
-    Health.UNHEALTHY.value: "red",
-    Health.UNKNOWN.value: "red",
-    "done": "green",
-    "failed": "red",
-    "interrupted": "yellow",
-    "finished": "green",
-    "waiting": "yellow",
-    "stopped": "yellow",
-    "unfinished": "yellow",
-    "skipped": "dim",
-    "lost rows": "red",
-    "changed": "yellow",
-    "left alone": "dim",
-    "expired": "yellow",
-    "revoked": "red",
-    "outdated": "yellow",
-    "incompatible": "red",
-    "unreachable": "red",
-}
-
-
-class Line(NamedTuple):
-    """A line of text; ``first`` and ``further`` indent its first and further lines."""
-
-    text: str
-    style: str = ""
-    first: str = ""
-    further: str = ""
-
-
-class Columns(NamedTuple):
-    """A table without borders, which cost width.
-
-    A column of only ``""`` is hidden; other empty cells become a dash.
-
-    :param right: right-aligned columns.
-    :param less: columns to drop on a narrow screen, in this order.
-    """
-
-    heads: Sequence[str]
-    rows: Sequence[Sequence[object]]
-    right: Sequence[str] = ()
-    less: Sequence[str] = ()
-
-    def draw(self, width: int) -> Table:
-        cells = {
-            head: ["-" if row[number] in (None, "") else str(row[number]) for row in self.rows]
-            for number, head in enumerate(self.heads)
-            if any(row[number] != "" for row in self.rows)
-        }
-        widths = {head: max(map(cell_len, (head, *texts))) for head, texts in cells.items()}
-        for head in self.less:
-            if sum(min(cell, READABLE) + 2 for cell in widths.values()) - 2 <= width:
-                break
-            widths.pop(head, None)
-        table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
-        for head in widths:
-            table.add_column(
-                head,
-                justify="right" if head in self.right else "left",
-                overflow="fold",
-                no_wrap=not any(" " in text for text in cells[head]),
-            )
-        for row in zip(*(cells[head] for head in widths), strict=True):
-            table.add_row(*(Text(text, style=_STYLES.get(text, "")) for text in row))
-        return table
-
-
-Parts = Iterator[str | Line | Columns]
 
 
 def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
@@ -173,7 +106,7 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
         case PlanView():
             return _plan(what, verbose=verbose)
         case ReportView():
-            return _report(what, verbose=verbose)
+            return describe_run(what, verbose=verbose)
         case DoctorView():
             return _doctor(what, verbose=verbose)
         case RollbackView():
@@ -181,7 +114,7 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
         case DriftView():
             return _drift(what)
         case RehearsalView():
-            return _rehearsal(what)
+            return describe_rehearsal(what, verbose=verbose)
         case ImageView():
             return _image(what)
         case CloneView():
@@ -208,7 +141,7 @@ def _status(view: StatusView) -> Parts:
         f"{', '.join(view.vip_holders) or ('no machine' if is_unheld else 'no reachable machine')}",
         "bold green" if is_whole else "bold",
     )
-    yield from _lines(view.problems, "red")
+    yield from as_lines(view.problems, "red")
     for member in view.members:
         is_reported = member.state is None and member.name in view.unexamined
         if member.problem and not is_reported:
@@ -263,8 +196,11 @@ def _plan(view: PlanView, *, verbose: bool) -> Parts:
         yield Line("spare: servers that can fail during the step without a loss of quorum", "dim")
     if view.hosts:
         yield f"hosts: {', '.join(f'{node} on {host}' for node, host in view.hosts.items())}"
-    yield from _lines((f"warning: {warning}" for warning in view.warnings), "yellow")
+    yield from as_lines((f"warning: {warning}" for warning in view.warnings), "yellow")
     yield from (f"carried over: {change}" for change in view.carried)
+    if view.duration_s is not None:
+        minutes = plural(math.ceil(view.duration_s / 60), "minute")
+        yield f"estimated duration: about {minutes}, without hypervisors, soaks and approvals"
 
 
 def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
@@ -281,27 +217,6 @@ def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
     return "; ".join(new) or " "  # an empty cell would be drawn as a dash
 
 
-def _report(view: ReportView, *, verbose: bool) -> Parts:
-    yield Line(view.title, "bold")
-    yield from _lines(view.problem, "red")
-    if view.steps:
-        rows = []
-        for row in view.steps:
-            took = None if row.duration_s is None else f"{row.duration_s:.1f} s"
-            rows.append((row.what, _time_of_day(row.started_at), took, row.outcome))
-        yield Columns(("step", "began", "took", "outcome"), rows, right=("took",))
-    if view.gaps and verbose:
-        yield _gaps(view.gaps)
-    yield from view.notes
-    if view.gaps:
-        # Last, as a terminal shows the end.
-        yield Line(headline(view), "bold green" if view.ending == "finished" else "bold")
-    if view.go_on:
-        yield Line(f"to resume: {view.go_on}", "bold")
-    if view.alert:
-        yield Line(f"warning: {view.alert}", "bold red")
-
-
 def _hosts(view: HostsView) -> Parts:
     current = sum(row.status == "current" for row in view.hosts)
     yield Line(
@@ -316,17 +231,7 @@ def _hosts(view: HostsView) -> Parts:
     ]
     if rows:
         yield Columns(heads, rows, right=("id", "VMs"), less=("id", "cluster", "system"))
-    yield from _lines((f"{row.name}: {row.detail}" for row in view.hosts if row.detail), "yellow")
-
-
-def _gaps(gaps: Sequence[GapRow]) -> Columns:
-    heads = ("through", "kind", "longest gap", "from", "to", "requests", "failed")
-    rows = []
-    for row in gaps:
-        times = (_time_of_day(row.began_at, ms=True), _time_of_day(row.ended_at, ms=True))
-        longest = f"{row.longest_s:.2f} s"
-        rows.append((row.target, row.kind, longest, *times, row.requests, row.failed))
-    return Columns(heads, rows, right=("longest gap", "requests", "failed"), less=("to",))
+    yield from as_lines((f"{row.name}: {row.detail}" for row in view.hosts if row.detail), "yellow")
 
 
 def _kept(reports: Sequence[KeptRow]) -> Parts:
@@ -334,7 +239,7 @@ def _kept(reports: Sequence[KeptRow]) -> Parts:
     for row in reports:
         began, took = None, None
         if row.began_at is not None and row.ended_at is not None:
-            began = _date(row.began_at)
+            began = format_date(row.began_at)
             took = f"{row.ended_at - row.began_at:.0f} s"
         rows.append((row.run, began, took, row.ending, row.title, ", ".join(row.formats)))
     heads = ("run", "began", "took", "ended", "what", "kept as")
@@ -343,7 +248,7 @@ def _kept(reports: Sequence[KeptRow]) -> Parts:
 
 def _backups(backups: Sequence[BackupRow]) -> Parts:
     heads = ("backup", "complete until", "log index", "version", "schema")
-    rows = [(r.name, _date(r.holds_until), r.log_index, r.version, r.schema) for r in backups]
+    rows = [(r.name, format_date(r.holds_until), r.log_index, r.version, r.schema) for r in backups]
     yield Columns(heads, rows, right=("log index",))
 
 
@@ -454,8 +359,8 @@ def _clones(clones: Sequence[CloneRow]) -> Parts:
     heads = ("clone", "zone", "servers", "version", "subnet", "created", "of", "expires", "status")
     rows = []
     for row in clones:
-        cells = (row.name, row.zone, row.size, row.version, row.subnet, _date(row.made_at))
-        rows.append((*cells, row.source, _date(row.expires_at), _clone_status(row)))
+        cells = (row.name, row.zone, row.size, row.version, row.subnet, format_date(row.made_at))
+        rows.append((*cells, row.source, format_date(row.expires_at), _clone_status(row)))
     yield Columns(heads, rows, less=("subnet", "of", "zone", "created"))
 
 
@@ -464,14 +369,14 @@ def _clone(view: CloneView) -> Parts:
     yield Line(f"clone {row.name} of the zone {row.of}: {_clone_status(row)}", "bold")
     yield (
         f"zone {row.zone}, {plural(row.size, 'server')} of OpenNebula "
-        f"{row.version} in {row.subnet}, from {row.source}, created {_date(row.made_at)}, "
-        f"expires {_date(row.expires_at)}"
+        f"{row.version} in {row.subnet}, from {row.source}, created {format_date(row.made_at)}, "
+        f"expires {format_date(row.expires_at)}"
     )
     yield f"{view.user} at {view.endpoint}, password in {view.password_file}"
     if view.changed:
-        yield f"rows changed before the first start: {_counts(view.changed)}"
+        yield f"rows changed before the first start: {format_counts(view.changed)}"
     if view.parts:
-        yield _seconds("part", view.parts)
+        yield tabulate_seconds("part", view.parts)
     yield from view.notes
 
 
@@ -479,110 +384,3 @@ def _clone_status(row: CloneRow) -> str:
     if row.phase is not ClonePhase.READY:
         return "incomplete"
     return "expired" if row.expired else "serves"
-
-
-def _rehearsal(view: RehearsalView) -> Parts:
-    yield Line(view.title, "bold")
-    yield (
-        f"{view.verdict}: schema {view.from_schema} → {view.to_schema}, on a copy of {view.source} "
-        f"at log index {view.log_index}"
-    )
-    if view.migrators:
-        yield f"migrators: {', '.join(view.migrators)}"
-    if view.tables:
-        yield from _migrated(view)
-    if view.ahead_proven is not None:
-        yield from _migrated_ahead(view)
-    yield _seconds("rehearsed", view.parts)
-    if view.forecast:
-        yield _seconds("estimated write downtime, offline migration", view.forecast)
-        yield Line(f"estimated write downtime: {view.forecast_s:.1f} s", "bold")
-    if view.forecast_ahead:
-        yield _seconds("estimated write downtime, held stand-by", view.forecast_ahead)
-        yield Line(f"estimated write downtime: {view.forecast_ahead_s:.1f} s", "bold")
-    if view.why_this_way:
-        verb = "will take" if view.way is not None else "will be refused"
-        yield Line(f"a rollout {verb}: {view.why_this_way}", "bold" if view.way else "red")
-    if view.clone:
-        out = "unknown" if view.measured_s is None else f"{view.measured_s:.2f} s"
-        yield Line(f"write downtime of the rollout in the clone {view.clone}: {out}", "bold")
-        if view.measured:
-            yield _gaps(view.measured)
-    yield from _lines(view.notes, "yellow")
-    yield from _lines(view.refusals, "red")
-    if view.kept_as:
-        yield f"kept as {view.kept_as}"
-
-
-def _migrated(view: RehearsalView) -> Parts:
-    touched = [row for row in view.tables if row.change != "left alone"]
-    rows = [
-        (row.name, row.rows_before, row.rows_after, row.change, "accepted" if row.accepted else "")
-        for row in touched
-    ]
-    heads = ("table", "rows before", "after", "the migration", "loss")
-    yield Columns(heads, rows, right=("rows before", "after"))
-    yield f"{len(view.tables) - len(touched)} of {len(view.tables)} tables are unchanged"
-    yield f"files in /var/lib/one/.one: {'; '.join(view.files) or 'none changed'}"
-    yield f"pools read through the next oned: {_counts(view.pools)}"
-    yield (
-        f"database {amount(view.database_bytes)}, migrator's peak memory "
-        f"{amount(view.peak_rss_bytes)}, errors found by fsck {view.fsck_errors}"
-    )
-    removed = [f"{row} is {row.change}" for row in view.removed]
-    yield from _listed("the migrators print", view.warnings)
-    yield from _listed("OpenNebula will no longer manage these", removed)
-    yield from _listed(
-        "fsck finds in production already; for these, see `onebaton fsck` after the upgrade",
-        view.fsck_known,
-    )
-    yield from _listed(
-        "fsck finds only after the migration; the rollout repairs these", view.fsck_caused
-    )
-
-
-def _listed(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
-    if lines:
-        yield Line(f"{head}:", "yellow")
-        yield from (Line(line, "", "  ", "    ") for line in lines[:limit])
-    if len(lines) > limit:
-        yield f"  and {len(lines) - limit} more: see --json"
-
-
-def _migrated_ahead(view: RehearsalView) -> Parts:
-    if rows := _counts([(name, count) for name, count in view.brought_over if count]):
-        yield f"migrated ahead, then synced in batches: {rows}"
-    if view.batch_s is not None:
-        yield (
-            f"compared with those migrated whole: all {len(view.tables)} tables; the last batch "
-            f"took {view.batch_s:.1f} s"
-        )
-    if view.stamps:
-        yield f"not compared: {'; '.join(view.stamps)}"
-    if view.ahead_proven:
-        yield Line("migrated ahead: equal", "green")
-    yield from _lines((f"migrated ahead: not proved: {why}" for why in view.doubts), "yellow")
-
-
-def _seconds(head: str, parts: Sequence[PartRow]) -> Columns:
-    rows = [(row.what, f"{row.seconds:.1f}", row.source) for row in parts]
-    return Columns((head, "seconds", "source"), rows, right=("seconds",))
-
-
-def _lines(texts: Iterable[str], style: str = "") -> Iterator[Line]:
-    return (Line(text, style) for text in texts)
-
-
-def _counts(rows: Sequence[tuple[str, int]]) -> str:
-    return ", ".join(f"{name} {count}" for name, count in rows)
-
-
-def _date(at: float) -> str:
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
-
-
-def _time_of_day(at: float | None, *, ms: bool = False) -> str | None:
-    if at is None:
-        return None
-    text = time.strftime("%H:%M:%S", time.localtime(at))
-    return f"{text}.{int(at * 1000) % 1000:03d}" if ms else text

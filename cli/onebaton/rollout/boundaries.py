@@ -24,6 +24,7 @@ from onebaton.model.world import Health, World
 from onebaton.plural import plural
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.events import EventStream, Paused
+from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Clearance
 from onebaton.rollout.situation import DesiredState
@@ -88,6 +89,7 @@ class StageBoundaries:
     stop: threading.Event
     run: str
     desired: DesiredState
+    numbers: StepNumbers
     until: Stage | None
     again: str
     beyond: str
@@ -133,7 +135,7 @@ class StageBoundaries:
         if not progress.has_entered(stage) or stage in progress.ended:
             return False
         text = f"the stage {stage} is over; {route.describe_wait()}"
-        self.ctx.reporter.note(text)
+        self.ctx.reporter.detail(text)
         self._run_hook("after", stage)
         self.note.save(replace(progress, ended=(*progress.ended, stage)))
         self.events.emit(StageRow(self.ctx.clock.now(), stage, "over", text))
@@ -321,7 +323,7 @@ class StageBoundaries:
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
     def _stop(self, route: Itinerary) -> Clearance:
-        left = plural(len(route.ahead), "step is", "steps are")
+        left = plural(self.numbers.count_left(), "step is", "steps are")
         text = f"stopped after the stage {self.until}, as asked: {left} left"
         self.events.emit(Paused("stopped", self.beyond, (text, route.describe_wait())))
         return Clearance.STOP

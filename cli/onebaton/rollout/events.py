@@ -82,7 +82,7 @@ class EventStream:
             case Applying(step):
                 self.journal.write("started", step=step.id, text=str(step))
             case Timed():
-                self.console.note(str(event))
+                self.console.detail(str(event))
             case StepEnded(row, position) if row.outcome in ("done", "skipped"):
                 self.journal.write("done", step=row.step_id, text=row.what)
                 self.console.note(f"{position} {row.outcome} in {row.duration_s:.1f} s")
@@ -96,6 +96,9 @@ class EventStream:
 
     def note(self, text: str) -> None:
         self.console.note(text)
+
+    def detail(self, text: str) -> None:
+        self.console.detail(text)
 
     def progress(self, text: str) -> None:
         self.console.progress(text)

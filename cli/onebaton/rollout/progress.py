@@ -26,6 +26,7 @@ class RolloutRecord:
     :param strangers: names and addresses of replaced servers that onebaton did not create.
     :param strategy: a swap keeps no old generation, so it is aborted differently.
     :param lacking: the items without a fate that its first plan has shown; ``None`` if unknown.
+    :param steps: the ids of the plan's steps, so that a resumed run shows the same numbers.
     """
 
     image: str
@@ -36,6 +37,7 @@ class RolloutRecord:
     strategy: Strategy = "surge"
     strangers: tuple[str, ...] = ()
     lacking: tuple[str, ...] | None = None
+    steps: tuple[str, ...] = ()
 
 
 def goal_of(

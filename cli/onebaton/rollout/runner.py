@@ -23,6 +23,7 @@ from onebaton.errors import (
 )
 from onebaton.model.world import World
 from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, StepBegun, StepEnded
+from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
 from onebaton.rollout.steps.provision import Provision
@@ -58,6 +59,7 @@ class Runner:
     """Executes a plan.
 
     :param stop: set once the operator, or a cancelled pipeline, asked the run to stop.
+    :param numbers: if the steps are a part of a larger plan.
     """
 
     ctx: StepContext
@@ -66,6 +68,7 @@ class Runner:
     decide: Callable[[World], Plan]
     stop: threading.Event
     resume_command: str
+    numbers: StepNumbers | None = None
 
     def run(
         self, reached: Callable[[World, Plan], Clearance] = lambda _world, _plan: Clearance.GO
@@ -104,7 +107,7 @@ class Runner:
                 return
             step = plan.steps[0]
             taken += 1
-            position = f"[{taken}/{taken - 1 + len(plan)}]"
+            position = self._label(plan, taken)
             self.ctx.require_lock()
             self.events.emit(StepBegun(step, position))
             try:
@@ -126,6 +129,11 @@ class Runner:
                 failure = error if has_failed else None
                 has_failed = True
             previous = plan
+
+    def _label(self, plan: Plan, taken: int) -> str:
+        if self.numbers is not None:
+            return self.numbers.label(plan.steps[0].id)
+        return f"[{taken}/{taken - 1 + len(plan)}]"
 
     def _announce_end(self, plan: Plan, *, is_stopped: bool) -> None:
         next_id = plan.steps[0].id if plan.steps else ""

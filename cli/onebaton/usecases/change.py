@@ -22,6 +22,7 @@ from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries, operations
 from onebaton.rollout.drivers import report_outdated, update_drivers
 from onebaton.rollout.events import Event, EventStream, Listener, Planned
+from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.recorder import RunRecorder
@@ -34,7 +35,7 @@ from onebaton.state.lock import Lock
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.target import Target
-from onebaton.views import GapRow, ReportView
+from onebaton.views import ClosingNote, GapRow, ReportView
 
 
 class Forecast:
@@ -64,6 +65,7 @@ class Change:
         self.target = Target(context)
         self.run = name_run(context, command.split(maxsplit=1)[0])
         self._journal = Journal(context.store, context.clock, self.run)
+        self.numbers: StepNumbers | None = None
         self._probes: list[ServerProbe] = []
         self._stops = StopRequests(context.reporter)
         self._is_reporting = False
@@ -131,7 +133,9 @@ class Change:
             listeners = (self.recorder, Forecast(context), *listeners)
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
-                runner = Runner(ctx, events, partial(observer, context), decide, stop, resume)
+                runner = Runner(
+                    ctx, events, partial(observer, context), decide, stop, resume, self.numbers
+                )
                 reached = staged(runner).reached if staged else lambda _world, _plan: Clearance.GO
                 if probed == "nothing":
                     runner.run(reached)
@@ -300,7 +304,7 @@ class Change:
     def _keep(self, view: ReportView) -> ReportView:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
-        note = f"kept as {location}, and as .md and .json beside it"
+        note = ClosingNote(f"report: {location}")
         view = replace(view, notes=(*view.notes, *self._recovery.notes, note), alert=self.alert)
         kept.keep(self.context.store, view)
         self._recovery.forget()

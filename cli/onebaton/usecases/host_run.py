@@ -29,6 +29,7 @@ def observe_hosts(
     *,
     request: HostRequest | None = None,
     only: frozenset[int] | None = None,
+    seen: FleetUpgrade | None = None,
 ) -> FleetUpgrade:
     """The parameters are those of :class:`Goal`; ``command`` resumes the run."""
     servers = (*(member.server for member in world.members), *world.kept_servers)
@@ -43,6 +44,8 @@ def observe_hosts(
         context.options.command_line(command),
         context.accepted.items,
     )
+    if seen is not None:
+        upgrade.reuse(seen)
     upgrade.observe(world)
     return upgrade
 
@@ -83,6 +86,7 @@ class HostRun:
         *,
         request: HostRequest | None = None,
         only: frozenset[int] | None = None,
+        seen: FleetUpgrade | None = None,
     ) -> tuple[World, FleetUpgrade]:
         """Observe the hosts, once what a killed run had begun has ended."""
         context, command = self._context, self._change.command
@@ -90,7 +94,9 @@ class HostRun:
         if switchover is not None and any(switchover.leader in r.front_ends for r in records):
             self.park(switchover.leader)
         world = observe(context)
-        upgrade = observe_hosts(context, world, command, release, request=request, only=only)
+        upgrade = observe_hosts(
+            context, world, command, release, request=request, only=only, seen=seen
+        )
         upgrade.wait_for_interrupted(make_step_context(context), world)
         return world, upgrade
 
@@ -117,9 +123,11 @@ class HostRun:
         upgrade.records.is_rolling_back &= self._failure is not None
         upgrade.records.save()
 
-    def prepare(self, release: str | None, only: frozenset[int] | None) -> FleetUpgrade:
+    def prepare(
+        self, release: str | None, only: frozenset[int] | None, seen: FleetUpgrade | None = None
+    ) -> FleetUpgrade:
         """Check the hosts and take their waves, as a part of a change of the front-ends."""
-        world, upgrade = self.begin(release, only=only)
+        world, upgrade = self.begin(release, only=only, seen=seen)
         upgrade.check(world)
         self.take_waves(upgrade)
         upgrade.protect_deferred(world)

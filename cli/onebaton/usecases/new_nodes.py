@@ -1,10 +1,11 @@
 """Right before the leader changes: the new nodes get what the old ones have gained meanwhile."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from functools import partial
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
+from onebaton.model.facts import Undecided
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
@@ -26,15 +27,24 @@ def restart_new_nodes(change: Change, desired: DesiredState, world: World) -> bo
 
 
 def require_nothing_added(
-    change: Change, desired: DesiredState, world: World, known: Collection[str]
+    change: Change,
+    desired: DesiredState,
+    world: World,
+    known: Collection[str],
+    taken: Sequence[Undecided] | None,
 ) -> None:
-    """``known`` has what new nodes lacked when the rollout began, which its plan has shown."""
+    """``known`` has what new nodes lacked when the rollout began, which its plan has shown.
+
+    :param taken: an inventory that is still current.
+    """
     context = change.context
-    context.reporter.progress("taking the inventory of the old servers again")
+    if taken is None:
+        context.reporter.progress("taking the inventory of the old servers again")
+        taken = find_undecided(context, desired, world)
     old = {m.host.name for m in world.members if not _runs_image(m.node, desired)}
     added = [
         found
-        for found in find_undecided(context, desired, world)
+        for found in taken
         if found.item not in known and not old.isdisjoint(found.servers)
         if not is_accepted(found.item, context.accepted.items)
     ]

@@ -12,7 +12,7 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
 from onebaton.health.host_checks import list_warnings
 from onebaton.hypervisors.step import as_transitions
-from onebaton.hypervisors.upgrade import can_reach_hosts
+from onebaton.hypervisors.upgrade import FleetUpgrade, can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import Preview, StateIdentity
@@ -24,6 +24,7 @@ from onebaton.planner import PlanView, describe_roll, plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose, first_nodes
 from onebaton.review.settings import settings_of
+from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
@@ -45,6 +46,8 @@ class Decision:
 
     :param plan: for the front-ends.
     :param waves: of the hypervisors: before the leader changes, and after the last step.
+    :param preflight: what was read on the hypervisors for them.
+    :param numbered: the ids of the steps as an earlier plan of this rollout has numbered them.
     """
 
     desired: DesiredState
@@ -53,6 +56,8 @@ class Decision:
     examined: DoctorInputs | None
     waves: tuple[Sequence[Wave], Sequence[Wave]] = ((), ())
     host_warnings: tuple[str, ...] = ()
+    preflight: FleetUpgrade | None = None
+    numbered: tuple[str, ...] = ()
 
     @property
     def route(self) -> Itinerary:
@@ -71,9 +76,15 @@ class Decision:
         late = as_transitions(self.waves[1], steps[-1].after if steps else self.world.quorum)
         return Plan((*steps[:at], *early, *steps[at:], *late))
 
+    @property
+    def numbers(self) -> StepNumbers:
+        return StepNumbers.resume(self.numbered, [step.id for step in self.whole_plan.steps])
+
     def describe(self) -> PlanView:
         view = describe_roll(self.desired, self.world, self.whole_plan)
-        view = replace(view, warnings=(*view.warnings, *self.host_warnings))
+        numbers = self.numbers
+        steps = tuple(replace(row, number=numbers.reach(row.step_id)) for row in view.steps)
+        view = replace(view, steps=steps, warnings=(*view.warnings, *self.host_warnings))
         if self.examined is None:
             return view
         checkup, placement = self.examined.checkup, self.examined.placement
@@ -96,7 +107,9 @@ def decide(context: Context, desired: DesiredState, world: World) -> Decision:
     # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
     if nodes is not None and without_busy_members(desired, world) is not None:
         context.platform.pending(nodes)
-    return Decision(desired, world, plan, _ask_doctor(context, desired, world, plan))
+    examined, begun = _ask_doctor(context, desired, world, plan), context.notes.rollout.load()
+    numbered = begun.steps if begun and begun.digest == desired.image.digest else ()
+    return Decision(desired, world, plan, examined, numbered=numbered)
 
 
 def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None = None) -> Decision:
@@ -114,7 +127,7 @@ def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None 
         drivers = upgrade.fleet.drivers if leader_of(world).version == release else release
         early, late = late, plan_after(upgrade.goal, upgrade.fleet, late, drivers)
     warnings = list_host_warnings(upgrade, [*early, *late])
-    return replace(decision, waves=(early, late), host_warnings=warnings)
+    return replace(decision, waves=(early, late), host_warnings=warnings, preflight=upgrade)
 
 
 def show_plan(context: Context) -> PlanView:

@@ -39,6 +39,9 @@ from onebaton.usecases.review import (
 )
 from onebaton.views import ReportView
 
+#: A run that begins with the hypervisors repeats their pre-flight only after this time.
+PREFLIGHT_VALID_S = 300.0
+
 
 def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:
     """Carry out a rollout; with a reviewed plan, exactly that one.
@@ -53,16 +56,18 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
         suggesting_settings(context),
         begin_change(context, "rollout") as change,
     ):
-        world = observe(context, with_rate=True)
+        world, examined_at = observe(context, with_rate=True), context.clock.monotonic()
         guard = guard_plan(context, file, world)
         decision = decide(context, change.target.desired, world)
         decision = replace(decision, plan=guard.decided(world, decision.plan))
+        if file is not None:
+            decision = replace(decision, numbered=tuple(step.id for step in file.artefact.steps))
         _require_stage(context, decision)
         if _may_wait(decision):
             decision = add_hosts(context, decision, guard.hosts)
         if show_plan is not None and file is None:
             decision = confirm_plan(context, decision, show_plan)
-        rollout = Rollout(change, decision, guard)
+        rollout = Rollout(change, decision, guard, examined_at)
         if not rollout.has_work():
             return rollout.report_nothing()
         with rollout.begin():
@@ -122,7 +127,11 @@ def _require_stage(context: Context, decision: Decision) -> None:
 class Rollout:
     """One run of a rollout whose plan is approved."""
 
-    def __init__(self, change: Change, decision: Decision, guard: PlanGuard | NoGuard) -> None:
+    def __init__(
+        self, change: Change, decision: Decision, guard: PlanGuard | NoGuard, examined_at: float
+    ) -> None:
+        self._examined_at = examined_at
+        self._numbers = change.numbers = decision.numbers
         self._change, self._decision, self._guard = change, decision, guard
         self._context = context = change.context
         self._image = image = decision.desired.image
@@ -130,10 +139,12 @@ class Rollout:
         self._is_cut_over = bool(decision.world.kept_servers) or restarts_zone
         verb = "cut over" if self._is_cut_over else "rolled"
         self._title = f"zone {context.config.zone.name} {verb} to {image.version}"
-        self._cut = CutReport(context.clock, decision.world)
+        self._cut = CutReport(
+            context.clock, decision.world, is_probed=context.config.rollout.probe.enabled
+        )
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
-        self._record = replace(self._record, lacking=self._list_lacking())
+        self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
         self._notes: list[str] = []
         self._driver_notes: tuple[str, ...] = ()
         self._hosts, self._are_hosts_due = HostRun(change), context.config.upgrades_hosts
@@ -192,17 +203,26 @@ class Rollout:
         """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
         was_due, self._are_hosts_due = self._are_hosts_due, False
         if was_due:
-            if self._context.config.upgrades_hosts:
-                self._require_nothing_added(observe(self._context))
-            self._hosts.prepare(self._image.version, self._guard.hosts)
+            is_current = self._is_examination_current()
+            self._require_nothing_added(observe(self._context), is_current=is_current)
+            seen = self._decision.preflight if is_current else None
+            self._hosts.prepare(self._image.version, self._guard.hosts, seen)
         return was_due
 
-    def _require_nothing_added(self, world: World) -> None:
-        if self._change.cloud is not None and self._record.lacking is not None:
-            require_nothing_added(self._change, self._decision.desired, world, self._record.lacking)
+    def _is_examination_current(self) -> bool:
+        """Whether this run's first look is recent, and neither a step nor a hook has run since."""
+        hooks = self._context.config.stages.hooks
+        is_recent = self._context.clock.monotonic() - self._examined_at < PREFLIGHT_VALID_S
+        return is_recent and not (self._change.recorder.steps or hooks.before or hooks.after)
+
+    def _require_nothing_added(self, world: World, *, is_current: bool) -> None:
+        decision, lacking = self._decision, self._record.lacking
+        taken = decision.examined.checkup.undecided if is_current and decision.examined else None
+        if self._change.cloud is not None and lacking is not None:
+            require_nothing_added(self._change, decision.desired, world, lacking, taken)
 
     def _update_nodes(self, route: Itinerary) -> None:
-        self._require_nothing_added(route.world)
+        self._require_nothing_added(route.world, is_current=False)
         if self._change.cloud is not None:
             self._change.cloud.update_nodes(self._decision.desired, route)
 
@@ -272,6 +292,7 @@ class Rollout:
             stop=stop,
             run=change.run,
             desired=desired,
+            numbers=self._numbers,
             until=options.until,
             again=runner.resume_command,
             beyond=replace(options, until=None).command_line("rollout"),

@@ -1,7 +1,7 @@
 """Carries an operator's configuration changes over from an old node to new ones."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from onebaton import shell
 from onebaton.config.inventory import is_accepted
@@ -15,11 +15,15 @@ from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import configuration, inherited, onecfg
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
+from onebaton.parallel import on_all
 
 ONECFG_TIMEOUT_S = 300.0
 
 
+@dataclass(frozen=True)
 class NodeChanges(NodeAdapter):
+    _warned: set[ConfigChange] = field(default_factory=set, init=False)
+
     def read_changes(self, host: SshTarget) -> bytes:
         script = self._script("node/config/changed_configuration.sh")
         return read_archive(
@@ -81,7 +85,8 @@ class NodeChanges(NodeAdapter):
             )
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)
-        updated = {path for t in targets for path in self._update(t, files, found.removed, fresh)}
+        written = on_all(targets, lambda target: self._update(target, files, found.removed, fresh))
+        updated = {path for paths in written.values() for path in paths}
         changes = {change.path: change for change in found.changes if not change.conflict}
         for path in sorted(updated):
             change = changes.get(path, f"{path} as the image has it")
@@ -130,7 +135,9 @@ class NodeChanges(NodeAdapter):
         )
         rebased, notes = onecfg.rebase(edited, migrated, read_files(results), fresh)
         for note in notes:
-            self.reporter.warn(str(note))
+            if note not in self._warned:
+                self._warned.add(note)
+                self.reporter.warn(str(note))
         return rebased
 
     def _mount(

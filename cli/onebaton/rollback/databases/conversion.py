@@ -24,6 +24,7 @@ from onebaton.rollback.downgrade.obstacles import Obstacles
 from onebaton.rollback.model import Sides
 from onebaton.rollback.refusals import refuse_obstacles
 from onebaton.rollback.rows import Row
+from onebaton.views import DetailNote
 
 
 class SshConversion:
@@ -79,7 +80,7 @@ class SshConversion:
         refuse_obstacles(proof.run_fsck(catch_up))
         calls = dict(self._written.values())
         refuse_obstacles(proof.read_objects(calls))
-        proved = (
+        proved = DetailNote(
             "proved before the downtime: the migrator reproduces the new database, the old fsck "
             f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
         )

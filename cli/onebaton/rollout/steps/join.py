@@ -150,7 +150,7 @@ class Join(Step):
         began = ctx.clock.monotonic()
         wait_caught_up(_watching(ctx, world, host), leader, own)
         waited = ctx.clock.monotonic() - began
-        ctx.reporter.note(f"{host.name} is caught up {waited:.1f} s after it was listed")
+        ctx.reporter.detail(f"{host.name} is caught up {waited:.1f} s after it was listed")
 
     def verify(self, ctx: StepContext, world: World) -> None:
         """Check that the server accepts writes, and that its tables equal the source's.

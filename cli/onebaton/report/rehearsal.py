@@ -1,0 +1,120 @@
+"""A rehearsal on the terminal: its findings, and then its result."""
+
+from collections.abc import Sequence
+
+from onebaton.health.evidence import amount
+from onebaton.report.parts import (
+    Columns,
+    Line,
+    Parts,
+    as_lines,
+    format_counts,
+    tabulate_gaps,
+    tabulate_seconds,
+)
+from onebaton.views import RehearsalView
+
+
+def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
+    if verbose:
+        yield from _details(view)
+    yield from _findings(view)
+    yield from as_lines((f"the stand-by is not proved: {why}" for why in view.doubts), "yellow")
+    yield from as_lines(view.notes, "yellow")
+    yield from as_lines(view.refusals, "red")
+    yield ""
+    is_blocked = bool(view.refusals) or (view.verdict == "cut-over" and view.way is None)
+    result, colour = ("blocked", "red") if is_blocked else ("passed", "green")
+    yield Line(f"{view.title}: {result}", f"bold {colour}")
+    yield f"{view.verdict}: schema {view.from_schema} → {view.to_schema}; production is unchanged"
+    if view.tables:
+        lost = ", ".join(f"{table} ({rows})" for table, rows in view.losses.items())
+        yield f"rows that the migration drops: {lost or 'none'}"
+    yield from _downtime(view)
+    if view.kept_as:
+        yield f"report: {view.kept_as}"
+    if not is_blocked:
+        yield "next: `onebaton plan`, then `onebaton rollout`"
+
+
+def _downtime(view: RehearsalView) -> Parts:
+    if view.measured_s is not None:
+        yield Line(f"write downtime in the clone {view.clone}: {view.measured_s:.1f} s", "bold")
+    elif view.way == "stand-by":
+        both = f"{view.forecast_ahead_s:.1f} s ({view.forecast_s:.0f} s offline)"
+        yield Line(f"estimated write downtime: {both}", "bold")
+    elif view.way is not None:
+        yield Line(f"estimated write downtime: {view.forecast_s:.1f} s, offline", "bold")
+    elif view.why_this_way:
+        yield Line(f"a rollout will be refused: {view.why_this_way}", "red")
+
+
+def _details(view: RehearsalView) -> Parts:
+    yield f"a copy of {view.source} at log index {view.log_index}"
+    if view.migrators:
+        yield f"migrators: {', '.join(view.migrators)}"
+    if view.tables:
+        yield from _migrated(view)
+    if view.ahead_proven is not None:
+        yield from _migrated_ahead(view)
+    yield tabulate_seconds("rehearsed", view.parts)
+    if view.forecast:
+        yield tabulate_seconds("estimated write downtime, offline migration", view.forecast)
+    if view.forecast_ahead:
+        yield tabulate_seconds("estimated write downtime, held stand-by", view.forecast_ahead)
+    if view.way is not None:
+        yield f"a rollout will take: {view.why_this_way}"
+    if view.measured:
+        yield tabulate_gaps(view.measured)
+
+
+def _migrated(view: RehearsalView) -> Parts:
+    touched = [row for row in view.tables if row.change != "left alone"]
+    rows = [
+        (row.name, row.rows_before, row.rows_after, row.change, "accepted" if row.accepted else "")
+        for row in touched
+    ]
+    heads = ("table", "rows before", "after", "the migration", "loss")
+    yield Columns(heads, rows, right=("rows before", "after"))
+    yield f"{len(view.tables) - len(touched)} of {len(view.tables)} tables are unchanged"
+    yield f"files in /var/lib/one/.one: {'; '.join(view.files) or 'none changed'}"
+    yield f"pools read through the next oned: {format_counts(view.pools)}"
+    yield (
+        f"database {amount(view.database_bytes)}, migrator's peak memory "
+        f"{amount(view.peak_rss_bytes)}, errors found by fsck {view.fsck_errors}"
+    )
+
+
+def _findings(view: RehearsalView) -> Parts:
+    removed = [f"{row} is {row.change}" for row in view.removed]
+    yield from _listed("the migrators print", view.warnings)
+    yield from _listed("OpenNebula will no longer manage these", removed)
+    yield from _listed(
+        "fsck finds in production already; for these, see `onebaton fsck` after the upgrade",
+        view.fsck_known,
+    )
+    yield from _listed(
+        "fsck finds only after the migration; the rollout repairs these", view.fsck_caused
+    )
+
+
+def _listed(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
+    if lines:
+        yield Line(f"{head}:", "yellow")
+        yield from (Line(line, "", "  ", "    ") for line in lines[:limit])
+    if len(lines) > limit:
+        yield f"  and {len(lines) - limit} more: see --json"
+
+
+def _migrated_ahead(view: RehearsalView) -> Parts:
+    if rows := format_counts([(name, count) for name, count in view.brought_over if count]):
+        yield f"migrated ahead, then synced in batches: {rows}"
+    if view.batch_s is not None:
+        yield (
+            f"compared with those migrated whole: all {len(view.tables)} tables; the last batch "
+            f"took {view.batch_s:.1f} s"
+        )
+    if view.stamps:
+        yield f"not compared: {'; '.join(view.stamps)}"
+    if view.ahead_proven:
+        yield Line("migrated ahead: equal", "green")
