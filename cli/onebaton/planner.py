@@ -22,10 +22,10 @@ from onebaton.rollout.plan import (
 )
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import (
-    WAYS,
+    METHODS,
     CutoverOptions,
-    CutWay,
     DesiredState,
+    MethodName,
     Situation,
     served_cutover,
 )
@@ -102,7 +102,7 @@ def describe_roll(
     situation, last_cutover = Situation(desired, world), world.last_cutover
     warnings = (*_step_warnings(desired, plan), *kept_generation(last_cutover))
     if (method := cut_method(situation, plan)) is not None:
-        title, strategy = f"cut zone {desired.zone} over", f"cut-over, {WAYS[method]}"
+        title, strategy = f"cut zone {desired.zone} over", f"cut-over, {METHODS[method]}"
         reason = _cut_reason(situation, dated=dated)
         warnings = (*_cut_warnings(situation), *warnings)
     else:
@@ -122,7 +122,7 @@ def describe_roll(
     )
 
 
-def cut_method(situation: Situation, plan: Plan) -> CutWay | None:
+def cut_method(situation: Situation, plan: Plan) -> MethodName | None:
     """How the plan cuts over; ``None`` for a roll or a swap."""
     if not (situation.cutting or situation.needs_cut_over):
         return None
@@ -189,7 +189,7 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
     when = _when(cut, dated=dated)
     return (
         f"{text}{ran}; rehearsed {when} ({found.kept_as}): "
-        f"estimated write downtime {WAYS[situation.way]}: {out}"
+        f"estimated write downtime {METHODS[situation.way]}: {out}"
     )
 
 

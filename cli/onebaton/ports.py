@@ -464,14 +464,14 @@ class Hypervisors(Protocol):
 
 
 class Copies(Protocol):
-    """Copies of the zone on new nodes, migrated ahead. Sources are only read.
+    """Copies of the zone on new nodes, premigrated. Sources are only read.
 
     A new node has two databases. The *warm* one has the zone's own schema and is kept current by
     shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it.
     """
 
     def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
-        """Set the seeded database aside as the warm one, copy it, and migrate the whole copy.
+        """Set the seeded database aside as the replica, copy it, and migrate the whole copy.
 
         An interrupted call starts over.
 
@@ -484,7 +484,7 @@ class Copies(Protocol):
     def follow(
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
-        """Ship the log into the warm database, and apply the changes to the migrated one.
+        """Ship the log into the replica, and apply the changes to the migrated one.
 
         Works beside a held ``oned``; its own rows (Raft's state, its server list) stay as they are.
 
@@ -506,8 +506,8 @@ class Copies(Protocol):
         not grow with the database.
         """
 
-    def warm_checksums(self, host: SshTarget) -> Checksums:
-        """``CHECKSUM TABLE`` of the warm database, as ``FrontEndRaft.table_checksums``."""
+    def replica_checksums(self, host: SshTarget) -> Checksums:
+        """``CHECKSUM TABLE`` of the replica, as ``FrontEndRaft.table_checksums``."""
 
     def mark_complete(self, host: SshTarget) -> None:
         """Mark the migrated copy as complete, so that the node counts as seeded."""

@@ -26,9 +26,12 @@ KEEP, DISCARD = ("rollback",), ("rollback", "--discard-writes")
 
 
 def fill(estate: Estate, machines: int) -> None:
-    cloud = Cloud(estate)
-    cloud.set_up()
-    cloud.create_undeployed_vm(VM)
+    Cloud(estate).set_up()
+    add_machines(estate, machines)
+
+
+def add_machines(estate: Estate, machines: int) -> None:
+    Cloud(estate).create_undeployed_vm(VM)
     wait_whole(estate, HAND_BUILT)
     copies = "".join((HERE / name).read_text() for name in ("copy_machine.sql", "copy_history.sql"))
     for address in estate.addresses(HAND_BUILT):

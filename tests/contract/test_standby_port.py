@@ -48,7 +48,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "follow": lambda port, host: port.follow(host, host, timeout_s=TIMEOUT_S),
     "prime": lambda port, host: port.prime(host, host, timeout_s=TIMEOUT_S).__enter__(),
     "differing_rows": lambda port, host: port.differing_rows(host, host),
-    "warm_checksums": lambda port, host: port.warm_checksums(host),
+    "replica_checksums": lambda port, host: port.replica_checksums(host),
     "hold": lambda port, host: port.hold(
         host, server=ANY, election_timeout_ms=1000, outside=[host.address], timeout_s=TIMEOUT_S
     ),
@@ -178,7 +178,7 @@ def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, p
         ("follow", StepFailedError),
         ("prime", StepFailedError),
         ("differing_rows", StepFailedError),
-        ("warm_checksums", StepFailedError),
+        ("replica_checksums", StepFailedError),
         ("hold", RefusedError),
         ("heartbeat", UnavailableError),
         ("unfence", StepFailedError),
@@ -312,7 +312,7 @@ def test_a_discarded_server_is_masked_and_has_no_database(lab, port, new):
     assert port.is_abandoned(new)
 
 
-# A copy that is migrated ahead
+# A copy that is premigrated
 
 
 def test_a_database_that_is_no_seed_is_not_set_aside(lab, port, old):
@@ -339,7 +339,7 @@ def test_a_migration_begins_again_from_the_warm_copy_or_a_newer_seed(lab, port, 
         facts = lab.frontends.facts(new)
         assert facts.ahead == PremigratedCopy(PremigrationStage.MIGRATED, position)
         assert (facts.schema, facts.database) == (SCHEMAS[VERSION], position)
-        assert port.warm_checksums(new) == (position, checksums)
+        assert port.replica_checksums(new) == (position, checksums)
 
     begin()
     lab.write(old)
@@ -368,7 +368,7 @@ def test_the_rows_of_a_failed_batch_come_with_the_next(lab, port, old, new):
     batch = follow(lab)
     assert (batch.records, batch.rows[TABLE]) == (0, 1)
     assert lab.frontends.facts(new).database == batch.reached
-    assert port.warm_checksums(new) == lab.frontends.raft.table_checksums(old)
+    assert port.replica_checksums(new) == lab.frontends.raft.table_checksums(old)
 
 
 def test_a_primed_batch_has_the_rows_from_before_and_after_the_priming(lab, port, old, new):
@@ -555,7 +555,7 @@ def test_a_settled_server_leads_without_its_copies(lab, port, new):
         port.settle(new)
         assert read_stage(lab) is None
     with pytest.raises(StepFailedError):
-        port.warm_checksums(new)
+        port.replica_checksums(new)
     lab.wait_leading(new)
     assert lab.frontends.facts(new).schema == SCHEMAS[VERSION]
 
@@ -587,7 +587,7 @@ def test_a_complete_copy_counts_as_a_seed_and_keeps_its_warm_database_until_sett
         port.mark_complete(new)
         facts = lab.frontends.facts(new)
         assert (facts.ahead, facts.schema) == (None, SCHEMAS[VERSION])
-    assert port.warm_checksums(new)[0] == facts.database
+    assert port.replica_checksums(new)[0] == facts.database
     port.settle(new)
     with pytest.raises(StepFailedError):
-        port.warm_checksums(new)
+        port.replica_checksums(new)

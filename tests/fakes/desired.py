@@ -42,7 +42,7 @@ def desired(
     *,
     of: Image | None = None,
     election_timeout_ms: int = NORMAL_MS,
-    steered_timeout_ms: int = STEERED_MS,
+    preferred_timeout_ms: int = STEERED_MS,
     cut: CutoverOptions | None = None,
 ) -> DesiredState:
     """A zone ``z`` of that size on 6.10.5."""
@@ -54,7 +54,7 @@ def desired(
         SLOTS,
         gates=Gates(),
         oned=OnedConfig(election_timeout_ms=election_timeout_ms),
-        steered_timeout_ms=steered_timeout_ms,
+        preferred_timeout_ms=preferred_timeout_ms,
         cut=cut or CutoverOptions(),
     )
 

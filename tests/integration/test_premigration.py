@@ -1,4 +1,4 @@
-"""A copy migrated ahead on a real node, followed in batches, against one migrated whole.
+"""A copy premigrated on a real node, followed in batches, against one migrated whole.
 
 The tests go down one road, and each begins where the one before it ended. A difference stays, so it
 is enough to compare the copy with a whole one now and then.
@@ -84,7 +84,7 @@ class Road:
         return contents_of(NodeDatabase(self.lab.ssh, self.node, database))
 
     def whole(self) -> Contents:
-        """The warm database of this moment, migrated whole."""
+        """The replica of this moment, migrated whole."""
         self.nodes.copy_database(self.node, "opennebula_warm", REFERENCE, timeout_s=60)
         self.nodes.upgrade(self.node, REFERENCE, way="beside", timeout_s=60)
         return self.contents(REFERENCE)
@@ -298,7 +298,7 @@ def test_a_row_that_differs_from_the_source_is_named(road):
     road.sql(road.node, "opennebula_changes", f"UPDATE vm_pool SET {USED} = 1")
     assert road.ahead.differing_rows(road.source, road.node) == ("vm_pool",)
     road.sql(road.node, "opennebula_warm", f"UPDATE vm_pool SET uid = 0 WHERE oid = {VMS + 1}")
-    # Nothing to ship: what changed in the warm database comes over all the same.
+    # Nothing to ship: what changed in the replica comes over all the same.
     assert road.ahead.follow(road.source, road.node, timeout_s=60).rows == {"vm_pool": 1}
     assert road.ahead.differing_rows(road.source, road.node) == ()
     assert road.unequal() == []
@@ -405,7 +405,7 @@ def test_what_was_written_is_told_from_the_log(road):
 
 def test_warm_sums_are_those_of_the_source(road):
     there = road.lab.frontends.raft.table_checksums(road.source)
-    here = road.ahead.warm_checksums(road.node)
+    here = road.ahead.replica_checksums(road.node)
     assert here[0] == there[0]
     assert here[1] == there[1]
     assert len(here[1]) > 30
@@ -470,7 +470,7 @@ def _prove(road: Road, migrations: Migrations) -> PremigrationProof:
     """What a rehearsal does, with writes meanwhile."""
     migrations.clear(road.node)
     road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
-    assert migrations.migrate_ahead(road.node, timeout_s=120) > 300
+    assert migrations.premigrate(road.node, timeout_s=120) > 300
     held_back = road.sql(road.node, "opennebula_ahead", "SELECT COUNT(*) FROM vm_pool")
     assert int(held_back[0][0]) < VMS - 100
     road.write(
@@ -533,8 +533,8 @@ def test_a_user_who_lists_a_vm_is_found_out_though_neither_is_in_a_sample(road, 
 
 
 def test_an_interrupted_proof_is_cleared_away(road, migrations):
-    migrations.migrate_ahead(road.node, timeout_s=120)
-    migrations.migrate_ahead(road.node, timeout_s=120)
+    migrations.premigrate(road.node, timeout_s=120)
+    migrations.premigrate(road.node, timeout_s=120)
     assert migrations.clear(road.node)
     assert {name for name in _databases(road) if name.startswith("opennebula")} == {"opennebula"}
     triggers = "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = DATABASE()"

@@ -1,4 +1,4 @@
-"""A copy migrated ahead, in a real MariaDB, with migrators whose result depends on other rows."""
+"""A copy premigrated, in a real MariaDB, with migrators whose result depends on other rows."""
 # ruff: noqa: S608 - statements of the tests' own
 
 import shutil

@@ -163,7 +163,7 @@ def test_a_moment_of_equal_index_is_found_while_both_are_written(pair, behind):
 
 
 def test_positions_that_never_meet_come_back_without_sums(pair, monkeypatch):
-    monkeypatch.setattr(raft_log, "PATIENCE_S", 0.2)
+    monkeypatch.setattr(raft_log, "SETTLE_TIMEOUT_S", 0.2)
     _do(pair[0], _log(pair[0], 1, applied=True))
     (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
     assert (one.last_applied, other.last_applied) == (1, 0)
@@ -217,7 +217,7 @@ def test_a_saturated_server_that_is_caught_before_many_marks_is_no_difference(pa
 
 
 def test_a_lasting_difference_is_told_although_nothing_settles(pair, monkeypatch):
-    monkeypatch.setattr(raft_log, "PATIENCE_S", 0.5)
+    monkeypatch.setattr(raft_log, "SETTLE_TIMEOUT_S", 0.5)
     for database in pair:
         _do(database, _log(database, 1, applied=False))
     _do(pair[0], _document(7))

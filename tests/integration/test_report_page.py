@@ -16,7 +16,7 @@ T = 1_795_363_200.0
 STEPS = (
     ("provision:b", "provision demo-b1, demo-b2, demo-b3", 0, 5.0),
     ("seed:b", "seed demo-b1, demo-b2, demo-b3 from demo-a2", 6, 1.9),
-    ("join:demo-b1", "join demo-b1, steered to lead", 8, 22.9),
+    ("join:demo-b1", "join demo-b1 as the preferred leader", 8, 22.9),
     ("restart:demo-a3", "restart demo-a3", 31, 8.5),
     ("hand-over:0", "hand over from server 0 (demo-a1) to demo-b1", 40, 2.4),
 )

@@ -80,7 +80,7 @@ def test_the_master_waits_for_its_turn(federation: Federation):
         site.bake()
         rehearsal = json.loads(site.onebaton("rehearse", "--json").out)
         assert rehearsal["way"] == "stand-by", rehearsal["doubts"]
-    assert "it is the turn of zone west" in federation.master.refusal("rollout")
+    assert "upgrade zone west first" in federation.master.refusal("rollout")
 
 
 def cut_over(federation: Federation, site: Site) -> None:

@@ -11,7 +11,7 @@ from unittest import mock
 
 from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import desired
-from tests.fakes.simulated.cutover import WAYS
+from tests.fakes.simulated.cutover import METHODS
 from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
@@ -362,7 +362,7 @@ def play_single(schedule: Schedule, tell: Callable[[str], None]) -> Outcome:
     case = Single(
         is_solo=dice.random() < 0.7,
         size=dice.choice((1, 3, 5)),
-        way=dice.choice(WAYS),
+        way=dice.choice(METHODS),
         changes_schema=dice.random() < 0.7,
     )
     tell(str(case))

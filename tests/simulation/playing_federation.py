@@ -70,7 +70,7 @@ def play_federated(seed: int, tell: Callable[[str], None] | None = None) -> Outc
 
 def _cut_over(schedule: Schedule, role: str, dice: random.Random, tell) -> Outcome:
     """Only crashes and cuts of the link fall. Half of the slaves are rolled back afterwards."""
-    goal, outcome = cutover.goal_of(dice.choice(cutover.WAYS)), Outcome(end="cut over")
+    goal, outcome = cutover.goal_of(dice.choice(cutover.METHODS)), Outcome(end="cut over")
     cluster = cutover.zone(goal)
     other = OTHER_ZONES[role](cluster)
 

@@ -26,7 +26,7 @@ def play_hosts(seed: int, tell: Callable[[str], None] = nobody_looks) -> Outcome
     """Raises DangerError unless each host ends upgraded, in its first state, with its VMs."""
     dice = random.Random(seed)
     kind = dice.choice(KINDS)
-    goal = desired(3) if kind == "roll" else cutover.goal_of(dice.choice(cutover.WAYS))
+    goal = desired(3) if kind == "roll" else cutover.goal_of(dice.choice(cutover.METHODS))
     cluster = cutover.zone(goal)
     hosts = SimulatedHosts(cluster, dice.randrange(4, 8), vms=1)
     for host in hosts.hosts[3:]:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from tests.fakes.danger import DiedError, insist
 from tests.fakes.simulated.cluster import nobody_looks
-from tests.fakes.simulated.cutover import WAYS, assert_served_by_the_old, goal_of, zone
+from tests.fakes.simulated.cutover import METHODS, assert_served_by_the_old, goal_of, zone
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing import AGAIN_AFTER_S, Outcome
@@ -23,11 +23,11 @@ def play_rollback(schedule: Schedule, tell: Callable[[str], None] | None = None)
     dice, tell = random.Random(schedule.seed + 7), tell or nobody_looks
     if dice.random() < 0.3:
         case = Single(
-            dice.random() < 0.7, dice.choice((1, 3)), dice.choice(WAYS), dice.random() < 0.7
+            dice.random() < 0.7, dice.choice((1, 3)), dice.choice(METHODS), dice.random() < 0.7
         )
         cluster, goal, assert_rolled_back = case.build(), case.goal, case.assert_served_by_the_old
     else:
-        goal, assert_rolled_back = goal_of(dice.choice(WAYS)), assert_served_by_the_old
+        goal, assert_rolled_back = goal_of(dice.choice(METHODS)), assert_served_by_the_old
         cluster = zone(goal, own=schedule.own, leader=schedule.leader % 3)
     Tool(cluster, goal).roll()
     cluster.clock.sleep(dice.uniform(0.0, 5.0))

@@ -75,12 +75,12 @@ def test_a_copy_is_changed_and_proved_and_the_fence_tried_before_and_after():
     there = Stage()
     before = there.make()
     assert there.nodes.calls == [
-        "knock from z-a1",
+        "probe from z-a1",
         "seed z-a1 from cloud-a2",
         "read",
         "change",
         "prove",
-        "knock from z-a1",
+        "probe from z-a1",
     ]
     assert before.endpoints == PRODUCTION
     machine = there.cluster.machines["z-a1"]
@@ -120,8 +120,8 @@ def test_a_node_that_reaches_a_hypervisor_is_not_started():
 def test_every_node_of_a_clone_is_tried():
     there = Stage(desired(3, of=OLD))
     there.make()
-    knocks = [call for call in there.nodes.calls if call.startswith("knock")]
-    assert knocks == [f"knock from z-a{n}" for n in (1, 2, 3)] * 2
+    probes = [call for call in there.nodes.calls if call.startswith("probe")]
+    assert probes == [f"probe from z-a{n}" for n in (1, 2, 3)] * 2
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_a_copy_for_the_next_release_is_migrated_before_it_is_changed():
 
     there.cluster.standby.upgrade = upgrade
     there.make()
-    assert migrated == [["knock from z-a1", "seed z-a1 from cloud-a2"]]
+    assert migrated == [["probe from z-a1", "seed z-a1 from cloud-a2"]]
 
 
 def test_a_clone_that_serves_is_proved_on_all_its_machines():

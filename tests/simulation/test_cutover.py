@@ -11,9 +11,9 @@ from tests.fakes.desired import SCHEMA
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.cluster import PASSWORD, TRAFFIC, USER, SimulatedCluster, let_happen
 from tests.fakes.simulated.cutover import (
+    METHODS,
     NEXT_SCHEMA,
     PAUSES_S,
-    WAYS,
     assert_served_by_the_new,
     assert_served_by_the_old,
     go_on,
@@ -31,7 +31,7 @@ from tests.fakes.simulated.tool import Tool
 from onebaton.errors import LockedError, OnebatonError
 from onebaton.model.image import Schema
 from onebaton.model.zone import RaftState, RaftStatus
-from onebaton.rollout.situation import CutWay, DesiredState
+from onebaton.rollout.situation import DesiredState, MethodName
 from onebaton.rollout.steps.step import Step
 
 #: How long a cut-over may take, and what an old or new server needs to start and to lead.
@@ -39,8 +39,8 @@ MAX_OUTAGE_S, START_S = 40, 35
 
 
 @pytest.mark.parametrize("own", [True, False], ids=["own", "foreign"])
-@pytest.mark.parametrize("way", WAYS)
-def test_a_cut_over_keeps_every_acknowledged_write(way: CutWay, own: bool) -> None:
+@pytest.mark.parametrize("way", METHODS)
+def test_a_cut_over_keeps_every_acknowledged_write(way: MethodName, own: bool) -> None:
     goal = goal_of(way)
     cluster = zone(goal, own=own)
     taken = Tool(cluster, goal).roll()
@@ -49,7 +49,7 @@ def test_a_cut_over_keeps_every_acknowledged_write(way: CutWay, own: bool) -> No
     assert_served_by_the_new(cluster, goal)
     assert cluster.elections == [first]
     assert len(cluster.acknowledged) > 80
-    # Of the plain way: two seconds of migration, five to start, one to be elected.
+    # Of the offline migration: two seconds of migration, five to start, one to be elected.
     assert cluster.longest_gap_s < (3.0 if way == "stand-by" else 11.0)
 
 
@@ -131,8 +131,8 @@ def test_default_quotas_that_change_in_the_last_seconds_are_told() -> None:
 # The tool dies
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_a_cut_over_may_die_before_and_after_each_change(way: CutWay) -> None:
+@pytest.mark.parametrize("way", METHODS)
+def test_a_cut_over_may_die_before_and_after_each_change(way: MethodName) -> None:
     """The next run finishes it, whatever there is by then.
 
     Of the moments before the cut, when the tool's end is no more than that of a roll, some.
@@ -148,8 +148,8 @@ def test_a_cut_over_may_die_before_and_after_each_change(way: CutWay) -> None:
         assert_served_by_the_new(cluster, goal)
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_a_run_that_dies_in_a_cut_over_and_is_not_repeated(way: CutWay) -> None:
+@pytest.mark.parametrize("way", METHODS)
+def test_a_run_that_dies_in_a_cut_over_and_is_not_repeated(way: MethodName) -> None:
     """One generation serves again by itself; the next run understands what happened."""
     goal = goal_of(way, max_outage_s=MAX_OUTAGE_S)
     trunk = zone(goal)
@@ -261,8 +261,8 @@ def test_rows_that_differ_in_the_last_batch_are_taken_back() -> None:
     through(cluster, goal)
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_an_overrun_budget_is_taken_back(way: CutWay) -> None:
+@pytest.mark.parametrize("way", METHODS)
+def test_an_overrun_budget_is_taken_back(way: MethodName) -> None:
     goal = goal_of(way, max_outage_s=12.0)
     cluster = zone(goal)
     let_happen(cluster, "after freeze z-a3", lambda: cluster.clock.sleep(13.0))

@@ -3,7 +3,7 @@
 import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import VIP, SimulatedCluster, let_die, let_happen
-from tests.fakes.simulated.cutover import WAYS, assert_served_by_the_new, go_on, goal_of, zone
+from tests.fakes.simulated.cutover import METHODS, assert_served_by_the_new, go_on, goal_of, zone
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
@@ -58,7 +58,7 @@ def test_the_plain_way_causes_no_further_election_with_slow_starts() -> None:
     assert cluster.elections == ["z-b1"]
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", METHODS)
 @pytest.mark.parametrize("moment", [LISTED, "after note_known z-b2", "before add_server z-b3"])
 def test_the_same_run_recovers_the_zone_and_finishes(way, moment: str) -> None:
     goal = goal_of(way)

@@ -145,7 +145,7 @@ def test_the_copies_hold_what_was_written_meanwhile():
     view = there.rehearse()
     shipped = next(p.what for p in view.parts if p.what.startswith("log shipped again"))
     (records,) = map(int, re.findall(r"\((\d+) records\)", shipped))
-    # While a copy was migrated ahead, clients went on writing.
+    # While a copy was premigrated, clients went on writing.
     assert records > 0
     assert view.log_index > 0
 
@@ -179,7 +179,7 @@ def test_a_node_kept_from_another_image_is_replaced_and_seeded_anew():
 
 
 def prepare(there: Stage, number: int, stage: PremigrationStage) -> None:
-    """A new node whose copy was migrated ahead, as a rollout that was stopped leaves it."""
+    """A new node whose copy was premigrated, as a rollout that was stopped leaves it."""
     cluster = there.cluster
     specs = [node.spec for node in cluster.platform.nodes()]
     cluster.platform.apply([*specs, there.goal.specs("b")[number]])

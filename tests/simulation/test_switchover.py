@@ -31,7 +31,7 @@ def assert_at_rest(cluster: SimulatedCluster, elections: list[str], size: int = 
     assert cluster.elections == elections
     assert set(cluster.servers) == set(range(size))
     followers = [oned for oned in cluster.raft.oneds.values() if oned is not cluster.leader]
-    assert {oned.patience_s for oned in followers} == {NORMAL_MS / 1000}
+    assert {oned.election_timeout_s for oned in followers} == {NORMAL_MS / 1000}
     assert not any(machine.masked for machine in cluster.machines.values())
     assert notes_in(cluster.store).switchover.load() is None
 
@@ -83,7 +83,7 @@ def test_an_earlier_successor_that_was_deposed_does_not_compete() -> None:
     cluster = running_zone(GOAL)
     Tool(cluster, GOAL).switch_over("z-a2")
     elect(cluster, "z-a1")
-    assert cluster.raft.oneds["z-a2"].patience_s < NORMAL_MS / 1000
+    assert cluster.raft.oneds["z-a2"].election_timeout_s < NORMAL_MS / 1000
     assert Tool(cluster, GOAL).switch_over("z-a3")[:2] == ["restart:z-a2", "restart:z-a3"]
     assert_at_rest(cluster, ["z-a2", "z-a1", "z-a3"])
 

@@ -25,7 +25,8 @@ def test_a_surge_of_three_line_by_line():
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
         "2 seed z-b1, z-b2, z-b3 from z-a2 "
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
-        "3 join z-b1, steered to lead (3 of 4 needed, 3 healthy seen, survives no further failure)",
+        "3 join z-b1 as the preferred leader "
+        "(3 of 4 needed, 3 healthy seen, survives no further failure)",
         "4 join z-b2 (3 of 5 needed, 4 healthy seen, survives 1 more failure)",
         "5 join z-b3 (4 of 6 needed, 5 healthy seen, survives 1 more failure)",
         "6 retire server 1 (z-a2) (4 of 6 needed, 5 healthy seen, survives 1 more failure)",
@@ -48,7 +49,7 @@ def test_a_swap_line_by_line():
     assert [row.what for row in view.steps[:4]] == [
         "swap server 1 (z-a2): stop it, and re-create its machine from onebaton/z:6.10.5",
         "seed z-a2 from z-a3",
-        "join z-a2, steered to lead",
+        "join z-a2 as the preferred leader",
         "swap server 2 (z-a3): stop it, and re-create its machine from onebaton/z:6.10.5",
     ]
     (warning,) = view.warnings
@@ -85,7 +86,7 @@ def test_a_cut_over_with_the_held_stand_by_line_by_line():
         "failure meanwhile",
     )
     assert [f"{row.number} {row.what} ({row.quorum})" for row in view.steps[2:6]] == [
-        "3 migrate copies ahead on z-b1, z-b2, z-b3 "
+        "3 premigrate copies on z-b1, z-b2, z-b3 "
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
         "4 start the next release on z-b1, held: it cannot win an election "
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
@@ -106,10 +107,10 @@ def test_a_cut_over_shows_why_it_is_an_offline_migration_and_what_is_lost():
     )
     cut = replace(goal.cut, accepted=AcceptedLosses.parse({"document_pool", "hook_log"}))
     view = view_of(zone(replace(goal, cut=cut)))
-    assert view.strategy == "cut-over, the plain way"
+    assert view.strategy == "cut-over, by offline migration"
     assert view.reason.endswith(
         "to 7.0.0; rehearsed 3 hours ago (rehearsals/1.json): estimated write downtime "
-        "the plain way: unknown"
+        "by offline migration: unknown"
     )
     assert view.warnings == (
         "rows of document_pool are lost, as accepted: 2099 → 0 in the rehearsal",

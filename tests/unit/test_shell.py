@@ -82,7 +82,7 @@ def test_what_is_sent_can_be_parsed(name):
 
 def test_a_forgotten_parameter_is_refused_here_and_not_on_the_machine():
     with pytest.raises(TypeError, match="takes"):
-        shell.script("node/access/knock.sh")
+        shell.script("node/access/tcp_probe.sh")
 
 
 def test_a_value_arrives_as_it_is():

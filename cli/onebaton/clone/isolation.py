@@ -291,7 +291,7 @@ class CloneNodes:
     def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
         """The endpoints that respond to a node, even with a refusal."""
         answering = find_reachable(
-            self.ssh, node, places, patience_s=CONNECT_S, timeout_s=PROBE_TIMEOUT_S
+            self.ssh, node, places, connect_timeout_s=CONNECT_S, timeout_s=PROBE_TIMEOUT_S
         )
         return tuple(sorted(Place(*place) for place in answering))
 

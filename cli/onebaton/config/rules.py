@@ -123,39 +123,44 @@ def find_examples(config: ClusterConfig) -> Iterator[Conflict]:
 
 def _steered_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
     """With both at 500 ms, such elections were observed (docs/opennebula.md, "Elections")."""
-    steered = config.rollout.steered_election_timeout_ms
+    preferred = config.rollout.steered_election_timeout_ms
     broadcast = config.oned.broadcast_timeout_ms
-    if steered < 2 * broadcast:
+    if preferred < 2 * broadcast:
         yield (
             _steered_or(config, "broadcast_timeout_ms"),
-            f"the steered timeout {steered} is less than twice oned.broadcast_timeout_ms "
+            f"the short timeout {preferred} is less than twice oned.broadcast_timeout_ms "
             f"({broadcast}): the node would start elections against a healthy leader",
         )
 
 
 def _steered_before_others(config: ClusterConfig) -> Iterator[Conflict]:
-    steered, election = config.rollout.steered_election_timeout_ms, config.oned.election_timeout_ms
-    if steered >= election:
+    preferred, election = (
+        config.rollout.steered_election_timeout_ms,
+        config.oned.election_timeout_ms,
+    )
+    if preferred >= election:
         yield (
             _steered_or(config, "election_timeout_ms"),
-            f"the steered timeout {steered} is not below oned.election_timeout_ms "
+            f"the short timeout {preferred} is not below oned.election_timeout_ms "
             f"({election}): the node would not be the first to stand for election",
         )
 
 
 def _steered_or(config: ClusterConfig, other: str) -> str:
-    """The key of the steered timeout if the file sets it, else that of the other setting."""
-    steered = "steered_election_timeout_ms"
-    return f"rollout.{steered}" if steered in config.rollout.model_fields_set else f"oned.{other}"
+    """The key of the short timeout if the file sets it, else that of the other setting."""
+    preferred = "steered_election_timeout_ms"
+    return (
+        f"rollout.{preferred}" if preferred in config.rollout.model_fields_set else f"oned.{other}"
+    )
 
 
 def _downtime(config: ClusterConfig) -> Iterator[Conflict]:
     allowed_s = config.rollout.max_outage_s
-    steered_ms = config.rollout.steered_election_timeout_ms
-    if allowed_s * 1000 <= steered_ms:
+    preferred_ms = config.rollout.steered_election_timeout_ms
+    if allowed_s * 1000 <= preferred_ms:
         yield (
             "rollout.max_outage_s",
-            f"no cut-over fits {allowed_s:g} s: the steered timeout alone is {steered_ms} ms",
+            f"no cut-over fits {allowed_s:g} s: the short timeout alone is {preferred_ms} ms",
         )
 
 

@@ -21,7 +21,7 @@ from onebaton.rollout.steps.step import StepContext, require_leads
 class CutMethod(ABC):
     """How the new leader gets the zone's data in its own schema.
 
-    :param others: new nodes whose copies are also migrated ahead.
+    :param others: new nodes whose copies are also premigrated.
     :param images: ``None`` unless the old generation is a single server.
     """
 

@@ -15,7 +15,7 @@ class OfflineCut(CutMethod):
     def _catch_up(self) -> None:
         new = self.new
         # This creates the database's user: the migrator needs it, and a seed lacks it.
-        self.ctx.configure(new.host, new.server.id, (new.server,), steered=True)
+        self.ctx.configure(new.host, new.server.id, (new.server,), preferred=True)
         ship_until_caught_up(self.ctx, self.old.source, new.host)
         self._make_equal(require_parity_before_start)
 

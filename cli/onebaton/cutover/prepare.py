@@ -45,7 +45,7 @@ class Prepare(Step):
         return "prepare:" + ",".join(self.targets)
 
     def __str__(self) -> str:
-        return f"migrate copies ahead on {', '.join(self.targets)}"
+        return f"premigrate copies on {', '.join(self.targets)}"
 
     def world_after(self, situation: Situation) -> World:
         def migrated(facts: FrontEndFacts) -> FrontEndFacts:
@@ -68,7 +68,7 @@ class Prepare(Step):
                 ctx.configure(host, SOLO_ID)
                 ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
                 run = ctx.copies.begin(host, timeout_s=ONEDB_TIMEOUT_S)
-                ctx.reporter.detail(f"{host.name}: migrated ahead in {run.seconds:.1f} s")
+                ctx.reporter.detail(f"{host.name}: premigrated in {run.seconds:.1f} s")
             catch_up_in_batches(ctx, source, host)
 
         on_all([host_named(world, name) for name in self.targets], prepare)
@@ -104,7 +104,7 @@ class Hold(Step):
         facts = ctx.frontends.facts(host_named(world, self.node))
         stage = stage_of(facts)
         if stage not in COMPLETE_STAGES:
-            raise RefusedError(f"the copy on {self.node} is not migrated ahead")
+            raise RefusedError(f"the copy on {self.node} is not premigrated")
         return stage is not PremigrationStage.HELD or not facts.oned_active
 
     def apply(self, ctx: StepContext, world: World) -> None:
@@ -172,11 +172,11 @@ def hold(
     """
     for _ in range(max_starts):
         catch_up_in_batches(ctx, source, host, *others)
-        ctx.configure(host, server.id, (server,), steered=True)
+        ctx.configure(host, server.id, (server,), preferred=True)
         is_new = ctx.standby.hold(
             host,
             server=server,
-            election_timeout_ms=ctx.steered_timeout_ms,
+            election_timeout_ms=ctx.preferred_timeout_ms,
             outside=[*(peer.address for peer in production), *(vip.address for vip in ctx.vips)],
             timeout_s=ctx.timeouts.start_s,
         )
@@ -199,8 +199,8 @@ def start_followers(ctx: StepContext, leader: Server, hosts: Sequence[SshTarget]
     servers = (leader, *future.values())
 
     def start(host: SshTarget) -> None:
-        if not is_waiting_as(ctx, host, future[host], servers, steered=False):
-            start_outside(ctx, host, future[host], servers, steered=False)
+        if not is_waiting_as(ctx, host, future[host], servers, preferred=False):
+            start_outside(ctx, host, future[host], servers, preferred=False)
 
     on_all(hosts, start)
 
@@ -221,15 +221,15 @@ def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
     )
 
 
-def require_warm_parity(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
-    """Refuse unless the warm database equals its source at the same log index."""
+def require_replica_parity(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
+    """Refuse unless the replica equals its source at the same log index."""
     timeout_s = ctx.timeouts.catch_up_s
     require_parity_after_catch_up(
         ctx,
         source,
-        f"the warm copy on {host.name}",
+        f"the replica on {host.name}",
         bring=lambda index: ctx.copies.follow(source, host, up_to=index, timeout_s=timeout_s),
-        read=lambda: ctx.copies.warm_checksums(host),
+        read=lambda: ctx.copies.replica_checksums(host),
         resolution=(
             "No zone uses it. Run `onebaton abort`, then the same command again to re-create the "
             "new nodes."

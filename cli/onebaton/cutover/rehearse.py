@@ -34,8 +34,8 @@ from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import large_enough, require_gates, same_schema
 from onebaton.rollout.situation import (
     CutoverOptions,
-    CutWay,
     DesiredState,
+    MethodName,
     Situation,
     allowed_outage_s,
 )
@@ -46,7 +46,7 @@ from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
 from onebaton.zone.api import session_of
 
-#: The node's disk must hold the database this many times: the warm one, the copy migrated ahead,
+#: The node's disk must hold the database this many times: the replica, the copy premigrated,
 #: the copy migrated whole, and the new tables that a migrator writes beside the old ones.
 DATABASES_AT_ONCE = 4
 #: Additional room for MariaDB's own logs.
@@ -75,7 +75,7 @@ class Rehearsal:
         """Rehearse, then remove the node.
 
         :param accepted: tables that may lose rows.
-        :param keep: keep the node with its warm database, and its ``oned`` masked.
+        :param keep: keep the node with its replica, and its ``oned`` masked.
         """
         began_at = self.ctx.clock.now()
         situation = self._check_situation()
@@ -164,7 +164,7 @@ class Rehearsal:
             )
         blockers = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
         # A machine that is down is replaced, so its facts do not apply to the new one.
-        is_warm = situation.is_up(spec) and situation.is_seeded(spec)
+        has_replica = situation.is_up(spec) and situation.is_seeded(spec)
         begin = ctx.clock.monotonic()
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, again=self.again)
@@ -174,7 +174,7 @@ class Rehearsal:
         host = host_named(there, spec.name)
         self.migrations.clear(host)
         self._require_room(source.host, host)
-        if is_warm:
+        if has_replica:
             ctx.reporter.note(f"{spec.name} was kept, and is being caught up")
         else:
             begin = ctx.clock.monotonic()
@@ -225,7 +225,7 @@ class Rehearsal:
     # The copies
 
     def _catch_up(self, source: SshTarget, host: SshTarget, what: str) -> None:
-        """Ship the zone's log until the warm database is in sync; ``what`` is for the report."""
+        """Ship the zone's log until the replica is in sync; ``what`` is for the report."""
         begin = self.ctx.clock.monotonic()
         records = ship_until_caught_up(self.ctx, source, host)
         self.watch.since(begin, f"{what} ({records} records)")
@@ -275,7 +275,7 @@ class Rehearsal:
         ctx, migrations, watch = self.ctx, self.migrations, self.watch
         # Before any migration: the first one creates files that later ones leave alone.
         files = migrations.secret_files(host)
-        failed = self._migrate_ahead(host)
+        failed = self._premigrate(host)
         # Production's writes in the meantime have to be transferred in batches.
         self._catch_up(source.host, host, "log shipped again until in sync")
         begin = ctx.clock.monotonic()
@@ -283,7 +283,7 @@ class Rehearsal:
         records_s = ctx.clock.monotonic() - begin
         log_index = ctx.frontends.raft.log_position(host).last_applied
         begin = ctx.clock.monotonic()
-        ctx.reporter.progress("copying the database beside the warm one")
+        ctx.reporter.progress("copying the database beside the replica")
         migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
         watch.since(begin, f"{duration.COPY} replica")
         before = migrations.contents(host)
@@ -348,20 +348,20 @@ class Rehearsal:
             fsck_caused=tuple(line for line in found if line not in known)[:KEPT_LINES],
         )
 
-    def _migrate_ahead(self, host: SshTarget) -> PremigrationProof | None:
+    def _premigrate(self, host: SshTarget) -> PremigrationProof | None:
         """Migrate a copy ahead, as for a stand-by; return a disproof if that fails.
 
         The rehearsal then continues, because the offline migration does not need this copy. If the
         migrator itself is broken, the rehearsal fails at the whole copy.
         """
         begin = self.ctx.clock.monotonic()
-        self.ctx.reporter.progress("migrating a copy ahead, without a sample of its rows")
+        self.ctx.reporter.progress("premigrating a copy, without a sample of its rows")
         try:
-            rows = self.migrations.migrate_ahead(host, timeout_s=ONEDB_TIMEOUT_S)
+            rows = self.migrations.premigrate(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
-            self.ctx.reporter.warn(f"no copy could be migrated ahead: {error.message}")
+            self.ctx.reporter.warn(f"no copy could be premigrated: {error.message}")
             return _disproof(error)
-        self.watch.since(begin, f"a copy migrated ahead, {rows} rows held back")
+        self.watch.since(begin, f"a premigrated copy, {rows} rows held back")
         return None
 
     def _prove(self, host: SshTarget) -> PremigrationProof:
@@ -383,7 +383,8 @@ class Rehearsal:
             view,
             ahead_proven=not proof.differing,
             doubts=tuple(
-                f"the copies migrated ahead and whole differ: {what}" for what in proof.differing
+                f"the premigrated and the fully migrated copy differ: {what}"
+                for what in proof.differing
             ),
             stamps=NOT_COMPARED if proof.rows else (),
             brought_over=tuple(sorted(proof.rows.items())),
@@ -394,7 +395,7 @@ class Rehearsal:
         forecast = estimate_standby(
             records_s=records_s,
             batch_s=proof.seconds,
-            steered_s=self.desired.steered_timeout_ms / 1000,
+            preferred_s=self.desired.preferred_timeout_ms / 1000,
         )
         if self.ctx.tracks_changes:
             note = "the estimate includes reading all rows, which rollout.track_changes avoids"
@@ -524,9 +525,11 @@ def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]
     )
 
 
-def estimate_standby(*, records_s: float, batch_s: float, steered_s: float) -> tuple[PartRow, ...]:
+def estimate_standby(
+    *, records_s: float, batch_s: float, preferred_s: float
+) -> tuple[PartRow, ...]:
     """The held stand-by's parts. Only a source without a log takes longer with more rows."""
-    election_s = max(_ELECTION_S, steered_s)
+    election_s = max(_ELECTION_S, preferred_s)
     return (
         _STOP,
         PartRow("the last log records", records_s, _MEASURED_HERE),
@@ -540,13 +543,13 @@ def _sum(forecast: Sequence[PartRow]) -> float:
     return round(sum(part.seconds for part in forecast), 1)
 
 
-def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[CutWay | None, str]:
+def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[MethodName | None, str]:
     """The method that a rollout will use, and why; ``None`` if it is unproven or too slow."""
-    doubts = "; ".join(view.doubts) or "no copy was migrated ahead"
-    way: CutWay
+    doubts = "; ".join(view.doubts) or "no copy was premigrated"
+    way: MethodName
     if view.ahead_proven and options.way != "plain":
         way, named = "stand-by", "the held stand-by"
-        because = "a copy migrated ahead ended up equal to one migrated whole"
+        because = "a premigrated copy ended up equal to one migrated whole"
     elif options.way == "stand-by":
         return None, f"the held stand-by was requested, but not proven: {doubts}"
     else:

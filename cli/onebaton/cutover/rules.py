@@ -2,7 +2,7 @@
 
 A cut-over changes the database schema, so that old and new servers cannot share a zone, or replaces
 a single server, which has no majority to hand over to. The new nodes are created, seeded and, for
-the held stand-by, migrated ahead while the old generation serves. One step, ``CutOver``, stops the
+the held stand-by, premigrated while the old generation serves. One step, ``CutOver``, stops the
 old generation and lets one new node lead a zone of its own. The other new nodes join it by the
 rules of a roll.
 
@@ -32,7 +32,7 @@ from onebaton.model.zone import OLDEST_RELEASE, version_key
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
-from onebaton.rollout.situation import WAYS, CutWay, Situation, allowed_outage_s, stage_of
+from onebaton.rollout.situation import METHODS, MethodName, Situation, allowed_outage_s, stage_of
 from onebaton.views import RehearsalView
 
 _UNITS = ((86400.0, "days"), (3600.0, "hours"), (60.0, "minutes"))
@@ -175,7 +175,7 @@ def standby_proven(situation: Situation) -> Iterator[Finding]:
     if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
             "standby-unproven",
-            "a copy migrated ahead was not proven equal to one migrated whole",
+            "a premigrated copy was not proven equal to one migrated whole",
             "; ".join(cut.rehearsal.doubts) or f"not tried in {cut.rehearsal.kept_as}",
             "Use the offline migration (`--cut plain`), or let the rehearsal decide (`--cut "
             "auto`).",
@@ -198,7 +198,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     yield Finding(
         "downtime-too-long",
         "the write downtime would exceed its limit",
-        f"{outage_s:.1f} s {WAYS[situation.way]}, and {allowed_s:g} s are allowed",
+        f"{outage_s:.1f} s {METHODS[situation.way]}, and {allowed_s:g} s are allowed",
         remedy,
     )
 
@@ -282,7 +282,7 @@ def finish_cut(situation: Situation) -> Choice | None:
     last_cutover = situation.world.last_cutover
     if last_cutover is None or not situation.cutting:
         return None
-    way: CutWay = "plain" if last_cutover.is_offline else "stand-by"
+    way: MethodName = "plain" if last_cutover.is_offline else "stand-by"
     others = _completed(situation, last_cutover.node)
     return (
         CutOver(last_cutover.node, way, others, situation.desired.size),
@@ -373,7 +373,7 @@ def _first(situation: Situation) -> NodeSpec:
 
 
 def _completed(situation: Situation, first: str) -> tuple[str, ...]:
-    """Names of the other nodes whose copies are migrated ahead and only lack the last records."""
+    """Names of the other nodes whose copies are premigrated and only lack the last records."""
     return tuple(
         spec.name
         for spec in situation.targets

@@ -5,7 +5,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from onebaton.cutover.method import CutMethod, require_reached
-from onebaton.cutover.prepare import hold, require_warm_parity, start_followers
+from onebaton.cutover.prepare import hold, require_replica_parity, start_followers
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.cutover import SETTINGS
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
@@ -22,7 +22,7 @@ class StandbyCut(CutMethod):
 
     def _catch_up(self) -> None:
         ctx, old, new, others = self.ctx, self.old, self.new, self.others
-        self._make_equal(require_warm_parity)
+        self._make_equal(require_replica_parity)
         start_followers(ctx, new.server, others)
         on_all(
             others, partial(ctx.frontends.service.wait_admissible, timeout_s=ctx.timeouts.start_s)

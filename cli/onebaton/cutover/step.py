@@ -16,7 +16,7 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server
-from onebaton.rollout.situation import CutWay, Situation, allowed_outage_s
+from onebaton.rollout.situation import MethodName, Situation, allowed_outage_s
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import (
     SOME_TIME,
@@ -43,14 +43,14 @@ class CutOver(Step):
     The new zone then has one server; the other new nodes join it next.
 
     :param way: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
-    :param others: new nodes whose copies are also migrated ahead, and completed afterwards.
+    :param others: new nodes whose copies are also premigrated, and completed afterwards.
     :param size: of the new zone when it is complete.
     """
 
     stage = "cut"
     restarts_zone = True
     node: str
-    way: CutWay
+    way: MethodName
     others: tuple[str, ...] = field(compare=False, default=())
     size: int = field(compare=False, default=1)
 
@@ -93,7 +93,7 @@ class CutOver(Step):
             there.server if there is not None else server,
             situation.facts_of(spec) or unseen,
             index=index,
-            steered=True,
+            preferred=True,
         )
         return replace(
             world,

@@ -162,7 +162,7 @@ class OnedbRun:
 class Batch:
     """The changes applied to a pre-migrated copy in one round.
 
-    :param records: log records, or rows of a source without a log, copied to the warm database.
+    :param records: log records, or rows of a source without a log, copied to the replica.
     :param rows: changed or deleted rows, by table.
     :param reached: the log position of both databases now.
     :param migrator_s: seconds of ``onedb upgrade``; 0 if nothing changed.

@@ -47,11 +47,11 @@ class LogPosition:
 
 
 class PremigrationStage(Enum):
-    """The state of a database copy that is migrated ahead of a cut-over."""
+    """The state of a database copy that is premigrated of a cut-over."""
 
     #: The warm copy is set aside; its migrated one is not complete.
     WARM = "warm"
-    #: The migrated copy follows the warm one.
+    #: The migrated copy follows the replica.
     MIGRATED = "migrated"
     #: The next release's ``oned`` runs on the migrated copy, and can win no election.
     HELD = "held"

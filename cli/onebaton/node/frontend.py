@@ -25,7 +25,7 @@ from onebaton.ports import FrontEnds
 from onebaton.waiting import Pending, wait_for
 
 #: Timeout for a connection to another server's machine.
-KNOCK_S = 5
+TCP_PROBE_S = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,7 @@ class SshFrontEnds(NodeAdapter, FrontEnds):
             self.ssh,
             source,
             [(target.address, port) for port in ports],
-            patience_s=round(KNOCK_S * self.config.deadline_factor),
+            connect_timeout_s=round(TCP_PROBE_S * self.config.deadline_factor),
             timeout_s=SHORT_TIMEOUT_S,
             announce=source.address,
         )

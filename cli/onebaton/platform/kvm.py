@@ -243,7 +243,7 @@ class KvmPlatform(ModulePlatform):
         return found
 
     def _warn_of_twin(self, name: str, uri: str, machine: Seen) -> None:
-        """A host that was given up has returned, with a node that has been replaced since."""
+        """A host that was abandoned has returned, with a node that has been replaced since."""
         commands = f"destroy {machine.instance}; undefine {machine.instance}"
         self.reporter.warn(
             f"{host_name(uri)} has a former machine of {name}, which was replaced. If its "

@@ -56,7 +56,7 @@ def _details(view: RehearsalView) -> Parts:
     if view.tables:
         yield from _migrated(view)
     if view.ahead_proven is not None:
-        yield from _migrated_ahead(view)
+        yield from _premigrated(view)
     yield tabulate_seconds("rehearsed", view.parts)
     if view.forecast:
         yield tabulate_seconds("estimated write downtime, offline migration", view.forecast)
@@ -106,9 +106,9 @@ def _listed(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
         yield f"  and {len(lines) - limit} more: see --json"
 
 
-def _migrated_ahead(view: RehearsalView) -> Parts:
+def _premigrated(view: RehearsalView) -> Parts:
     if rows := format_counts([(name, count) for name, count in view.brought_over if count]):
-        yield f"migrated ahead, then synced in batches: {rows}"
+        yield f"premigrated, then synced in batches: {rows}"
     if view.batch_s is not None:
         yield (
             f"compared with those migrated whole: all {len(view.tables)} tables; the last batch "
@@ -117,4 +117,4 @@ def _migrated_ahead(view: RehearsalView) -> Parts:
     if view.stamps:
         yield f"not compared: {'; '.join(view.stamps)}"
     if view.ahead_proven:
-        yield Line("migrated ahead: equal", "green")
+        yield Line("premigrated: equal", "green")

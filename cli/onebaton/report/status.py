@@ -216,8 +216,8 @@ def _member_row(member: Member) -> MemberRow:
 
 
 _PREMIGRATION_ROLES = {
-    PremigrationStage.WARM: "being migrated ahead",
-    PremigrationStage.MIGRATED: "migrated ahead",
+    PremigrationStage.WARM: "being premigrated",
+    PremigrationStage.MIGRATED: "premigrated",
     PremigrationStage.HELD: "held stand-by",
     PremigrationStage.RELEASED: "",
 }

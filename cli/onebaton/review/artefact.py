@@ -16,7 +16,7 @@ from onebaton.model.finding import Verdict
 from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.options import HostRequest
 from onebaton.planner import PlanRow
-from onebaton.rollout.situation import CutWay
+from onebaton.rollout.situation import MethodName
 from onebaton.state.store import digest_of
 
 _STRICT = ConfigDict(strict=True, extra="forbid")
@@ -154,7 +154,7 @@ class Artefact:
     asked: PlanOptions
     title: str
     strategy: str
-    cut_way: CutWay | None
+    cut_way: MethodName | None
     reason: str
     from_version: str | None
     from_schema: str | None

@@ -155,13 +155,13 @@ def _votes(quorum: Quorum) -> Votes:
 
 
 def _gaps(desired: DesiredState, plan: Plan) -> Iterator[PlannedGap]:
-    steered_s = desired.steered_timeout_ms / 1000
+    preferred_s = desired.preferred_timeout_ms / 1000
     for step in plan.steps:
         if isinstance(step, HandOver):
             yield PlannedGap(
                 step.id,
-                round(steered_s + AFTER_ELECTION_S, 1),
-                f"one election, steered: {steered_s:g} s until the new leader stands for it, and "
+                round(preferred_s + AFTER_ELECTION_S, 1),
+                f"one election: {preferred_s:g} s until the new leader stands for it, and "
                 f"up to {AFTER_ELECTION_S:g} s until the virtual IP has moved",
             )
         if isinstance(step, CutOver):

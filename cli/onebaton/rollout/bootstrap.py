@@ -195,7 +195,7 @@ class BootstrapFirstServer(Step):
         spec = spec_named(situation, self.node)
         server = Server(0, spec.name, situation.desired.endpoint(spec.address))
         facts = replace(booted(situation), secret_digest=FUTURE_SECRETS)
-        first = leading_alone(situation, server, facts, index=0, steered=False)
+        first = leading_alone(situation, server, facts, index=0, preferred=False)
         settings = world.settings or OnedSettings(
             "STANDALONE", world.zone.id, 0, timeout_ms, 500, 1000, 250_000
         )

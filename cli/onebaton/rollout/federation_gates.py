@@ -40,7 +40,7 @@ def _slaves_first(situation: Situation, slaves: Zones) -> Iterator[Finding]:
         if zone.version and version_key(zone.version)[:2] < version_key(version)[:2]:
             yield Finding(
                 "not-its-turn",
-                f"it is the turn of zone {zone.name}: the master is cut over last",
+                f"upgrade zone {zone.name} first: the master is cut over last",
                 f"{zone.name} runs {zone.version}",
                 f"Upgrade it to {version} first, with its own cluster.yaml.",
             )

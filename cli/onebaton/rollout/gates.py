@@ -201,20 +201,20 @@ def steering(situation: Situation) -> Iterator[Finding]:
     settings, desired = situation.world.settings, situation.desired
     if settings is None or not situation.old_leads:
         return
-    steered = desired.steered_timeout_ms
-    if steered < 2 * settings.broadcast_timeout_ms:
+    preferred = desired.preferred_timeout_ms
+    if preferred < 2 * settings.broadcast_timeout_ms:
         yield Finding(
             "steering-too-short",
-            "the steered election timeout would depose healthy leaders",
-            f"{steered} ms, and heartbeats come every {settings.broadcast_timeout_ms} ms",
+            "the preferred leader's election timeout would depose healthy leaders",
+            f"{preferred} ms, and heartbeats come every {settings.broadcast_timeout_ms} ms",
             f"Set rollout.steered_election_timeout_ms to {2 * settings.broadcast_timeout_ms} "
             "or more.",
         )
-    if steered >= desired.oned.election_timeout_ms:
+    if preferred >= desired.oned.election_timeout_ms:
         yield Finding(
             "steering-too-long",
-            "the steered election timeout would not win the election",
-            f"{steered} ms, and the other servers' is {desired.oned.election_timeout_ms} ms",
+            "the preferred leader's election timeout would not win the election",
+            f"{preferred} ms, and the other servers' is {desired.oned.election_timeout_ms} ms",
             "Set rollout.steered_election_timeout_ms below oned.election_timeout_ms.",
         )
 

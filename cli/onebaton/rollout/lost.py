@@ -1,6 +1,6 @@
 """The plan for a server whose machine is lost in the middle of a rollout.
 
-The rollout creates the new machines, so the lost one is only given up: it is destroyed first, so
+The rollout creates the new machines, so the lost one is only abandoned: it is destroyed first, so
 that it cannot start and vote again, and its server then leaves the zone. In a swap, the server
 stays listed. Only a machine that the platform shows as stopped or gone counts as lost.
 """

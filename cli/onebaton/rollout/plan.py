@@ -322,15 +322,15 @@ def restart(situation: Situation) -> Choice | None:
         if member.is_leader or member.facts is None or source is None:
             continue
         timeout_ms = member.facts.election_timeout_ms
-        steered = timeout_ms == situation.desired.steered_timeout_ms
+        preferred = timeout_ms == situation.desired.preferred_timeout_ms
         others = (m.server for m in situation.new if m is not member)
         unknown = [s.name for s in others if s.known_as not in member.facts.known_servers]
         chosen = situation.is_preferred_leader(member)
-        if chosen and not steered:
+        if chosen and not preferred:
             why = "it is to win the election, and needs the shorter timeout for it"
         elif unknown and not chosen:
             why = f"it does not know {', '.join(unknown)}, and could not forward writes there"
-        elif situation.old_leads and steered and not chosen:
+        elif situation.old_leads and preferred and not chosen:
             why = "it must not compete in the one election"
         else:
             continue
@@ -413,11 +413,11 @@ def _join(situation: Situation, spec: NodeSpec, why: str) -> Choice:
     ahead = [m for m in situation.new if m.server.address != spec.address]
     member = situation.member_of(spec)
     first = all(member is not None and member.server.id < m.server.id for m in ahead)
-    steered = first and situation.old_leads
+    preferred = first and situation.old_leads
     source = source_name(situation, spec)
-    if steered:
+    if preferred:
         why += "; the first is known to all later ones, so it is the one to lead"
     later = tuple(s for s in situation.waiting if s != spec)
     # After an interrupted join, the later nodes may be missing or not seeded yet.
     together = all(situation.is_seeded(s) for s in later)
-    return Join(spec.name, steered, source, later, together), why
+    return Join(spec.name, preferred, source, later, together), why

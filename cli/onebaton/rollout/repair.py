@@ -296,10 +296,10 @@ def next_in_parking(situation: Situation, name: str) -> Choice | None:
 
 def _next_in_unparking(situation: Situation, name: str) -> Choice | None:
     member = find_member(situation.world, name)
-    return bring_back(situation, member, steered=False) if parked(member) else None
+    return bring_back(situation, member, preferred=False) if parked(member) else None
 
 
-def bring_back(situation: Situation, member: Member, *, steered: bool) -> Choice | None:
+def bring_back(situation: Situation, member: Member, *, preferred: bool) -> Choice | None:
     """Start a listed server; it is seeded first if the log cannot complete its database."""
     own, source = member.facts, situation.copy_source_for(member)
     if own is None or source is None or source.facts is None:
@@ -311,7 +311,7 @@ def bring_back(situation: Situation, member: Member, *, steered: bool) -> Choice
             "the leader no longer holds all that it lacks, or data, secrets or schema differ",
         )
     return (
-        Restart(member.server, steered, source.host.name),
+        Restart(member.server, preferred, source.host.name),
         "it keeps its id, and catches up before it starts",
     )
 

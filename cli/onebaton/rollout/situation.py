@@ -25,14 +25,17 @@ from onebaton.model.zone import Quorum, RaftState, Server, xmlrpc_endpoint
 from onebaton.views import RehearsalView
 
 Strategy = Literal["surge", "one-by-one", "swap"]
-CutWay = Literal["stand-by", "plain"]
-WAYS: dict[CutWay, str] = {"stand-by": "with the held stand-by", "plain": "the plain way"}
+MethodName = Literal["stand-by", "plain"]
+METHODS: dict[MethodName, str] = {
+    "stand-by": "with the held stand-by",
+    "plain": "by offline migration",
+}
 
 #: Downtime limit with a stand-by: the cut takes about three seconds unless something hangs.
 STANDBY_OUTAGE_S = 60.0
 
 
-def allowed_outage_s(max_outage_s: float, way: CutWay, deadline_factor: float) -> float:
+def allowed_outage_s(max_outage_s: float, way: MethodName, deadline_factor: float) -> float:
     """The downtime after which a cut is rolled back; never more than the operator allows."""
     hangs_after_s = STANDBY_OUTAGE_S * deadline_factor
     return min(max_outage_s, hangs_after_s) if way == "stand-by" else max_outage_s
@@ -86,7 +89,7 @@ class DesiredState:
     :param zone: name of the zone; names of its nodes begin with it.
     :param slots: addresses of each generation, ``a`` and ``b``: while one serves, the other is
         free for the next.
-    :param steered_timeout_ms: election timeout of the server that is to lead next.
+    :param preferred_timeout_ms: election timeout of the server that is to lead next.
     :param replacement: a machine that counts as old, whatever it runs.
     :param given_up: digest of the image that an aborted swap leaves; empty otherwise. Its machines
         are swapped even if they are unhealthy.
@@ -101,7 +104,7 @@ class DesiredState:
     slots: Mapping[str, tuple[str, ...]]
     gates: Gates
     oned: OnedConfig
-    steered_timeout_ms: int
+    preferred_timeout_ms: int
     port: int = 2633
     cut: CutoverOptions = CutoverOptions()
     replacement: Replacement | None = None
@@ -381,7 +384,7 @@ class Situation:
         return self.changes_schema or self.single is not None
 
     @cached_property
-    def way(self) -> CutWay:
+    def way(self) -> MethodName:
         cut = self.desired.cut
         if cut.way != "auto":
             return cut.way
@@ -531,7 +534,7 @@ class Situation:
         if facts is None or source is None or source.facts is None:
             return False
         if facts.ahead is not None and self.member_of(spec) is None:
-            return self.needs_cut_over and self._is_warm(facts)
+            return self.needs_cut_over and self._has_replica(facts)
         return shares_secrets_and_schema(facts, source.facts) and self._is_good(facts.database)
 
     def _is_good(self, position: LogPosition | None) -> bool:
@@ -546,7 +549,7 @@ class Situation:
         whole = cut_index is None or (position is not None and position.last_applied >= cut_index)
         return whole and self.is_in_log_window(position)
 
-    def _is_warm(self, facts: FrontEndFacts) -> bool:
+    def _has_replica(self, facts: FrontEndFacts) -> bool:
         """Whether the node holds a copy with the old schema that the log can still complete.
 
         Secrets are ignored: migrators may add files there (docs/opennebula.md, "Migrators").

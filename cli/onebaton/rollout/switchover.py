@@ -147,7 +147,7 @@ def _start_stopped(situation: Switchover) -> Choice | None:
     """Start the old leader again, or a follower whose restart was interrupted."""
     for member in situation.down:
         if not (situation.parks and member is situation.old_leader):
-            return bring_back(situation, member, steered=situation.is_preferred_leader(member))
+            return bring_back(situation, member, preferred=situation.is_preferred_leader(member))
     return None
 
 
@@ -158,7 +158,7 @@ def _restart_competitor(situation: Switchover) -> Choice | None:
             continue
         if _may_compete(situation, member):
             why = "it may run with another election timeout than the usual one"
-            return Restart(member.server, steered=False, source=source.host.name), why
+            return Restart(member.server, preferred=False, source=source.host.name), why
     return None
 
 

@@ -331,7 +331,7 @@ def make_step_context(context: Context) -> StepContext:
         port=config.zone.port,
         credentials=lambda: (config.zone.credentials.user, context.password),
         oned=config.oned,
-        steered_timeout_ms=config.rollout.steered_election_timeout_ms,
+        preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
         timeouts=config.timeouts,
         gates=config.rollout.gates,
         copies=context.copies,

@@ -64,7 +64,7 @@ def _remove_lost(context: Context, node: str, decide: Callable[[World], Plan]) -
     with begin_change(context, f"replace {node}") as change:
         change.carry_out(observe(context), decide)
         rest = (f"the rollout replaces it; to resume: {context.options.command_line('rollout')}",)
-        title = f"zone {context.config.zone.name}: the machine {node} is given up"
+        title = f"zone {context.config.zone.name}: the machine {node} is abandoned"
         return change.report(title, notes=rest, nothing=rest)
 
 

@@ -72,7 +72,7 @@ class Target:
             slots={name: tuple(map(str, group)) for name, group in config.network.generations},
             gates=config.rollout.gates,
             oned=config.oned,
-            steered_timeout_ms=config.rollout.steered_election_timeout_ms,
+            preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
             port=config.zone.port,
             cut=CutoverOptions(
                 way=context.options.cut or config.rollout.cut,

@@ -113,7 +113,7 @@ def hold(lab: "Lab", action: Hold) -> Steps:
         machine = lab.named(action.node)
         insist(
             machine.stage in (PremigrationStage.MIGRATED, PremigrationStage.HELD),
-            f"{machine.name} is not migrated ahead",
+            f"{machine.name} is not premigrated",
         )
         insist(machine.schema == lab.desired.image.schema, f"{machine.name} cannot start")
         machine.oned, machine.masked, machine.stage = True, False, PremigrationStage.HELD
@@ -168,7 +168,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
             insist(new.stage is PremigrationStage.HELD and new.oned, f"{new.name} is not held")
             new.warm = new.index = _noted(lab).cut_index
             return
-        insist(new.stage is None and not new.oned, f"{new.name} is migrated ahead")
+        insist(new.stage is None and not new.oned, f"{new.name} is premigrated")
         if new.schema == _noted(lab).schema:
             new.index = _noted(lab).cut_index
 

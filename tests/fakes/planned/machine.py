@@ -13,7 +13,7 @@ class Machine:
 
     :ivar spec: ``None`` if the platform does not know it.
     :ivar index: last record of its log, all applied; ``None`` without a database.
-    :ivar stage: how far it is with a copy migrated ahead, which ``index`` and ``schema`` are of.
+    :ivar stage: how far it is with a premigrated copy, which ``index`` and ``schema`` are of.
     :ivar passed_over: a record that it will never apply, though later ones are.
     :ivar waits: its ``oned`` runs before the zone lists it, and can ask nobody for a vote.
     :ivar warm: last record of the copy beside it that has the zone's own schema.
@@ -71,7 +71,7 @@ class Machine:
         self.oned, self.masked, self.vip, self.waits = False, True, False, False
 
     def empty(self) -> None:
-        """Its database goes, and what was migrated ahead."""
+        """Its database goes, and what was premigrated."""
         self.index = self.schema = self.stage = self.warm = self.passed_over = None
 
 

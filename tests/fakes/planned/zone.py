@@ -45,7 +45,7 @@ from onebaton.rollout.steps.step import Step
 class Lab:
     """Machines by address, the zone's list of servers, and who leads.
 
-    :ivar winner: node that wins every election that is held, whatever was steered.
+    :ivar winner: node that wins every election that is held, whatever was preferred.
     :ivar elections: how many were held since the zone was there.
     :ivar late_allowed: how many members may be down or late at a time.
     :ivar unsafe: objections are off while a zone is founded: nobody uses it yet.
@@ -353,14 +353,14 @@ class Lab:
             if listed and machine.oned:
                 return
             if listed:
-                self._configure(machine, steered=action.steered)
+                self._configure(machine, preferred=action.preferred)
                 self._start(machine)
             else:
                 machine.waits = machine.oned = True
                 machine.server_id = self.next_id + starting.index(machine)
                 machine.known = self.listed | self._foreseen(action)
-                steered = action.steered and machine.name == action.node
-                machine.election_timeout_ms = STEERED_MS if steered else NORMAL_MS
+                preferred = action.preferred and machine.name == action.node
+                machine.election_timeout_ms = STEERED_MS if preferred else NORMAL_MS
 
         def add() -> None:
             if listed:
@@ -414,14 +414,14 @@ class Lab:
             name = self.winner or action.to_server
             new = next(s for s in self.servers if s.name == name)
             insist(self.has_quorum, "nobody can be elected")
-            steered = [
+            preferred = [
                 s.name
                 for s in self.servers
                 if self.runs(s)
                 and (m := self.machine_of(s)) is not None
                 and m.election_timeout_ms == STEERED_MS
             ]
-            insist(steered == [action.to_server], f"steered: {steered}")
+            insist(preferred == [action.to_server], f"preferred: {preferred}")
             ignorant = [
                 s.name
                 for s in self.servers
@@ -462,13 +462,13 @@ class Lab:
             # Somebody else's: out of our sight.
             del self.machines[server.address]
 
-    def _configure(self, machine: Machine, *, steered: bool) -> None:
+    def _configure(self, machine: Machine, *, preferred: bool) -> None:
         own = next(s for s in self.servers if s.address == machine.address)
         machine.server_id = own.id
         machine.known = self.listed
         goal = self.desired
         machine.election_timeout_ms = (
-            goal.steered_timeout_ms if steered else goal.oned.election_timeout_ms
+            goal.preferred_timeout_ms if preferred else goal.oned.election_timeout_ms
         )
 
     def _start(self, machine: Machine) -> None:
@@ -505,7 +505,7 @@ class Lab:
             machine.index = origin.index
 
         def start() -> None:
-            self._configure(machine, steered=action.steered)
+            self._configure(machine, preferred=action.preferred)
             self._start(machine)
 
         return [

@@ -97,7 +97,7 @@ class SimulatedApi:
     def settings(self, endpoint: str) -> OnedSettings:
         oned = self.leader_at(endpoint)
         retention = self._cluster.log_retention
-        timeout_ms = round(oned.patience_s * 1000)
+        timeout_ms = round(oned.election_timeout_s * 1000)
         mode = self.other_zone.own_role.upper() if self.other_zone else "STANDALONE"
         return OnedSettings(mode, self._zone_id, oned.server_id, timeout_ms, 500, 1000, retention)
 

@@ -91,7 +91,7 @@ class FakeCloneNodes:
         )
 
     def answering(self, node: SshTarget, places: Sequence[Place]) -> tuple[Place, ...]:
-        self.calls.append(f"knock from {node.name}")
+        self.calls.append(f"probe from {node.name}")
         return tuple(place for place in places if place in self.network)
 
     def _stopped(self, host: SshTarget) -> FakeMachine:

@@ -340,7 +340,7 @@ class SimulatedCluster:
         assert database is not None
         assert server_id is not None
         assert machine.election_timeout_ms is not None
-        patience_s = machine.election_timeout_ms / 1000
+        election_timeout_s = machine.election_timeout_ms / 1000
         oned = Oned(
             machine=host.name,
             server_id=server_id,
@@ -349,7 +349,7 @@ class SimulatedCluster:
             database=database,
             servers=servers_in(database),
             settings=dict(database.tables.get(SETTINGS, {})),
-            patience_s=patience_s,
+            election_timeout_s=election_timeout_s,
             heard_at=self.clock.now() + WARM_UP_S,
             opens_at=min(self.clock.now(), self.raft.now) + self.start_s(),
             state=RaftState.SOLO if server_id == -1 else RaftState.FOLLOWER,

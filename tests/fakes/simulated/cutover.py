@@ -12,18 +12,18 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.image import Schema
-from onebaton.rollout.situation import CutoverOptions, CutWay, DesiredState
+from onebaton.rollout.situation import CutoverOptions, DesiredState, MethodName
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")
 NEXT = image("7.4.0", schema=NEXT_SCHEMA)
-WAYS: tuple[CutWay, ...] = ("stand-by", "plain")
+METHODS: tuple[MethodName, ...] = ("stand-by", "plain")
 
 
 #: How long the tool stays dead, in seconds: not at all, and long after an election.
 PAUSES_S = (0.0, 30.0)
 
 
-def goal_of(way: CutWay = "stand-by", *, max_outage_s: float = 900.0) -> DesiredState:
+def goal_of(way: MethodName = "stand-by", *, max_outage_s: float = 900.0) -> DesiredState:
     """A zone of three on the next release, whose change of the schema was rehearsed."""
     found = rehearsed(
         image_digest=NEXT.digest,

@@ -128,8 +128,8 @@ class FakeMachine:
     :param requires: schema its ``oned`` was built for.
     :param stuck: its ``oned`` does not end, whatever is done.
     :param seed: ``None`` if it was never seeded.
-    :param stage: how far a copy is that is migrated ahead; ``None`` if there is none.
-    :param warm: the warm database of such a copy.
+    :param stage: how far a copy is that is premigrated; ``None`` if there is none.
+    :param warm: the replica of such a copy.
     :param fenced: nothing but ssh gets in or out.
     :param held_as: the server and the election timeout of a held ``oned``.
     :param held_oned: the ``oned`` that was started for this; a restart makes another one.

@@ -58,7 +58,7 @@ class Oned:
     :param secrets: its ``one_auth``, with which it calls others.
     :param servers: the zone's servers as it read them last.
     :param settings: as its start found them; it never reads them again.
-    :param patience_s: its election timeout.
+    :param election_timeout_s: its election timeout.
     :param heard_at: when it heard a leader last; its start puts it into the future.
     :param opens_at: when its API opens. Raft's timer runs before that.
     :param is_gated: a firewall rejects all calls from other machines.
@@ -75,7 +75,7 @@ class Oned:
     database: FakeDatabase
     servers: dict[int, Server]
     settings: dict[str, str]
-    patience_s: float
+    election_timeout_s: float
     heard_at: float
     state: RaftState = RaftState.FOLLOWER
     term: int = 0
@@ -387,7 +387,7 @@ class Raft:
         log[index] = record
 
     def _elect(self) -> None:
-        forlorn = [o for o in self.oneds.values() if self.now - o.heard_at >= o.patience_s]
+        forlorn = [o for o in self.oneds.values() if self.now - o.heard_at >= o.election_timeout_s]
         standing = [o for o in forlorn if self._may_stand(o)]
         for oned in standing:
             # The servers are read anew when it becomes a candidate, not when it stands again.
@@ -399,7 +399,7 @@ class Raft:
             oned.term, oned.voted_for = oned.term + 1, oned.server_id
             # Whether it wins or not, it stands again only after up to a whole timeout.
             chance = (oned.server_id * 7919 + oned.term * 104729) % 97 / 97
-            oned.retry_at = self.now + TICK_S + chance * oned.patience_s
+            oned.retry_at = self.now + TICK_S + chance * oned.election_timeout_s
         for oned in standing:
             if oned.state is RaftState.CANDIDATE and not oned.is_blocked:
                 self._ask_votes(oned, oned.term)

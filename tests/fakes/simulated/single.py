@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import NEW, OLD, running_zone
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import SOLO_ID
-from onebaton.rollout.situation import CutoverOptions, CutWay, DesiredState
+from onebaton.rollout.situation import CutoverOptions, DesiredState, MethodName
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ class Single:
 
     is_solo: bool = True
     size: int = 3
-    way: CutWay = "stand-by"
+    way: MethodName = "stand-by"
     changes_schema: bool = True
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Copies migrated ahead and a held ``oned`` in a simulated cluster.
+"""Copies premigrated and a held ``oned`` in a simulated cluster.
 
 Implements all ports of a cut-over. The
 migrator changes every row of some tables; what was not brought over, or was brought over
@@ -161,7 +161,7 @@ class FakeStandBy:
             )
         )
 
-    def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, Checksums]:
+    def replica_checksums(self, host: SshTarget) -> tuple[LogPosition, Checksums]:
         warm = self._warm(self._asked(host), host)
         return warm.position, warm.checksums()
 
@@ -177,7 +177,7 @@ class FakeStandBy:
         assert outside
         machine, token = self._asked(host), (server, election_timeout_ms)
         if machine.stage not in (PremigrationStage.MIGRATED, PremigrationStage.HELD):
-            raise RefusedError(f"{host.name} holds no copy migrated ahead")
+            raise RefusedError(f"{host.name} holds no copy premigrated")
         if (machine.server_id, machine.election_timeout_ms) != (server.id, election_timeout_ms):
             raise StepFailedError(f"oned.conf of {host.name} lacks the stand-by's settings")
         if machine.active and not self._is_held(machine, host, token):

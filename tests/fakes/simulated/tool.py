@@ -179,7 +179,7 @@ class Tool:
         rollout = {
             "strategy": desired.strategy,
             "gates": desired.gates,
-            "steered_election_timeout_ms": desired.steered_timeout_ms,
+            "steered_election_timeout_ms": desired.preferred_timeout_ms,
             "track_changes": self.tracks_changes,
             "cut": desired.cut.way,
             "max_outage_s": desired.cut.max_outage_s,

@@ -24,7 +24,7 @@ from onebaton.views import ObjectRow
 
 Tables = dict[str, dict[str, str]]
 
-#: One row in so many is held back from a copy that is migrated ahead.
+#: One row in so many is held back from a copy that is premigrated.
 HELD_BACK = 3
 
 
@@ -75,7 +75,7 @@ class FakeMigrator:
 
 @dataclass
 class PremigratedCopy:
-    """A copy that was migrated ahead.
+    """A copy that was premigrated.
 
     :param noted: the warm tables as they were when their changes began to be noted.
     :param held_back: keys of rows that the copy was migrated without, by table.
@@ -209,7 +209,7 @@ class FakeMigrations:
             raise StepFailedError("wrong user or password")
         return {name: len(self._copy(host)[name]) for name in tables if name.endswith("_pool")}
 
-    def migrate_ahead(self, host: SshTarget, *, timeout_s: float) -> int:
+    def premigrate(self, host: SshTarget, *, timeout_s: float) -> int:
         with self.cluster.change(f"past {host.name}", before_s=4.0):
             database = self.cluster.machines[host.name].database
             if database is None:
@@ -229,7 +229,7 @@ class FakeMigrations:
         with self.cluster.change(f"prove {host.name}", before_s=2.0):
             left, database = self._of(host.name), self.cluster.machines[host.name].database
             if left is None or left.ahead is None or database is None:
-                raise StepFailedError(f"no copy was migrated ahead on {host.name}")
+                raise StepFailedError(f"no copy was premigrated on {host.name}")
             ahead, warm = left.ahead, database.tables
             keys = {name: _changed(ahead, warm, name) for name in warm}
             batch = {

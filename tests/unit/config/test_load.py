@@ -365,20 +365,20 @@ CASES = {
         "subnet: lan",
         ["19: network.subnet: 'lan' is not an IPv4 subnet, such as 10.0.0.0/24"],
     ),
-    "steered too soon": (
+    "preferred too soon": (
         "election_timeout_ms: 5000",
         "election_timeout_ms: 5000\n  broadcast_timeout_ms: 501",
         [
-            "30: rollout.steered_election_timeout_ms: the steered timeout 1000 is less than twice "
+            "30: rollout.steered_election_timeout_ms: the short timeout 1000 is less than twice "
             "oned.broadcast_timeout_ms (501): the node would start elections against a healthy "
             "leader"
         ],
     ),
-    "steered too late": (
+    "preferred too late": (
         "steered_election_timeout_ms: 1000",
         "steered_election_timeout_ms: 5000",
         [
-            "29: rollout.steered_election_timeout_ms: the steered timeout 5000 is not below "
+            "29: rollout.steered_election_timeout_ms: the short timeout 5000 is not below "
             "oned.election_timeout_ms (5000): the node would not be the first to stand for election"
         ],
     ),
@@ -387,14 +387,14 @@ CASES = {
         "  steered_election_timeout_ms: 1000\n",
         "  election_timeout_ms: 1000\n",
         [
-            "26: oned.election_timeout_ms: the steered timeout 1000 is not below "
+            "26: oned.election_timeout_ms: the short timeout 1000 is not below "
             "oned.election_timeout_ms (1000): the node would not be the first to stand for election"
         ],
     ),
     "outage shorter than an election": (
         "strategy: surge",
         "max_outage_s: 1.0",
-        ["28: rollout.max_outage_s: no cut-over fits 1 s: the steered timeout alone is 1000 ms"],
+        ["28: rollout.max_outage_s: no cut-over fits 1 s: the short timeout alone is 1000 ms"],
     ),
     "outage of no time": (
         "strategy: surge",

@@ -96,13 +96,13 @@ def test_the_forecast_adds_what_was_measured_to_what_is_known():
 
 
 def test_the_forecast_with_the_held_stand_by_does_not_know_the_size():
-    parts = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, steered_s=1.0)
+    parts = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, preferred_s=1.0)
     measured = [part.seconds for part in parts if part.source == "measured in this rehearsal"]
     assert measured == [0.25, 1.5]
     # What was seen on a real zone: 2.1 s and 2.7 s, with 0.7 s of records and batch.
     rest = sum(part.seconds for part in parts if "not here" in part.source)
     assert rest + 0.7 == pytest.approx(2.7)
-    slow = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, steered_s=4.0)
+    slow = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, preferred_s=4.0)
     assert sum(p.seconds for p in slow) == pytest.approx(sum(p.seconds for p in parts) + 3.0)
 
 
@@ -132,7 +132,7 @@ DOUBTED = found(False, "acl differs")
         ("stand-by", DOUBTED, None, "acl differs"),
         ("plain", PROVEN, "plain", "requested: 80.0 s"),
         ("plain", DOUBTED, "plain", "requested"),
-        ("auto", found(False, ahead_s=None, plain_s=None), "plain", "no copy was migrated ahead"),
+        ("auto", found(False, ahead_s=None, plain_s=None), "plain", "no copy was premigrated"),
     ],
 )
 def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reason):

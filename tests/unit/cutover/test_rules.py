@@ -156,7 +156,7 @@ def test_one_by_one_makes_no_difference_before_the_cut():
     assert_cut_over(lab)
 
 
-# Copies migrated ahead
+# Copies premigrated
 
 
 def test_a_copy_that_was_not_finished_is_prepared_again():

@@ -76,7 +76,7 @@ def test_losses_are_accepted_table_by_table():
 def test_the_stand_by_is_asked_for_and_not_proven():
     found = only_reason(lab_of(way="stand-by", ahead_proven=False, doubts=("vm_pool differs",)))
     assert found.startswith(
-        "a copy migrated ahead was not proven equal to one migrated whole: vm_pool differs."
+        "a premigrated copy was not proven equal to one migrated whole: vm_pool differs."
     )
     assert "`--cut plain`" in found
 
@@ -137,7 +137,7 @@ def test_a_server_masked_by_an_operator_is_not_taken_for_a_step_of_ours():
 
 def test_steering_is_no_matter_of_a_cut_over():
     lab = lab_of()
-    lab.desired = replace(lab.desired, steered_timeout_ms=5000)
+    lab.desired = replace(lab.desired, preferred_timeout_ms=5000)
     assert passes(lab)
 
 

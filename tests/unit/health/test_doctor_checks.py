@@ -343,7 +343,7 @@ def no_hook(p: Patient) -> None:
 
 
 def steered_too_low(p: Patient) -> None:
-    p.lab.desired = desired(steered_timeout_ms=500)
+    p.lab.desired = desired(preferred_timeout_ms=500)
 
 
 def fast_writes(p: Patient) -> None:

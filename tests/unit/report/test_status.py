@@ -116,8 +116,8 @@ def test_in_the_middle_of_a_cut_over_both_sides_are_named():
 @pytest.mark.parametrize(
     ("stage", "role"),
     [
-        (PremigrationStage.WARM, "being migrated ahead"),
-        (PremigrationStage.MIGRATED, "migrated ahead"),
+        (PremigrationStage.WARM, "being premigrated"),
+        (PremigrationStage.MIGRATED, "premigrated"),
         (PremigrationStage.HELD, "held stand-by"),
     ],
 )

@@ -296,7 +296,7 @@ def test_a_plan_gives_each_reason_once(monkeypatch):
 def wide_views():
     """One of each kind, with texts as long as they are."""
     leader = replace(LEADER, name="demo-a1", image=BAKED)
-    idle = NodeRow("demo-b1", "10.0.0.21", "running", "b", BAKED, None, "being migrated ahead")
+    idle = NodeRow("demo-b1", "10.0.0.21", "running", "b", BAKED, None, "being premigrated")
     yield replace(STATUS, members=(leader, SILENT, leader), nodes=(idle,), vip_holders=("demo-a1",))
     plan = plan_of(desired(3))
     yield plan

@@ -70,7 +70,7 @@ def shown(view: RehearsalView) -> str:
         "then synced in batches: user_pool 3",
         "compared with those migrated whole: all 3 tables; the last batch took 1.6 s",
         "not compared: db_versioning: times of the migration",
-        "migrated ahead: equal",
+        "premigrated: equal",
         "estimated write downtime: 2.9 s",
         "a rollout will take: the held stand-by, because of this",
         "a note",
@@ -96,7 +96,7 @@ def test_doubts_are_shown_and_a_way_that_is_refused_is_none():
         VIEW, ahead_proven=False, doubts=("acl differs",), way=None, why_this_way="not proved"
     )
     text = shown(doubted)
-    assert "migrated ahead: not proved: acl differs" in text
+    assert "premigrated: not proved: acl differs" in text
     assert "equal" not in text
     assert "a rollout will be refused: not proved" in text
 

@@ -33,7 +33,7 @@ def test_what_a_reviewer_needs():
         "| Write downtime | once, about 1.3 s |",
         "| Rows at risk | none |",
         "| Doctor | all is well |",
-        "| 3 | join z-b1, steered to lead | 4 | 3 | 3 | 0 |",
+        "| 3 | join z-b1 as the preferred leader | 4 | 3 | 3 | 0 |",
         "| 8 | hand over from server 0 (z-a1) to z-b1 | 4 | 3 | 3 | 0 |",
         "- leader: z-a1",
         "- server 1: z-a2 at http://10.0.0.12:2633/RPC2",

@@ -73,7 +73,7 @@ def test_one_server():
 def test_the_second_server_is_seeded_from_the_only_one_and_nobody_is_steered():
     plan = planned(bare(desired(3)))
     assert plan.steps[2].source == "z-a1"
-    assert not any(a.steered for a in plan.steps if isinstance(a, Join | Restart))
+    assert not any(a.preferred for a in plan.steps if isinstance(a, Join | Restart))
 
 
 def test_the_quorum_is_lost_while_the_second_joins_and_the_plan_says_so():

@@ -375,7 +375,7 @@ def test_a_stopped_machine_of_a_new_member_is_not_replaced():
 
 
 def test_everything_at_once():
-    lab = settings(zone(desired(3, steered_timeout_ms=5000)), xmlrpc_timeout_ms=0)
+    lab = settings(zone(desired(3, preferred_timeout_ms=5000)), xmlrpc_timeout_ms=0)
     lab.enabled = False
     lab.named("z-a2").oned = False
     lab.named("z-a3").vip = True

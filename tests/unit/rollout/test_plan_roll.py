@@ -92,7 +92,7 @@ def test_the_quorum_at_each_step_of_a_surge():
 def test_only_the_first_to_join_is_steered():
     lab = zone(desired(3))
     joins = [a for a in plan_roll(lab.desired, lab.observe()).steps if isinstance(a, Join)]
-    assert [join.steered for join in joins] == [True, False, False]
+    assert [join.preferred for join in joins] == [True, False, False]
 
 
 def test_seeds_come_from_a_follower():
@@ -192,7 +192,7 @@ def test_nobody_is_steered_once_a_new_server_leads():
         lab.do(plan[0])
     lab.named("z-b1").oned = False
     (join,) = plan_roll(lab.desired, lab.observe()).steps
-    assert (join.id, join.steered) == ("join:z-b1", False)
+    assert (join.id, join.preferred) == ("join:z-b1", False)
 
 
 def test_no_zone_is_rolled_down_to_one_server():

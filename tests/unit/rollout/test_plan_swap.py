@@ -82,8 +82,8 @@ def test_the_quorum_at_each_step():
 
 def test_only_the_one_that_shall_lead_is_steered():
     plan = plan_roll(of(5).desired, of(5).observe())
-    steered = [a.node for a in plan.steps if a.id.startswith("join") and a.steered]
-    assert steered == ["z-a2"]
+    preferred = [a.node for a in plan.steps if a.id.startswith("join") and a.preferred]
+    assert preferred == ["z-a2"]
 
 
 def test_the_second_generations_places_and_ids_that_are_not_those_of_names():

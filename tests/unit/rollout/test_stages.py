@@ -37,7 +37,7 @@ WORLD = World(ZONE, (Member(server(0), Health.HEALTHY, LEADER),), nodes=(), sett
 
 
 def join(node: str) -> Join:
-    return Join(node, steered=False, source="z-a2")
+    return Join(node, preferred=False, source="z-a2")
 
 
 def plan(*actions: Step) -> Plan:
@@ -54,7 +54,7 @@ SURGE: list[tuple[Step, Stage]] = [
     (SEED, "provisioned"),
     (join("z-b1"), "joined"),
     (join("z-b2"), "joined"),
-    (Restart(Server(4, "z-b2", "e"), steered=False, source="z-a2"), "joined"),
+    (Restart(Server(4, "z-b2", "e"), preferred=False, source="z-a2"), "joined"),
     (Retire(server(1)), "handed-over"),
     (HAND_OVER, "handed-over"),
     (Retire(server(0)), "handed-over"),
@@ -81,7 +81,7 @@ CUT_OVER: list[tuple[Step, Stage]] = [
     (CutOver("z-b1", "stand-by"), "cut"),
     (SEED, "joined"),
     (join("z-b2"), "joined"),
-    (Restart(Server(4, "z-b2", "e"), steered=False, source="z-a2"), "joined"),
+    (Restart(Server(4, "z-b2", "e"), preferred=False, source="z-a2"), "joined"),
 ]
 PLAIN: list[tuple[Step, Stage]] = [
     (PROVISION, "provisioned"),

@@ -12,7 +12,7 @@ def find_reachable(
     host: SshTarget,
     places: Iterable[tuple[str, int]],
     *,
-    patience_s: float,
+    connect_timeout_s: float,
     timeout_s: float,
     announce: str = "",
 ) -> list[tuple[str, int]]:
@@ -22,7 +22,9 @@ def find_reachable(
     """
     done = ssh.run(
         host,
-        shell.script("node/access/knock.sh", patience_s=patience_s, own_address=announce),
+        shell.script(
+            "node/access/tcp_probe.sh", connect_timeout_s=connect_timeout_s, own_address=announce
+        ),
         stdin="".join(f"{address} {port}\n" for address, port in places),
         timeout_s=timeout_s,
         what="testing which ports are reachable",

@@ -1,4 +1,4 @@
-"""Statements that note the changed rows of a warm database, and that transfer and compare them.
+"""Statements that note the changed rows of a replica, and that transfer and compare them.
 
 Joins read the few notes first (STRAIGHT_JOIN). The server would read the large table first, because
 its statistics still show the other one as empty.

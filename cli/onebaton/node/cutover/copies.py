@@ -58,7 +58,7 @@ class SshCopies:
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float
     ) -> Batch:
         with self._both(source, host, timeout_s) as (session, copy):
-            records = self._update_warm(source, session, copy, up_to)
+            records = self._update_replica(source, session, copy, up_to)
             self.reporter.progress(f"migrating {plural(records, 'change')} on {host.name}")
             rows, migrator_s = copy.apply_batch(self._migrators.pop(host, None))
             reached = raft_log.position(copy.session)
@@ -75,13 +75,13 @@ class SshCopies:
             session, copy = primed.enter_context(self._both(source, host, timeout_s))
             migrator = primed.enter_context(copy.start_migrator())
             migrator.wait_loaded()
-            self._update_warm(source, session, copy, None)
+            self._update_replica(source, session, copy, None)
             self._migrators[host], self._connections[source, host] = migrator, (session, copy)
             primed.callback(self._connections.pop, (source, host))
             primed.callback(self._migrators.pop, host, None)
             yield
 
-    def _update_warm(
+    def _update_replica(
         self, source: SshTarget, session: Session, copy: Premigration, up_to: int | None
     ) -> int:
         if source.address == self.nodes.solo_address:
@@ -107,7 +107,7 @@ class SshCopies:
         with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
             return copy.differing_rows(session)
 
-    def warm_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
+    def replica_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
         return raft_log.read_checksums(self.nodes.open_database(host, self._names.warm))
 
     def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
@@ -137,10 +137,10 @@ class SshCopies:
         migrated = raft_log.position_of(rows[0])
         if migrated != reached:
             raise StepFailedError(
-                f"the log positions of the migrated and the warm copy on {host.name} differ",
+                f"the log positions of the migrated copy and the replica on {host.name} differ",
                 details=[
                     f"{name}: record {at.last_index} (applied {at.last_applied}, term {at.term})"
-                    for name, at in (("migrated", migrated), ("warm", reached))
+                    for name, at in (("migrated", migrated), ("replica", reached))
                 ],
                 resolution="Run the same command again. If it fails here again, use the offline "
                 "migration (--cut plain).",

@@ -82,7 +82,7 @@ module KeptIndexes
   end
 end
 
-# A rehearsal compares the copy that is migrated ahead with one that has none of these shortcuts.
+# A rehearsal compares the copy that is premigrated with one that has none of these shortcuts.
 if ENV['ONEBATON_WAY'] == 'beside'
   module Migrator
     prepend LabelIndex, KnownEncodings

@@ -5,7 +5,7 @@ databases on a new node (:class:`~onebaton.node.database.mariadb.Names`):
 
 - the *warm* one has the zone's own schema, and is kept current by shipping Raft's log;
 - the *migrated* one is a copy of it with the next release's schema;
-- the *notes* list the rows of the warm one that changed since; triggers write them;
+- the *notes* list the rows of the replica that changed since; triggers write them;
 - the *batch* takes these rows through the migrator: it holds small tables whole, and of large ones
   and of most users only the changed rows. The result replaces the rows in the migrated one
   (docs/opennebula.md, "Migrators"). It is created in advance, and filled when it is used.
@@ -68,7 +68,7 @@ _CHUNK = 1000
 class Premigration:
     """The four databases on one node.
 
-    :param session: a connection to the warm one.
+    :param session: a connection to the replica.
     :param deadline: when all work has to be done, by ``time.monotonic()``.
     :param accepted: tables of which the migrator may drop rows; ``None``: of all.
     """
@@ -102,7 +102,7 @@ class Premigration:
 
     def track_changes(self) -> list[Table]:
         tables = self.tables()
-        self.session.rows(notes_sql(self.names, tables), what="noting what changes")
+        self.session.rows(notes_sql(self.names, tables), what="starting the change log")
         return tables
 
     def duplicate(self) -> None:
@@ -217,7 +217,7 @@ class Premigration:
         return {table.name: opened[table.name] for table in changed}, seconds
 
     def differing_rows(self, theirs: Session) -> tuple[str, ...]:
-        """Tables in which the last batch's rows differ between the warm database and ``theirs``.
+        """Tables in which the last batch's rows differ between the replica and ``theirs``.
 
         Values that each server writes for itself are ignored, such as the time in Raft's log.
         """
@@ -408,7 +408,7 @@ class Premigration:
         return StepFailedError(
             f"the migrated batch conflicts with the copy on {self.host.name}",
             details=[problem],
-            resolution="This pair of releases cannot be migrated ahead: use the offline migration "
+            resolution="This pair of releases cannot be premigrated: use the offline migration "
             "(--cut plain).",
         )
 

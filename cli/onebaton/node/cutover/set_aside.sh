@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Move the seeded tables into the warm database, once for each seed; idempotent. Without a stage
+# Move the seeded tables into the replica, once for each seed; idempotent. Without a stage
 # file the configured database holds (the rest of) the seed; with one it holds the migrated copy.
 : "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
 source ../service/unit.sh

@@ -87,7 +87,7 @@ _DOCUMENTS = "document_pool"
 
 @dataclass(frozen=True, slots=True)
 class PremigrationProof:
-    """Whether a copy migrated ahead equals one that is migrated whole at the same log index.
+    """Whether a premigrated copy equals one that is migrated whole at the same log index.
 
     :param differing: tables that differ, in order, each with the difference; empty if equal.
     :param rows: number of transferred rows by table, including deleted ones.
@@ -220,7 +220,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
             )
         return answered
 
-    def migrate_ahead(self, host: SshTarget, *, timeout_s: float) -> int:
+    def premigrate(self, host: SshTarget, *, timeout_s: float) -> int:
         """Create and migrate a second copy without a sample of the rows; return the sample's size.
 
         Until :meth:`clear`, triggers record which rows of the seeded database change.
@@ -245,7 +245,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
     def verify_premigration(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         """Complete that copy in batches, and compare it with the one that was migrated whole.
 
-        The whole one must be copied after :meth:`migrate_ahead`, and the zone's log must not have
+        The whole one must be copied after :meth:`premigrate`, and the zone's log must not have
         been shipped since. A difference is a result, not an error.
         """
         names = self._names
@@ -320,7 +320,7 @@ def differences(ahead: Contents, whole: Contents) -> list[str]:
     found = []
     for name in sorted({*ahead.rows, *whole.rows} - set(VERSIONS)):
         if name not in ahead.rows or name not in whole.rows:
-            found.append(f"{name}: only {'ahead' if name in ahead.rows else 'in the whole'}")
+            found.append(f"{name}: only {'premigrated' if name in ahead.rows else 'in the whole'}")
         elif ahead.shapes[name] != whole.shapes[name]:
             found.append(f"{name}: columns differ")
         elif ahead.rows[name] != whole.rows[name]:

@@ -317,7 +317,7 @@ def standby_names(database: str) -> Names:
 
 
 def rehearsal_names(database: str) -> Names:
-    """For a rehearsal: the seeded database itself is the warm one."""
+    """For a rehearsal: the seeded database itself is the replica."""
     return Names(
         warm=database,
         migrated=derive_name(database, "_ahead"),

@@ -3,7 +3,7 @@
 # "known<TAB>ID<TAB>DOMAIN<TAB>HOST<TAB>LCM_STATE" (HOST is empty if it should run nowhere),
 # "runs<TAB>DOMAIN<TAB>HOST", and "asked<TAB>HOST" or "silent<TAB>HOST" for each hypervisor of libvirt.
 # Also "persistent<TAB>ID<TAB>SOURCE<TAB>VMS" for images, and "disk" or "mac", a domain, and what it uses.
-: "${database:?}" "${patience_s:?}"
+: "${database:?}" "${answer_s:?}"
 source ../database/sqlite.sh
 
 # DEPLOY_ID is a UUID. OpenNebula's own domains are called one-ID, so only an imported VM needs it.
@@ -31,7 +31,7 @@ list_devices() {
 
 ask() {
   local domains domain
-  if domains=$(runuser -u oneadmin -- timeout "$patience_s" ssh -n -o BatchMode=yes "$1" \
+  if domains=$(runuser -u oneadmin -- timeout "$answer_s" ssh -n -o BatchMode=yes "$1" \
     'virsh --connect qemu:///system list --name && virsh --connect qemu:///system list --uuid' 2>/dev/null)
   then
     printf 'asked\t%s\n' "$1"
@@ -39,7 +39,7 @@ ask() {
       if [ -n "$domain" ]; then printf 'runs\t%s\t%s\n' "$domain" "$1"; fi
     done <<< "$domains"
     # Line by line, so that the answers of several hosts do not mix.
-    runuser -u oneadmin -- timeout $((4 * patience_s)) ssh -o BatchMode=yes "$1" bash 2>/dev/null \
+    runuser -u oneadmin -- timeout $((4 * answer_s)) ssh -o BatchMode=yes "$1" bash 2>/dev/null \
       <<< "$(declare -f list_devices); list_devices" | sed -u '' || printf 'silent\t%s\n' "$1"
   else
     printf 'silent\t%s\n' "$1"

@@ -22,9 +22,7 @@ RUNNING = "3"
 def ask_hypervisors(ssh: Ssh, frontend: SshTarget, database: str) -> str:
     """The output of ``running_machines.sh``."""
     answer_s = f"{ANSWER_TIMEOUT_S * ssh.deadline_factor:.0f}"
-    script = shell.script(
-        "node/drivers/running_machines.sh", database=database, patience_s=answer_s
-    )
+    script = shell.script("node/drivers/running_machines.sh", database=database, answer_s=answer_s)
     what = "comparing virtual machines with the hypervisors"
     return ssh.run(frontend, script, timeout_s=ANSWERS_TIMEOUT_S, what=what).stdout
 

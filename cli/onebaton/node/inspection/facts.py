@@ -115,7 +115,7 @@ def parse_facts(output: str) -> FrontEndFacts:
 def _ahead(values: Mapping[str, str]) -> PremigratedCopy | None:
     if "ahead" not in values:
         return None
-    # While the seeded tables are being moved to the warm database, it has no position.
+    # While the seeded tables are being moved to the replica, it has no position.
     warm = values.get("warm", "")
     return PremigratedCopy(
         PremigrationStage(values["ahead"]), position_of(warm.split()) if warm else None

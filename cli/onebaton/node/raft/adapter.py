@@ -70,4 +70,4 @@ class NodeRaft(NodeAdapter):
         for server in servers:
             listed = replace(server, foreseen_in=None).known_as
             lines.append(f"sed -i 's/{server.known_as}\\b/{listed}/' {KNOWN_SERVERS}")
-        self._run(host, "\n".join(lines), "noting what oned knows")
+        self._run(host, "\n".join(lines), "recording the server list")

@@ -284,7 +284,7 @@ LOCAL_TABLES = {
 OWN_ATTRIBUTE = "RAFT_STATE"
 #: Seconds to wait for a settled snapshot. Under steady writes a follower is settled for some
 #: milliseconds after each heartbeat (BROADCAST_TIMEOUT_MS, 500 by default).
-PATIENCE_S = 5.0
+SETTLE_TIMEOUT_S = 5.0
 #: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
 #: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
 MAX_MISMATCHES = 24
@@ -333,7 +333,7 @@ def contents_of(database: Database) -> Contents:
 def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[LogPosition, Sums]:
     """Checksums of one database with their log position, settled if possible."""
     with database.session(timeout_s=whole_timeout_s(database) * deadline_factor) as session:
-        deadline = time.monotonic() + PATIENCE_S * deadline_factor
+        deadline = time.monotonic() + SETTLE_TIMEOUT_S * deadline_factor
         while True:
             position = _snapshot(session)
             if _is_settled(position) or time.monotonic() > deadline:
@@ -352,7 +352,7 @@ def read_checksum_pair(
 
     :returns: two different positions without sums, if the indexes were never the same.
     """
-    timeout_s, settle_s = whole_timeout_s(one) * deadline_factor, PATIENCE_S * deadline_factor
+    timeout_s, settle_s = whole_timeout_s(one) * deadline_factor, SETTLE_TIMEOUT_S * deadline_factor
     with one.session(timeout_s=timeout_s) as ours, other.session(timeout_s=timeout_s) as theirs:
         deadline = time.monotonic() + settle_s
         mismatches: dict[int, float] = {}

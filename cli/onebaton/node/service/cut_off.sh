@@ -17,7 +17,7 @@
 # request has PSH, a mere acknowledgement has not.
 : "${vips:?}" "${port:?}" "${grpc_port:?}"
 # Number of polls, in total and in the drain; pause between two polls.
-: "${looks:?}" "${looks_in_drain:?}" "${pause_s:?}"
+: "${looks:?}" "${drain_polls:?}" "${pause_s:?}"
 # The zone's addresses, if known. A master also calls its slaves, which the next leader updates.
 : "${servers?}"
 # The function that ends oned.
@@ -28,7 +28,7 @@ outside="! -i lo -p tcp -m multiport --dports $port,$grpc_port"
 connections="$outside --syn -j DROP"
 requests="$outside --tcp-flags PSH PSH -j DROP"
 # shellcheck disable=SC2086 # the rules are several words
-open_door() {
+remove_block() {
   nft delete table inet onebaton_cut 2>/dev/null || true
   while iptables -w 1 -D INPUT $connections 2>/dev/null; do :; done
   while iptables -w 1 -D INPUT $requests 2>/dev/null; do :; done
@@ -53,20 +53,20 @@ end_before_election() {
   end_keeper
   if kill_and_wait 100; then
     drop_vips
-    open_door
+    remove_block
   fi
   end_at_once
 }
 
 mask_unit
-trap open_door EXIT
-open_door
+trap remove_block EXIT
+remove_block
 nft 'add table inet onebaton_cut
   add chain inet onebaton_cut input { type filter hook input priority -10; }
   add rule inet onebaton_cut input iifname "lo" accept' 2>/dev/null || true
 drop '& (fin|syn|rst|ack) == syn' "$connections"
 # At most half of the drain: a connection that is never used would be waited for too.
-for _ in $(seq $((looks_in_drain / 2))); do
+for _ in $(seq $((drain_polls / 2))); do
   sleep "$pause_s"
   has_connection connecting || break
 done
@@ -74,7 +74,7 @@ drop '& psh == psh' "$requests"
 # Ends when two polls in a row find nothing: between two records a follower has nothing to confirm.
 quiet=0 awaited='waiting|confirming|grpc'
 for try in $(seq "$looks"); do
-  [ "$try" -le "$looks_in_drain" ] || awaited=waiting
+  [ "$try" -le "$drain_polls" ] || awaited=waiting
   if has_connection "$awaited"; then
     quiet=0
   else

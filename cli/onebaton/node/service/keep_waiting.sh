@@ -12,7 +12,7 @@
 # If anything else happens, oned is stopped and masked.
 : "${vips:?}" "${address:?}" "${port:?}" "${database:?}" "${timeout_ms:?}" "${attempts:?}"
 # A server that the zone lists is admitted after this many seconds, even if onebaton was killed.
-: "${patience_s:?}"
+: "${admit_after_s:?}"
 source unit.sh
 
 declare -i term  # set by start_waiting.sh
@@ -94,7 +94,7 @@ restore_lock_wait
 if [ -e $waiting/outside ]; then sql "$database" < $waiting/outside; fi
 set_waiting_state ready
 
-admit_at=$((SECONDS + patience_s))
+admit_at=$((SECONDS + admit_after_s))
 for (( look = 0; ; look++ )); do
   pause
   read -r state < $waiting/state

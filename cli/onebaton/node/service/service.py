@@ -78,7 +78,7 @@ class OnedService(NodeAdapter):
             address=host.address,
             timeout_ms=f"{(self.config.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
             attempts=START_ATTEMPTS,
-            patience_s=ADMIT_AFTER_S,
+            admit_after_s=ADMIT_AFTER_S,
         )
         script = self._script(
             "node/service/start_waiting.sh", address=host.address, term=term, keeper=keeper
@@ -186,7 +186,7 @@ class OnedService(NodeAdapter):
         script = self._script(
             "node/service/cut_off.sh",
             looks=f"{drain_s * 5 / poll_s:.0f}",
-            looks_in_drain=f"{drain_s / poll_s:.0f}",
+            drain_polls=f"{drain_s / poll_s:.0f}",
             pause_s=poll_s / 2,
             ending=ending,
             servers=" ".join(server.address for server in servers),
@@ -235,7 +235,7 @@ class OnedService(NodeAdapter):
 
     def note_parked(self, host: SshTarget, at: float | None) -> None:
         script = shell.script("node/service/note_parked.sh", at="" if at is None else f"{at:.3f}")
-        self._run(host, script, "noting that it is parked")
+        self._run(host, script, "recording that it is parked")
 
     def _run_slow(
         self, host: SshTarget, script: str, what: str, *, stdin: bytes | None = None

@@ -81,7 +81,7 @@ def _choose_witness(
     if not all(_is_own_address(str(address.ip)) for address in machine.facts.addresses):
         return "this machine", partial(_is_refused, place)
     other = next((name for name in machine.settings.hosts if name != host), "")
-    ask = partial(find_reachable, ssh, target_of(other), [place], patience_s=1)
+    ask = partial(find_reachable, ssh, target_of(other), [place], connect_timeout_s=1)
     return other, lambda: bool(other and ask(timeout_s=SHORT_TIMEOUT_S))
 
 

@@ -21,15 +21,15 @@ FIRST_TERM = 1
 
 
 def start_outside(
-    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, steered: bool
+    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, preferred: bool
 ) -> None:
     """Begin to start an unlisted waiting server; ``servers`` is the list after all joins."""
-    ctx.configure(host, server.id, servers, steered=steered)
+    ctx.configure(host, server.id, servers, preferred=preferred)
     ctx.frontends.service.start_waiting(host, server, term=FIRST_TERM, future=servers)
 
 
 def is_waiting_as(
-    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, steered: bool
+    ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, preferred: bool
 ) -> bool:
     """Whether :func:`start_outside` was called with these arguments, and the server still waits."""
     facts = ctx.frontends.facts(host)
@@ -40,7 +40,7 @@ def is_waiting_as(
     return (
         facts.waiting in (WaitingState.STARTING, WaitingState.READY)
         and facts.server_id == server.id
-        and facts.election_timeout_ms == ctx.timeout_ms(steered=steered)
+        and facts.election_timeout_ms == ctx.timeout_ms(preferred=preferred)
         and known == expected
         and not facts.is_outdated
     )

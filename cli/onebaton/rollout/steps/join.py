@@ -59,7 +59,7 @@ from onebaton.rollout.steps.step import (
 class Join(Step):
     """Start a server, add it to the zone unless it is listed, wait until it is caught up.
 
-    :param steered: give it the shorter election timeout, so that it wins the one election.
+    :param preferred: give it the shorter election timeout, so that it wins the one election.
     :param source: name of the machine that the log is copied from.
     :param later: nodes that will join after it; it is informed of them at its start.
     :param together: whether those are seeded, and are started at the same time.
@@ -67,7 +67,7 @@ class Join(Step):
 
     stage = "joined"
     node: str
-    steered: bool
+    preferred: bool
     source: str = field(compare=False)
     later: tuple[NodeSpec, ...] = field(compare=False, default=())
     together: bool = field(compare=False, default=False)
@@ -77,7 +77,7 @@ class Join(Step):
         return f"join:{self.node}"
 
     def __str__(self) -> str:
-        return f"join {self.node}" + (", steered to lead" if self.steered else "")
+        return f"join {self.node}" + (" as the preferred leader" if self.preferred else "")
 
     def quorum_during(self, situation: Situation) -> Quorum:
         is_listed = any(s.name == self.node and situation.member_of(s) for s in situation.targets)
@@ -105,7 +105,7 @@ class Join(Step):
             lag=0,
             node=situation.node_of(spec),
             facts=replace(
-                running(situation, seeded, server_id=server.id, steered=self.steered),
+                running(situation, seeded, server_id=server.id, preferred=self.preferred),
                 known_servers=known,
                 has_no_voting_peers=False,
             ),
@@ -132,7 +132,7 @@ class Join(Step):
         listed = _others_listed(ctx, leader_of(world), host)
         coming = self._coming(ctx, leader, host, listed)
         own, servers = coming[0], (*listed, *coming)
-        if not is_waiting_as(ctx, host, own, servers, steered=self.steered):
+        if not is_waiting_as(ctx, host, own, servers, preferred=self.preferred):
             self._start_together(ctx, world, listed, coming)
         # The records of a slow start are shipped during it. A failure shows in the node's own join.
         ship = partial(ctx.frontends.raft.ship_log, source, keep_list=True)
@@ -175,7 +175,7 @@ class Join(Step):
         member = next((m for m in world.members if m.host.name == self.node), None)
         if member is None or (member.facts is not None and member.facts.has_no_voting_peers):
             return None
-        return Restart(member.server, self.steered, self.source)
+        return Restart(member.server, self.preferred, self.source)
 
     def _coming(
         self, ctx: StepContext, leader: Server, host: SshTarget, listed: Sequence[Server]
@@ -208,8 +208,8 @@ class Join(Step):
             prepare_start(ctx, leading, source, host, by_name[host.name], outside=True)
 
         def start(host: SshTarget) -> None:
-            steered = self.steered and host.name == self.node
-            start_outside(ctx, host, by_name[host.name], servers, steered=steered)
+            preferred = self.preferred and host.name == self.node
+            start_outside(ctx, host, by_name[host.name], servers, preferred=preferred)
 
         hosts = self._starting(world)
         on_all(hosts, prepare)
@@ -310,7 +310,7 @@ class Restart(FollowerStep):
     """
 
     stage = "joined"
-    steered: bool
+    preferred: bool
     source: str = field(compare=False)
 
     @property
@@ -318,13 +318,15 @@ class Restart(FollowerStep):
         return f"restart:{self.server.name}"
 
     def __str__(self) -> str:
-        return f"restart {self.server.name}" + (", steered to lead" if self.steered else "")
+        return f"restart {self.server.name}" + (
+            " as the preferred leader" if self.preferred else ""
+        )
 
     def world_after(self, situation: Situation) -> World:
         def back(member: Member) -> Member:
             server_id = member.server.id
             facts = member.facts and replace(
-                running(situation, member.facts, server_id=server_id, steered=self.steered),
+                running(situation, member.facts, server_id=server_id, preferred=self.preferred),
                 known_servers=known_in(situation.world),
                 parked_at=None,
                 is_reconfigured=False,
@@ -344,7 +346,7 @@ class Restart(FollowerStep):
         would send all those records again, one by one: ``reset_server`` makes it skip them.
         """
         leader, source = leader_of(world), host_named(world, self.source)
-        host, timeout_ms = host_of(world, self.server), ctx.timeout_ms(steered=self.steered)
+        host, timeout_ms = host_of(world, self.server), ctx.timeout_ms(preferred=self.preferred)
         servers = ctx.api.zone(leader.server.endpoint).servers
         facts = ctx.frontends.facts(host)
         is_ours = any(node.host == host for node in world.nodes)
@@ -356,7 +358,7 @@ class Restart(FollowerStep):
             others = (member.facts for member in world.members if member.server != self.server)
             one_is_down = any(other is not None and not other.oned_active for other in others)
             has_timeout = facts.election_timeout_ms == timeout_ms and not facts.is_reconfigured
-            in_time = has_timeout or (one_is_down and not self.steered)
+            in_time = has_timeout or (one_is_down and not self.preferred)
             if not is_ours or (knows and in_time and not facts.is_outdated):
                 return
             ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
@@ -365,7 +367,7 @@ class Restart(FollowerStep):
                 ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
             prepare_start(ctx, leader.host, source, host, self.server)
         if is_ours:
-            ctx.configure(host, self.server.id, servers, steered=self.steered)
+            ctx.configure(host, self.server.id, servers, preferred=self.preferred)
         # A server that was just listed must get the record that lists it with the log. Without it,
         # it would still vote, and could elect a leader together with a source that is cut off.
         wait_listed_by(ctx, source, self.server)

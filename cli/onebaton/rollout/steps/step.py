@@ -68,7 +68,7 @@ class StepContext:
 
     :param vips: the zone's virtual IPs; clients write through the first.
     :param credentials: returns user and password for a new zone.
-    :param steered_timeout_ms: election timeout of the server that is to lead next.
+    :param preferred_timeout_ms: election timeout of the server that is to lead next.
     :param database: name of the zone's database, for messages.
     :param max_outage_s: a cut-over that takes longer is rolled back, if it still can be.
     :param deadline_factor: multiplies fixed deadlines; ``timeouts`` include it already.
@@ -86,7 +86,7 @@ class StepContext:
     port: int
     credentials: Callable[[], tuple[str, Secret]]
     oned: OnedConfig
-    steered_timeout_ms: int
+    preferred_timeout_ms: int
     timeouts: Timeouts
     gates: Gates
     copies: Copies
@@ -114,8 +114,8 @@ class StepContext:
     def vip_endpoint(self) -> str:
         return self.endpoint(self.vips[0].address)
 
-    def timeout_ms(self, *, steered: bool) -> int:
-        return self.steered_timeout_ms if steered else self.oned.election_timeout_ms
+    def timeout_ms(self, *, preferred: bool) -> int:
+        return self.preferred_timeout_ms if preferred else self.oned.election_timeout_ms
 
     def seed_s(self, source: SshTarget) -> float:
         """How long a seed may take; a large database gets more than is configured."""
@@ -128,13 +128,13 @@ class StepContext:
         server_id: int,
         servers: Sequence[Server] = (),
         *,
-        steered: bool = False,
+        preferred: bool = False,
     ) -> None:
-        """Write ``oned.conf``; ``steered`` sets the shorter election timeout, to win next."""
+        """Write ``oned.conf``; ``preferred`` sets the shorter election timeout, to win next."""
         self.frontends.configuration.configure(
             host,
             server_id=server_id,
-            election_timeout_ms=self.timeout_ms(steered=steered),
+            election_timeout_ms=self.timeout_ms(preferred=preferred),
             servers=servers,
         )
 
@@ -441,7 +441,7 @@ def booted(situation: Situation) -> FrontEndFacts:
 
 
 def running(
-    situation: Situation, facts: FrontEndFacts, *, server_id: int, steered: bool
+    situation: Situation, facts: FrontEndFacts, *, server_id: int, preferred: bool
 ) -> FrontEndFacts:
     desired = situation.desired
     return replace(
@@ -451,7 +451,7 @@ def running(
         oned_enabled=True,
         server_id=server_id,
         election_timeout_ms=(
-            desired.steered_timeout_ms if steered else desired.oned.election_timeout_ms
+            desired.preferred_timeout_ms if preferred else desired.oned.election_timeout_ms
         ),
     )
 
@@ -466,7 +466,7 @@ def stopped_member(member: Member) -> Member:
 
 
 def leading_alone(
-    situation: Situation, server: Server, facts: FrontEndFacts, *, index: int, steered: bool
+    situation: Situation, server: Server, facts: FrontEndFacts, *, index: int, preferred: bool
 ) -> Member:
     """The only server of a zone; ``index`` is that of the last record in its log."""
     return Member(
@@ -476,7 +476,7 @@ def leading_alone(
         lag=0,
         node=situation.node_at(server.address),
         facts=replace(
-            running(situation, facts, server_id=server.id, steered=steered),
+            running(situation, facts, server_id=server.id, preferred=preferred),
             ahead=None,
             database=LogPosition(index, index, 1),
             schema=situation.desired.image.schema,

@@ -1,4 +1,4 @@
-"""Names, statements and texts of a copy migrated ahead."""
+"""Names, statements and texts of a premigrated copy."""
 
 import pytest
 

@@ -1,13 +1,13 @@
 # shellcheck shell=bash
 # Read lines "address port" from standard input, and print those that answer this machine. A refused
 # connection counts as an answer, because a packet came back.
-: "${patience_s:?}"
+: "${connect_timeout_s:?}"
 : "${own_address?}"  # announced to all neighbours first; may be empty
 source ../service/unit.sh
 
-knock() {
+probe() {
   local said
-  if said=$(timeout "$patience_s" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
+  if said=$(timeout "$connect_timeout_s" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
     echo "$1 $2"
   else
     case "$said" in *refused*|*reset*) echo "$1 $2";; esac
@@ -17,11 +17,11 @@ knock() {
 [ -z "$own_address" ] || announce "$own_address"
 # 64 at the same time.
 count=0
-knocks=()
+probes=()
 while read -r address port; do
-  knock "$address" "$port" </dev/null &
-  knocks+=($!)
+  probe "$address" "$port" </dev/null &
+  probes+=($!)
   count=$((count + 1))
-  if [ $((count % 64)) = 0 ]; then wait "${knocks[@]}"; knocks=(); fi
+  if [ $((count % 64)) = 0 ]; then wait "${probes[@]}"; probes=(); fi
 done
-[ ${#knocks[@]} = 0 ] || wait "${knocks[@]}"
+[ ${#probes[@]} = 0 ] || wait "${probes[@]}"
