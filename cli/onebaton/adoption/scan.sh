@@ -37,7 +37,11 @@ if has_dpkg; then
   apt-mark showmanual | records manual &
   # Without apt's lists, the origin of a package is not known.
   if [ -n "$(find /var/lib/apt/lists -maxdepth 1 -name '*_dists_*_main_binary-*Packages*' -print -quit 2>/dev/null)" ]; then
-    apt list '?installed?not(?origin("^(Debian|Ubuntu)"))' 2>/dev/null | sed -n 's,/.*,,p' > "$scratch/foreign"
+    state=$(find /var/lib/dpkg/status /var/lib/apt/lists /etc/apt -type f -printf '%p %s %C@\n' | sha256sum | cut -c 1-64)
+    if ! cp "$answers/$state" "$scratch/foreign" 2>/dev/null; then
+      apt list '?installed?not(?origin("^(Debian|Ubuntu)"))' 2>/dev/null | sed -n 's,/.*,,p' > "$scratch/foreign"
+      keep_answer "$state" "$scratch/foreign"
+    fi
   fi
   wait
   [ ! -e "$scratch/foreign" ] || records third-party < "$scratch/foreign"

@@ -45,6 +45,19 @@ unpack_originals() {
       tar -x -f - -C "$scratch/original" -T "$scratch/of-$name" 2>/dev/null || true
   done
 }
+# An original is known by its digest, so a kept one is never out of date.
+find_originals() {
+  local sum file
+  while read -r sum file; do
+    mkdir -p "$scratch/original/${file%/*}"
+    cp -p "$answers/$sum" "$scratch/original/$file" 2>/dev/null || echo "$file"
+  done < "$scratch/digests" > "$scratch/unknown"
+  unpack_originals < "$scratch/unknown"
+  while read -r file; do
+    sum=$("$digest" 2>/dev/null < "$scratch/original/$file") || continue
+    keep_answer "${sum%% *}" "$scratch/original/$file"
+  done < "$scratch/unknown"
+}
 names_this_machine() {
   local name address
   name=$(hostname_setting /etc/one/oned.conf)
@@ -73,7 +86,7 @@ files | xargs -0 -r "$digest" > "$scratch/present"
 only_in "$scratch/all" "$scratch/present" > "$scratch/digests"
 only_in "$scratch/present" "$scratch/all" | cut -d ' ' -f 3- >> "$scratch/changed"
 cut -d ' ' -f 3- "$scratch/digests" > "$scratch/wanted"
-[ -e "$kept" ] || unpack_originals < "$scratch/wanted"
+[ -e "$kept" ] || find_originals
 # The migrators from OpenNebula 6 read it (docs/opennebula.md, "Schema").
 [ ! -e etc/one/sunstone-views.yaml ] || echo etc/one/sunstone-views.yaml >> "$scratch/changed"
 while read -r source place kind _; do

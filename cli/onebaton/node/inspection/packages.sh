@@ -2,6 +2,14 @@
 # Functions that ask the machine's package manager, dpkg or rpm, about OpenNebula's packages.
 source origin.sh
 
+# Slow answers of the package manager are kept in memory, because a rollout asks several times.
+answers=/run/onebaton-packages
+
+# keep_answer NAME FILE
+keep_answer() {
+  { install -d -m 700 $answers && cp -p "$2" "$answers/$1.$$" && mv "$answers/$1.$$" "$answers/$1"; } 2>/dev/null || true
+}
+
 has_dpkg() { dpkg-query -W opennebula >/dev/null 2>&1; }
 # The tool that computes the package manager's file digests.
 digest_program() { if has_dpkg; then echo md5sum; else echo sha256sum; fi; }
