@@ -27,6 +27,8 @@ validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn
 nav:
   - Overview: index.md
   - Start:
+      - A worked upgrade: example.md
+      - FAQ: faq.md
       - Requirements: requirements.md
       - Installation: install.md
       - Adopting a zone: adopt.md

@@ -67,7 +67,7 @@ def measure(name: str, generation: str, *options: str) -> list[str]:
     try:
         time.sleep(3)
         began = time.monotonic()
-        said = LAB.onebaton("rollout", *options, timeout_s=LONG_S, capture=True)
+        said = LAB.onebaton("rollout", "--verbose", *options, timeout_s=LONG_S, capture=True)
         took_s = time.monotonic() - began
         time.sleep(3)
     finally:

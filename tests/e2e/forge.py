@@ -162,7 +162,8 @@ class GitLab(Forge):
         return has_passed
 
     def _pipeline(self, event: str, *jobs: str, source: int = 42) -> bool:
-        shutil.rmtree(self.checkout / ".gitlab-ci-local", ignore_errors=True)
+        # Its --shell-isolation deletes a job's files before after_script, artifacts included.
+        git(self.checkout, "clean", "-d", "-x", "--force", "--force")
         variables = {
             "CI_PIPELINE_SOURCE": event,
             "CI_API_V4_URL": self.service.url,
@@ -173,7 +174,7 @@ class GitLab(Forge):
             "ONEBATON_GITLAB_TOKEN": TOKEN,
         }
         return self._run(
-            *("gitlab-ci-local", *jobs, "--force-shell-executor", "--shell-isolation"),
+            *("gitlab-ci-local", *jobs, "--force-shell-executor"),
             *("--no-artifacts-to-source", "--no-color", f"--home={self.directory}"),
             *(f"--variable={name}={value}" for name, value in variables.items()),
         )
