@@ -6,6 +6,7 @@ class ListReporter:
 
     def __init__(self) -> None:
         self.notes: list[str] = []
+        self.details: list[str] = []
         self.waits: list[str] = []
         self.warnings: list[str] = []
 
@@ -13,7 +14,8 @@ class ListReporter:
         """A line that stays."""
         self.notes.append(text)
 
-    detail = note
+    def detail(self, text: str) -> None:
+        self.details.append(text)
 
     def progress(self, text: str) -> None:
         """What is waited for."""

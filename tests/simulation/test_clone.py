@@ -148,6 +148,7 @@ def test_a_copy_for_the_next_release_is_migrated_before_it_is_changed():
     migrated: list[list[str]] = []
 
     def upgrade(host: SshTarget, *, timeout_s: float) -> None:
+        assert there.cluster.frontends.secret_digest(host), "onedb needs one_auth"
         migrated.append(list(there.nodes.calls))
         database = there.cluster.machines[host.name].database
         assert database is not None

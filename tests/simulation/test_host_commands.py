@@ -2,6 +2,7 @@
 
 import json
 import math
+import re
 import signal
 
 import pytest
@@ -53,6 +54,32 @@ def test_a_failed_host_is_shown_until_it_is_repaired(zone, hosts):
     assert statuses(zone) == ["outdated", "outdated", "failed"]
     for words in (("status",), ("report last", "--format", "md")):
         assert (zone.run(*words), "no space left" in zone.out) == (0, True)
+
+
+def test_all_runs_of_a_rollout_use_the_numbers_of_its_plan(zone):
+    def list_planned() -> list[tuple[str, str]]:
+        assert zone.run("plan", "--json") == 3, zone.err
+        return [(str(step["number"]), step["what"]) for step in json.loads(zone.out)["steps"]]
+
+    def list_taken(*words: str) -> list[tuple[str, str]]:
+        assert zone.run("rollout", *words) == 0, zone.err
+        assert len(zone.out.rpartition("\n\n")[2].splitlines()) <= 10
+        return re.findall(rf"\[(\d+)/{len(planned)}\] (?!done|skipped)(.*)", zone.err)
+
+    planned = list_planned()
+    first = list_taken("--until", "joined")
+    assert f"{len(planned) - len(first)} steps are left" in zone.out
+    assert first + list_planned() == planned
+    assert first + list_taken() == planned
+
+
+def test_a_run_that_begins_with_the_hosts_inspects_each_once(zone, hosts):
+    assert zone.run("rollout", "--until", "joined") == 0, zone.err
+    zone.killed("rollout", at="before install kvm0")
+    inspected, inspect = [], hosts.inspect
+    hosts.inspect = lambda machine, release: inspected.append(machine) or inspect(machine, release)
+    assert zone.run("rollout") == 0, zone.err
+    assert len(inspected) == len(hosts.hosts)
 
 
 def test_bad_options_are_refused(zone):

@@ -293,6 +293,9 @@ class CloneBuilder:
             )
         if schema != required:
             begin = self.ctx.clock.monotonic()
+            # onedb needs some credentials, with which it checks that no oned runs.
+            user, password = self.identity.user, self.identity.password
+            self.ctx.frontends.secrets.set_password(self.first, user, password)
             self.ctx.databases.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 

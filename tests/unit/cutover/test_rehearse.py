@@ -89,7 +89,7 @@ def test_files_are_named_and_their_digests_are_not():
 def test_the_forecast_adds_what_was_measured_to_what_is_known():
     parts = rehearse.estimate_offline(upgrade_s=12.5, start_s=5.5)
     measured = [part.seconds for part in parts if part.source == "measured in this rehearsal"]
-    known = [part.seconds for part in parts if "not here" in part.source]
+    known = [part.seconds for part in parts if part.source == "typical"]
     assert measured == [12.5, 5.5]
     assert len(known) == 4
     assert sum(part.seconds for part in parts) == pytest.approx(18.0 + sum(known))
@@ -100,7 +100,7 @@ def test_the_forecast_with_the_held_stand_by_does_not_know_the_size():
     measured = [part.seconds for part in parts if part.source == "measured in this rehearsal"]
     assert measured == [0.25, 1.5]
     # What was seen on a real zone: 2.1 s and 2.7 s, with 0.7 s of records and batch.
-    rest = sum(part.seconds for part in parts if "not here" in part.source)
+    rest = sum(part.seconds for part in parts if part.source == "typical")
     assert rest + 0.7 == pytest.approx(2.7)
     slow = rehearse.estimate_standby(records_s=0.25, batch_s=1.5, preferred_s=4.0)
     assert sum(p.seconds for p in slow) == pytest.approx(sum(p.seconds for p in parts) + 3.0)

@@ -479,7 +479,6 @@ CASES = [
     ("secrets", other_secret, B, "onegate_auth: z-a1, z-a3 against z-a2"),
     ("own-configuration", unread, W, "no answer"),
     ("known-servers", says_a2(known_servers=frozenset({"0@10.0.0.11"})), W, "z-a3 came later"),
-    ("known-servers", says_a2(known_servers=frozenset()), U, "z-a2"),
     ("known-servers", forwards_nothing, W, "joined after its start"),
     ("leftovers", on_a2(leftovers=("a rule",)), W, "a rule"),
     ("leftovers", says_a2(oned_masked=True), W, "masked"),

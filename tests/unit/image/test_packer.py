@@ -44,11 +44,18 @@ def test_a_line_of_another_kind_is_taken_as_it_is():
     assert text_of("") == ""
 
 
-def test_milestones_stay_and_the_rest_is_progress():
+def test_milestones_stay_and_the_rest_is_detail():
     _, reporter = _fed(FAILED)
     assert reporter.notes == ["files and units"]
-    assert "one, two" in reporter.waits
-    assert "sh: three" in reporter.waits
+    assert {"one, two", "sh: three"} <= {*reporter.details}
+    assert reporter.waits[-1] == "files and units"
+
+
+def test_packages_are_counted():
+    log = BuildLog(reporter := ListReporter())
+    for line in ("## base", "1 upgraded, 2 newly installed", "Get:1 a", "noise", "Setting up a"):
+        log.feed(line)
+    assert reporter.waits == [f"base: 1 of 3 packages {v}" for v in ("downloaded", "installed")]
 
 
 def test_a_failure_shows_the_script_that_failed_and_not_the_cleanup():

@@ -45,11 +45,11 @@ def test_progress_is_shown_when_new_and_not_too_often(log):
     for now, text in [
         (0, "30 records"),
         (1, "20 records"),  # too soon
-        (4.9, "10 records"),  # too soon
-        (5, "9 records"),
-        (10, "9 records"),  # nothing new
-        (11, ""),  # nothing at all
-        (12, "8 records"),
+        (59, "10 records"),  # too soon
+        (60, "9 records"),
+        (120, "9 records"),  # nothing new
+        (121, ""),  # nothing at all
+        (122, "8 records"),
     ]:
         log.now = now
         reporter.progress(text)
@@ -64,10 +64,10 @@ def test_a_long_silence_gets_a_line_unless_nothing_runs_or_a_question_is_open(lo
         (100, lambda: reporter.note("step 1")),
         (159, reporter.break_silence),
         (160, reporter.break_silence),
-        (170, lambda: reporter.progress("copying")),
-        (171, lambda: reporter.progress("migrating")),  # too soon
-        (231, reporter.break_silence),
-        (232, lambda: reporter.progress("")),
+        (220, lambda: reporter.progress("copying")),
+        (221, lambda: reporter.progress("migrating")),  # too soon
+        (281, reporter.break_silence),
+        (282, lambda: reporter.progress("")),
         (400, reporter.break_silence),
     ]:
         log.now = now

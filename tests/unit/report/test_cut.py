@@ -34,7 +34,7 @@ def world(size: int, *, down: int = 0, last_cutover: CutoverRecord | None = PRIO
 def follow(*seen: tuple[float, World]) -> CutReport:
     """A rollout that observed these, each at its moment."""
     clock = VirtualClock()
-    report = CutReport(clock, seen[0][1])
+    report = CutReport(clock, seen[0][1], is_probed=True)
     for at, what in seen:
         clock.sleep(at - clock.now())
         report.on(Observed(what))
@@ -77,7 +77,7 @@ def test_time_without_redundancy_ends_with_the_join_of_the_third_server():
 
 def test_only_the_timings_of_the_cut_are_kept():
     said = ListReporter()
-    report = CutReport(VirtualClock(), world(3, last_cutover=None))
+    report = CutReport(VirtualClock(), world(3, last_cutover=None), is_probed=True)
     events = EventStream([report], Journal(MemoryStore(), VirtualClock(), "run"), said)
     events.emit(StepBegun(Seed("z-a2", ("z-b1",))))
     events.warn("a record was skipped")

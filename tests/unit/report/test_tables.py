@@ -21,7 +21,7 @@ from onebaton.report.console import to_json
 from onebaton.report.kept import FORMATS, KeptRow
 from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
 from onebaton.report.wrapping import wrap
-from onebaton.views import BackupRow, GapRow, ReportView, StepRow
+from onebaton.views import BackupRow, ClosingNote, DetailNote, GapRow, ReportView, StepRow
 
 LEADER = MemberRow(
     0,
@@ -147,18 +147,16 @@ def test_a_report_has_times_outcomes_and_gaps(monkeypatch):
             GapRow("VIP", "write", 1.104, 3610.5, 3611.604, 900, 11),
             GapRow("n2", "read", 0.12, None, None, 900, 0),
         ),
-        ("3 servers",),
+        (ClosingNote("next"), "3 servers", DetailNote("in the cut")),
     )
     summary = shown(view, monkeypatch)
-    assert summary.endswith("\nrolled lab, write downtime 1.1 s\n")
-    assert "join n4" in summary
-    assert "900" not in summary, "the probes are for --verbose"
+    assert summary == "3 servers\n\nrolled lab\nwrite downtime 1.1 s\nnext\n"
     lines = [" ".join(line.split()) for line in shown(view, monkeypatch, verbose=True).splitlines()]
     assert "seed 3 nodes 01:00:00 2.0 s done" in lines
     assert "join n4 01:00:03 - failed" in lines
     assert "VIP write 1.10 s 01:00:10.500 01:00:11.604 900 11" in lines
     assert "n2 read 0.12 s - - 900 0" in lines
-    assert "3 servers" in lines
+    assert {"3 servers", "in the cut", "next"} <= {*lines}
 
 
 @pytest.mark.parametrize("there", [True, False])

@@ -49,23 +49,23 @@ VIEW = RehearsalView(
 )
 
 
-def shown(view: RehearsalView) -> str:
+def shown(view: RehearsalView, *, verbose: bool = True) -> str:
     stream = io.StringIO()
-    tables.print_tables(view, stream)
+    tables.print_tables(view, stream, verbose=verbose)
     return stream.getvalue()
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        "schema 6.10.0 → 7.0.0, on a copy of z-a2 at log index 4711",
+        "a copy of z-a2 at log index 4711",
         "local/6.10.0_to_7.0.0.rb",
         "1 of 3 tables are unchanged",
         "sunstone_auth: new",
         "user_pool 7",
         "3.0 MiB",
         "512.0 MiB",
-        "estimated write downtime: 42.0 s",
+        "(42 s offline)",
         "40 → 0",
         "then synced in batches: user_pool 3",
         "compared with those migrated whole: all 3 tables; the last batch took 1.6 s",
@@ -96,19 +96,26 @@ def test_doubts_are_shown_and_a_way_that_is_refused_is_none():
         VIEW, ahead_proven=False, doubts=("acl differs",), way=None, why_this_way="not proved"
     )
     text = shown(doubted)
-    assert "premigrated: not proved: acl differs" in text
+    assert "not proved: acl differs" in text
     assert "equal" not in text
     assert "a rollout will be refused: not proved" in text
+
+
+def test_the_summary_has_one_downtime_and_the_next_command():
+    text = shown(replace(VIEW, refusals=()), verbose=False)
+    assert (text.count("\n") <= 10, text.count("downtime")) == (True, 1)
+    assert "onebaton plan" in text
+    assert "onebaton plan" not in shown(VIEW, verbose=False)
 
 
 def test_a_roll_shows_no_tables():
     roll = replace(VIEW, verdict="roll", tables=(), forecast=(), forecast_s=None)
     nothing_ahead = replace(roll, ahead_proven=None, forecast_ahead=(), way=None, why_this_way="")
     text = shown(nothing_ahead)
-    assert text.splitlines()[1].startswith("roll: ")
+    assert "\nroll: " in text
     assert "left alone" not in text
     assert "write downtime" not in text
-    assert "ahead" not in text
+    assert "premigrated" not in text
 
 
 def test_as_data_nothing_is_missing(capsys: pytest.CaptureFixture[str]):

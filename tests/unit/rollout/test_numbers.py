@@ -1,0 +1,21 @@
+"""Steps keep the numbers of their plan."""
+
+from onebaton.rollout.numbers import StepNumbers
+
+PLAN = ("seed", "hosts:1", "cut", "hosts:1")
+
+
+def test_repeated_and_unplanned_steps_do_not_shift_the_numbers():
+    numbers = StepNumbers(PLAN)
+    taken = ("seed", "seed", "restart", "hosts:1", "cut", "hosts:1")
+    assert [*map(numbers.label, taken)] == ["[1/4]", "[1/4]", "[+]", "[2/4]", "[3/4]", "[4/4]"]
+
+
+def test_a_resumed_run_continues_them():
+    assert StepNumbers.resume(PLAN, PLAN[1:]).count_left() == 3
+    assert StepNumbers.resume(PLAN, ["cut"]).label("cut") == "[3/4]"
+    assert StepNumbers.resume(PLAN, ["hosts:1"]).label("hosts:1") == "[4/4]"
+
+
+def test_another_plan_is_numbered_anew():
+    assert StepNumbers.resume(PLAN, ["provision", "cut"]).label("cut") == "[2/2]"
