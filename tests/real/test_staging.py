@@ -105,7 +105,7 @@ def test_the_clone_has_productions_capacity_and_objects(site: Site, staging: Sit
         for name in ("MAX_CPU", "MAX_MEM"):
             assert simulated.findtext(f".//{name}") == real.findtext(f".//{name}")
         assert simulated.findtext("STATE") == MONITORED
-        assert simulated.findtext("MONITORING/CAPACITY/FREE_MEMORY")
+    wait_until("monitoring", lambda: staging.read("host", 0).findtext(".//CAPACITY/FREE_MEMORY"))
     added = staging.call("host.allocate", "added", "kvm", "kvm", -1)
     wait_until("a new host", lambda: staging.read("host", added).findtext(".//MAX_CPU") != "0")
     guest = staging.find("vm", "guest", -1)

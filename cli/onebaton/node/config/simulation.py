@@ -22,6 +22,9 @@ def with_simulated_drivers(oned: str, monitord: str, vip: str) -> tuple[str, str
         oned += f"\n{_VM_MAD}\n"
     if "IM_MAD/dummy/NAME" not in oned_conf.find_attributes(monitord, file="monitord.conf"):
         monitord += f"\n{_IM_MAD}\n"
+    # A simulated host reports only when it is asked, which by default takes 3 minutes of silence.
+    monitord = oned_conf.without(monitord, "MONITORING_INTERVAL_HOST").rstrip()
+    monitord += "\nMONITORING_INTERVAL_HOST = 20\n"
     # Without it, no VM with a token for OneGate can be created.
     oned = oned_conf.without(oned, "ONEGATE_ENDPOINT").rstrip()
     return f'{oned}\nONEGATE_ENDPOINT = "http://{vip}:5030"\n', monitord
