@@ -100,6 +100,8 @@ def test_a_file_of_d819fc9c_outlasts_the_next_patch(zone, mirror, administrator,
 
 
 def test_adopt(zone: Zone, mirror: Mirror, administrator: Administrator):
+    # The scheduler of 7.x does not check whether a system datastore suits a VM's images.
+    zone.estate.call(zone.estate.vip, "one.template.update", 0, 'SCHED_DS_REQUIREMENTS="ID=0"', 1)
     add_datastore(zone, HAND_BUILT, "acme", "acme")
     run_vm(zone, "acme")
     assert adopt(administrator, "7.4") == (NEWER, f"{mirror.url}/{SERIES}")

@@ -49,8 +49,9 @@ class CutReport:
         way = "offline migration" if last_cutover.is_offline else "held stand-by"
         seconds = last_cutover.served_at - last_cutover.began_at
         took = f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"
-        # The probe measures what a client sees, so its figure is the one to show.
-        notes: list[str] = [DetailNote(took) if self._is_probed else ClosingNote(took)]
+        # The probe's figure is the one to show, if this run has made the cut.
+        is_measured = self._is_probed and bool(self._parts)
+        notes: list[str] = [DetailNote(took) if is_measured else ClosingNote(took)]
         for part in self._parts:
             line = f"in the cut: {part}"
             notes.append(DetailNote(line) if isinstance(part, Timed) else line)
