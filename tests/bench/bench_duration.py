@@ -44,6 +44,8 @@ def prepare(administrator: Administrator, sources: list[Path]) -> None:
     administrator.accept_proposals()
     with administrator.edit() as settings:
         settings["platform"]["memory_mib"] = NODE_MIB
+        # A hook writes it when the first canary VM runs.
+        settings["inventory"]["dropped"].append("/var/lib/one/billing.log")
     for source in sources:
         shutil.rmtree(administrator.estate.folder / f"state-{source.name}", ignore_errors=True)
         switch_to(administrator, source)

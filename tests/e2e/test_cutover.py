@@ -188,7 +188,7 @@ def test_a_migrator_that_numbers_rows_is_found_out_and_the_plain_way_is_taken(cu
     rehearsal = run(cut.command("rehearse", *ACCEPTED))
     rehearsal.show("rehearse with a migrator that numbers rows")
     assert rehearsal.status == 0, rehearsal.err
-    assert "premigrated: not proved: " in unfolded(rehearsal.out)
+    assert "the stand-by is not proved: " in unfolded(rehearsal.out)
     assert "vm_pool: contents differ" in unfolded(rehearsal.out)
     assert " s, offline" in unfolded(rehearsal.out)
     plan = run(cut.command("plan", *ACCEPTED))

@@ -63,6 +63,8 @@ def main() -> int:
     with built_estate(build_zone, packages, LOGS / "example", HostingEstate, PLACE) as estate:
         administrator = Administrator(estate, packages, LOGS / "example" / "commands.log")
         Cloud(estate).set_up()
+        # The hook writes its log, which then is in the inventory.
+        Cloud(estate).create_terminated_vm("CPU = 0.1\nMEMORY = 32")
         administrator.install_podman(*estate.addresses(HAND_BUILT))
         PAGE.write_text(BLOCK.sub(partial(record_block, administrator), PAGE.read_text()))
     return 0

@@ -98,7 +98,7 @@ def test_roll_back(site: Site, zone: Zone, administrator: Administrator):
 
 def test_cut_over_again_and_finalize(site: Site, zone: Zone, administrator: Administrator):
     # Beside the users, the preparation takes three times as long.
-    assert "sending the image" not in administrator.onebaton("rollout", "--until", "held").err
+    assert f"sent {LATEST}" not in administrator.onebaton("rollout", "--until", "held").err
     with in_use(site, zone, "second cut-over, and finalize", seed=3, may_idle=True):
         administrator.onebaton("rollout")
         finalized = " ".join(administrator.onebaton("finalize", "--yes").out.split())

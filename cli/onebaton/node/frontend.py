@@ -1,12 +1,12 @@
 """Front-end machines over ssh: the port ``FrontEnds`` on real nodes."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton import shell
 from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model.facts import FrontEndFacts, Unknown
+from onebaton.model.facts import ConfigChange, FrontEndFacts, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.answers import parse_or_raise, query_each
@@ -46,6 +46,7 @@ class FrontEndFiles:
 class SshFrontEnds(NodeAdapter, FrontEnds):
     password: Secret | None
     seeding: Seeding
+    _warned: set[ConfigChange] = field(default_factory=set)
 
     @property
     def service(self) -> OnedService:
@@ -65,7 +66,9 @@ class SshFrontEnds(NodeAdapter, FrontEnds):
 
     @property
     def configuration(self) -> NodeSetup:
-        return NodeSetup(self.ssh, self.config, self.reporter, self.clock, self.password)
+        return NodeSetup(
+            self.ssh, self.config, self.reporter, self.clock, self.password, warned=self._warned
+        )
 
     def facts(self, host: SshTarget) -> FrontEndFacts:
         script = facts_script(vips=self._vips, database=self.config.database.name)

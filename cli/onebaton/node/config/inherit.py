@@ -22,7 +22,8 @@ ONECFG_TIMEOUT_S = 300.0
 
 @dataclass(frozen=True)
 class NodeChanges(NodeAdapter):
-    _warned: set[ConfigChange] = field(default_factory=set, init=False)
+    #: What this run has warned of already.
+    warned: set[ConfigChange] = field(default_factory=set, kw_only=True)
 
     def read_changes(self, host: SshTarget) -> bytes:
         script = self._script("node/config/changed_configuration.sh")
@@ -135,8 +136,8 @@ class NodeChanges(NodeAdapter):
         )
         rebased, notes = onecfg.rebase(edited, migrated, read_files(results), fresh)
         for note in notes:
-            if note not in self._warned:
-                self._warned.add(note)
+            if note not in self.warned:
+                self.warned.add(note)
                 self.reporter.warn(str(note))
         return rebased
 
