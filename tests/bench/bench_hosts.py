@@ -61,6 +61,7 @@ def main() -> int:
                 "package:runc",
                 "/etc/containers",
                 "/etc/cni",
+                "/etc/networks",
             ]
         platforms = {
             "on hosts": {"hosts": hosts, "volumes": [f"{SHARED}:{SHARED}"]},

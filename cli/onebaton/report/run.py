@@ -17,11 +17,13 @@ def describe_run(view: ReportView, *, verbose: bool) -> Parts:
         yield from _tabulate(view)
     hidden = ClosingNote if verbose else ClosingNote | DetailNote
     notes = [note for note in view.notes if not isinstance(note, hidden)]
-    yield from notes
+    # There can be many notes, and a terminal shows the end.
     if notes and view.steps:
-        yield ""
+        yield from (*notes, "")
     yield Line(view.title, "bold green" if view.ending == "finished" else "bold")
     yield from as_lines(view.problem, "red")
+    if not view.steps:
+        yield from notes
     if view.gaps:
         yield Line(", ".join(part for part in list_results(view) if part != view.title), "bold")
     yield from (note for note in view.notes if isinstance(note, ClosingNote))

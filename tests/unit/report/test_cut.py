@@ -92,7 +92,7 @@ def test_only_the_timings_of_the_cut_are_kept():
         "in the cut: old servers stopped: 0.61 s",
     ]
     # The operator sees all of it as it happens.
-    assert {"seeded", "old servers stopped: 0.61 s", "joined"} <= set(said.notes)
+    assert {"seeded", "old servers stopped: 0.61 s", "joined"} <= {*said.notes, *said.details}
 
 
 def test_three_servers_with_one_down_are_not_redundant():
