@@ -68,6 +68,7 @@ def adopt(old: ForeignZone) -> str:
         (f"version: {OLD}", f"version: {NEW}"),
         ("file:/srv/packages", str(standin_repository())),
         ("  packages: [", "  scripts: [shorter.sh]\n  packages: ["),
+        ("# - unit:harbour.service", "- unit:harbour.service"),
         # The stand-in monitors no host, so none would pass its upgrade.
         ("hypervisors:\n  upgrade: true\n", ""),
     ):
@@ -113,7 +114,7 @@ def test_a_zone_that_somebody_built_is_adopted(old: ForeignZone):
     assert check.status == 0, check.err
     logs = run(lab.command("logs"))
     assert {line.split()[2] for line in logs.out.splitlines()} == set(MACHINES), logs.err
-    assert "need your decision" not in said
+    assert re.search(r"^1 of .* your decision", said, re.MULTILINE)
     assert [file.name for file in (lab.folder / "files").rglob("*.*")] == ["harbour.service"]
     lab.onebaton("bake")
     for word in ("doctor", "plan"):

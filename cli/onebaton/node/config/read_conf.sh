@@ -56,15 +56,15 @@ decided() {
 # digests FORMAT: read lines "name<TAB>text", and print each name with a digest of all its texts.
 digests() {
   local -A text=()
-  local name line digest directory names number
+  local name line digest directory ordered number
   while IFS=$'\t' read -r name line; do text[$name]+="$line"$'\n'; done
-  names=("${!text[@]}")
-  [ ${#names[@]} != 0 ] || return 0
+  ordered=("${!text[@]}")
+  [ ${#ordered[@]} != 0 ] || return 0
   # One process for all: there are about a hundred. In memory, because the disk may be full.
   directory=$(mktemp -d -p /dev/shm)
-  for number in "${!names[@]}"; do printf %s "${text[${names[number]}]}" > "$directory/$number"; done
-  (cd "$directory" && sha256sum "${!names[@]}" && rm -r "$directory") | while read -r digest number; do
+  for number in "${!ordered[@]}"; do printf %s "${text[${ordered[number]}]}" > "$directory/$number"; done
+  (cd "$directory" && sha256sum "${!ordered[@]}" && rm -r "$directory") | while read -r digest number; do
     # shellcheck disable=SC2059
-    printf "$1" "${names[number]}" "${digest:0:16}"
+    printf "$1" "${ordered[number]}" "${digest:0:16}"
   done
 }
