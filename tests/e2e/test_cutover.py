@@ -265,8 +265,8 @@ def cut_over(lab: Lab, version: str) -> tuple[Clients, list[str]]:
 
 
 def refuse_a_change_that_does_not_fit(lab: Lab) -> None:
-    """An operator's own list of login drivers, where the next release has another one."""
-    for before, after in (("ssh,x509", "own,x509"), ("own,x509", "ssh,x509")):
+    """The next release has other login drivers, and a list with a blank cannot be merged."""
+    for before, after in (("ssh,x509", "own x509"), ("own x509", "ssh,x509")):
         for address in lab.addresses("a"):
             lab.sh(address, f"sed -i 's/\"{before}/\"{after}/' /etc/one/oned.conf")
         if after.startswith("own"):

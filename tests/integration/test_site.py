@@ -28,8 +28,8 @@ def test_the_site_is_built_and_needs_no_network(tmp_path):
     settings = (tmp_path / "settings.html").read_text()
     assert all(f'id="{key}"' in settings for key in ("zonevip", "platform-of-the-kind-aws"))
     assert "Exit status 75" in (tmp_path / "messages.html").read_text()
-    assert 'src="rollout.svg"' in (tmp_path / "index.html").read_text()
-    assert (tmp_path / "rollout.svg").is_file()
+    assert 'src="cut-over.svg"' in (tmp_path / "index.html").read_text()
+    assert (tmp_path / "cut-over.svg").is_file()
 
     for page in (*tmp_path.rglob("*.html"), *tmp_path.rglob("*.css")):
         assert REMOTE_RESOURCE.findall(page.read_text()) == [], page
