@@ -394,7 +394,7 @@ def test_the_pinned_onebaton_is_installed_without_an_index(runner, tmp_path):
     (runner.bin / "onebaton").unlink()
     result = runner.script("install.sh", f"{tmp_path}/venv")
     assert result.status == 0, result.output
-    assert runner.shell(f"{tmp_path}/venv/bin/onebaton init -c new.yaml").status == 0
+    assert runner.shell(f"{tmp_path}/venv/bin/onebaton init new.yaml").status == 0
     assert "zone:" in runner.read("new.yaml")
 
 

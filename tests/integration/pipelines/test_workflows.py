@@ -63,7 +63,10 @@ def assert_passes(*command: str | Path, cwd: Path | None = None) -> None:
 
 
 def privileges(jobs: dict[str, dict]) -> dict[str, set[str]]:
-    return {name: set(PRIVILEGE.findall(json.dumps(job))) for name, job in jobs.items()}
+    """All jobs define the default of the runner's tag; only its use counts."""
+    default = '"ONEBATON_ROLLOUT_RUNNER":'
+    texts = {name: json.dumps(job).replace(default, "") for name, job in jobs.items()}
+    return {name: set(PRIVILEGE.findall(text)) for name, text in texts.items()}
 
 
 def step_index(job: dict, text: str) -> int:
