@@ -43,8 +43,8 @@ def refresh_clone(context: Context, request: CloneRequest) -> CloneView:
     with context.hold_lock(f"clone refresh {request.name}"):
         known = _require(context, request.name)
         _destroy_machines(context, known)
-        anew = replace(known, phase=ClonePhase.MAKING, router=describe_router(context.config))
-        return cloning.build_clone(context, request, anew)
+        refreshed = replace(known, phase=ClonePhase.MAKING, router=describe_router(context.config))
+        return cloning.build_clone(context, request, refreshed)
 
 
 def list_clones(context: Context) -> ClonesView:
