@@ -12,7 +12,7 @@ find . -type f | while read -r file; do
 done
 cd /
 
-systemctl enable onebaton-host-keys.service onebaton-first-boot.service
+systemctl enable onebaton-host-keys.service onebaton-first-boot.service onebaton-election.service
 systemctl enable ssh.service mariadb.service
 # A node gets its server id, secrets and database first; then its oned is started.
 systemctl disable opennebula.service

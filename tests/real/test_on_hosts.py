@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 from tests.e2e.conftest import wait_whole
+from tests.e2e.elections import require_guarded_election, require_tcp_timeouts
 from tests.e2e.podman_hosts import HOST, list_nodes, switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.administrator import CHANGES, REFUSED, Administrator
@@ -115,6 +116,12 @@ def test_roll(site: Site, zone: Zone, administrator: Administrator):
     zone.verify("b", LATEST, led_by=["a", "b"])
     for address in site.estate.addresses(HAND_BUILT):
         assert len({*site.estate.sh(address, "podman images -q; podman volume ls -q").split()}) == 2
+
+
+def test_the_worst_election(site: Site, zone: Zone):
+    require_tcp_timeouts(zone.estate, zone.estate.leader())
+    require_guarded_election(zone.estate, zone.estate.addresses("b"))
+    require_recovered(site, zone)
 
 
 def test_the_leaders_host_is_restarted(site: Site, zone: Zone):

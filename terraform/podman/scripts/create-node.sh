@@ -83,9 +83,11 @@ ${VOLUMES:-}
 VOLUMES
 
 # NET_ADMIN and NET_RAW are for the hook that takes the virtual address and announces it.
+# The kernel's settings are those of the image's sysctl.d, which a container may not write itself.
 # shellcheck disable=SC2086 # no argument at all without a limit
 made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
     --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares "$@" \
+    --sysctl net.ipv4.tcp_syn_retries=1 --sysctl net.ipv4.tcp_retries2=6 \
     --label "onebaton.cluster=$CLUSTER" \
     --label "onebaton.node=$NODE" \
     --label "onebaton.instance=$INSTANCE" \
