@@ -126,7 +126,7 @@ def cut_method(situation: Situation, plan: Plan) -> MethodName | None:
     """How the plan cuts over; ``None`` for a roll or a swap."""
     if not (situation.cutting or situation.needs_cut_over):
         return None
-    return next((step.way for step in plan.steps if isinstance(step, CutOver)), situation.way)
+    return next((step.method for step in plan.steps if isinstance(step, CutOver)), situation.method)
 
 
 def _roll_reason(situation: Situation, plan: Plan) -> str:
@@ -182,14 +182,14 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
     if found is None:
         return text
     ran = f" by {', '.join(found.migrators)}" if found.migrators else ""
-    forecast_s = found.outage_s(situation.way)
+    forecast_s = found.outage_s(situation.method)
     out = "unknown" if forecast_s is None else f"{forecast_s:.1f} s"
     if found.measured_s is not None:
         out = f"{out}, as measured in the clone {found.clone}"
     when = _when(cut, dated=dated)
     return (
         f"{text}{ran}; rehearsed {when} ({found.kept_as}): "
-        f"estimated write downtime {METHODS[situation.way]}: {out}"
+        f"estimated write downtime {METHODS[situation.method]}: {out}"
     )
 
 
@@ -202,7 +202,7 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         yield f"rows of {table} are lost, as accepted: {found.losses[table]} in the rehearsal"
     for table in sorted(cut.accepted.tables - found.losses.keys()):
         yield f"{table} was accepted to lose rows and lost none in the rehearsal"
-    if cut.way == "auto" and not found.ahead_proven:
+    if cut.method == "auto" and not found.ahead_proven:
         doubts = "; ".join(found.doubts) or "it was not tried"
         yield f"offline migration is used, as the rehearsal did not prove the stand-by: {doubts}"
     if situation.desired.role == "master":

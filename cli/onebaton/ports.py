@@ -466,7 +466,7 @@ class Hypervisors(Protocol):
 class Copies(Protocol):
     """Copies of the zone on new nodes, premigrated. Sources are only read.
 
-    A new node has two databases. The *warm* one has the zone's own schema and is kept current by
+    A new node has two databases. The *replica* has the zone's own schema and is kept current by
     shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it.
     """
 

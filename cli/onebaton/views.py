@@ -241,11 +241,11 @@ class RehearsalView:
             if table.change == "lost rows"
         }
 
-    def outage_s(self, way: Literal["stand-by", "plain"]) -> float | None:
+    def outage_s(self, method: Literal["stand-by", "plain"]) -> float | None:
         """Write downtime of this cut-over method: measured in a clone, or else estimated."""
-        if self.measured_s is not None and way == self.way:
+        if self.measured_s is not None and method == self.way:
             return self.measured_s
-        return self.forecast_ahead_s if way == "stand-by" else self.forecast_s
+        return self.forecast_ahead_s if method == "stand-by" else self.forecast_s
 
 
 @dataclass(frozen=True, slots=True)

@@ -144,7 +144,7 @@ def test_a_mistake_is_told_with_its_place_in_the_file(kept, source, words, way_o
         ("500 Internal Server Error", "InternalServerError", "failed", "Wait"),
     ],
 )
-def test_a_refusal_is_told_with_the_way_out(kept, caplog, monkeypatch, refusal):
+def test_a_refusal_is_told_with_the_remedy(kept, caplog, monkeypatch, refusal):
     status, code, words, way_out = refusal
     monkeypatch.setattr(aws_session, "USUAL", RetryPolicy(attempts=1))
     kept.faults = for_ever(refuses(status, code))
@@ -162,7 +162,7 @@ def test_a_service_that_recovers_is_waited_for(kept):
     assert fetch(kept, {"ssm": "plain"}) == Secret(HUNTER)
 
 
-def test_a_service_that_hangs_is_given_up_in_time(kept):
+def test_a_service_that_hangs_is_abandoned_in_time(kept):
     kept.faults = for_ever(hangs(kept))
     with pytest.raises((DeadlineError, UnavailableError), match=KEY):
         fetch(kept, {"ssm": "plain"}, timeout_s=0.8)

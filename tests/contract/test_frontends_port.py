@@ -141,7 +141,7 @@ def test_a_bare_machine_has_only_its_package(lab, port, one):
     facts = port.facts(one)
     assert facts.package_version == "6.10.0"
     assert facts.disk_free_bytes > 0
-    assert (facts.database, facts.schema, facts.ahead) == (None, None, None)
+    assert (facts.database, facts.schema, facts.premigrated) == (None, None, None)
     assert (facts.cluster, facts.parked_at, facts.waiting) == (None, None, None)
     assert (facts.known_servers, facts.has_no_voting_peers) == (frozenset(), False)
     assert lab.read_unit(one) == set()

@@ -103,7 +103,7 @@ def test_a_machine_of_somebody_else_is_left_alone(lab: KvmLab):
         lab.ask(first, "undefine", spec.name)
 
 
-def test_nodes_of_a_silent_host_are_gone_only_when_it_is_given_up(lab: KvmLab, tmp_path):
+def test_nodes_of_a_silent_host_are_gone_only_when_it_is_abandoned(lab: KvmLab, tmp_path):
     specs, (first, second) = [lab.spec(1), lab.spec(2)], lab.hosts
     with host(tmp_path / "third") as third:
         platform = lab.new_platform(hosts=[first, third])

@@ -336,7 +336,7 @@ def test_a_closed_port_is_told(objects):
         ("418 Teapot", "Tea", "rejected the request", "`s3`"),
     ],
 )
-def test_a_refusal_is_told_with_the_way_out(objects, status, code, words, way_out):
+def test_a_refusal_is_told_with_the_remedy(objects, status, code, words, way_out):
     objects.faults = repeat(answers(status, code))
     with pytest.raises(UnavailableError, match=words) as raised:
         store(objects).read("a")

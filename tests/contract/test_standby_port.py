@@ -126,8 +126,8 @@ def hold(lab: NodeLab, *, election_ms: int = ELECTION_MS, timeout_s: float = TIM
 
 
 def read_stage(lab: NodeLab) -> PremigrationStage | None:
-    ahead = lab.frontends.facts(lab.hosts[1]).ahead
-    return ahead and ahead.stage
+    premigrated = lab.frontends.facts(lab.hosts[1]).premigrated
+    return premigrated and premigrated.stage
 
 
 def wait_candidate(lab: NodeLab) -> int:
@@ -248,7 +248,7 @@ def test_a_new_seed_is_migrated(lab, port, old, new):
     for _ in TWICE:
         assert port.upgrade(new, source=old, timeout_s=TIMEOUT_S).status == 0
     facts = lab.frontends.facts(new)
-    assert (facts.schema, facts.ahead) == (SCHEMAS[VERSION], None)
+    assert (facts.schema, facts.premigrated) == (SCHEMAS[VERSION], None)
     assert facts.database == lab.frontends.raft.log_position(old)
     assert lab.list_vms(new) == lab.list_vms(old) != []
 
@@ -323,21 +323,21 @@ def test_a_database_that_is_no_seed_is_not_set_aside(lab, port, old):
     lab.wait_leading(old)
 
 
-def test_a_failed_migrator_leaves_a_warm_copy_on_which_nothing_is_held(lab, port, new):
+def test_a_failed_migrator_leaves_a_replica_on_which_nothing_is_held(lab, port, new):
     seed(lab)
     with lab.broken_migrator(new), pytest.raises(StepFailedError):
         port.begin(new, timeout_s=TIMEOUT_S)
-    assert read_stage(lab) is PremigrationStage.WARM
+    assert read_stage(lab) is PremigrationStage.REPLICATED
     with pytest.raises(RefusedError):
         hold(lab)
 
 
-def test_a_migration_begins_again_from_the_warm_copy_or_a_newer_seed(lab, port, old, new):
+def test_a_migration_begins_again_from_the_replica_or_a_newer_seed(lab, port, old, new):
     def begin() -> None:
         assert port.begin(new, timeout_s=TIMEOUT_S).status == 0
         position, checksums = lab.frontends.raft.table_checksums(old)
         facts = lab.frontends.facts(new)
-        assert facts.ahead == PremigratedCopy(PremigrationStage.MIGRATED, position)
+        assert facts.premigrated == PremigratedCopy(PremigrationStage.MIGRATED, position)
         assert (facts.schema, facts.database) == (SCHEMAS[VERSION], position)
         assert port.replica_checksums(new) == (position, checksums)
 
@@ -375,7 +375,7 @@ def test_a_primed_batch_has_the_rows_from_before_and_after_the_priming(lab, port
     lab.write(old)
     with port.prime(old, new, timeout_s=TIMEOUT_S):
         shipped = lab.frontends.raft.log_position(old)
-        assert lab.frontends.facts(new).ahead.warm == shipped
+        assert lab.frontends.facts(new).premigrated.replica == shipped
         lab.write(old)
         batch = follow(lab)
     assert (batch.records, batch.rows[TABLE]) == (batch.reached.last_index - shipped.last_index, 2)
@@ -423,7 +423,7 @@ def test_a_held_server_answers_only_on_its_node(lab, port, old, new):
     assert port.held_status(new).server_id == lab.server(new).id
     assert not hold(lab)
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
+    assert (facts.premigrated.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.read_unit(new) == {"active"}
     assert lab.frontends.unreached(old, new, [2633]) == (2633,)
@@ -474,7 +474,10 @@ def test_an_unfenced_server_is_reachable_and_still_cannot_lead(lab, port, old, n
     for _ in TWICE:
         port.unfence(new, server=lab.server(new))
         facts = lab.frontends.facts(new)
-        assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
+        assert (facts.premigrated.stage, facts.has_no_voting_peers) == (
+            PremigrationStage.HELD,
+            True,
+        )
         assert facts.known_servers == frozenset()
         assert lab.read_unit(new) == {"active"}
     assert lab.frontends.unreached(old, new, [2633]) == ()
@@ -514,7 +517,7 @@ def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new
     with pytest.raises(RefusedError, match="was aborted"):
         port.release(new, server=lab.server(new))
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
+    assert (facts.premigrated.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
 
 
 def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new):
@@ -531,7 +534,10 @@ def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new)
     lab.wait_leading(new)
     lab.write(new)
     facts = lab.frontends.facts(new)
-    assert (facts.ahead.stage, facts.has_no_voting_peers) == (PremigrationStage.RELEASED, False)
+    assert (facts.premigrated.stage, facts.has_no_voting_peers) == (
+        PremigrationStage.RELEASED,
+        False,
+    )
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.frontends.raft.stored_zone(new).servers == (lab.server(new),)
     assert lab.read_unit(new) == {"active", "enabled", "vip"}
@@ -573,20 +579,22 @@ def test_a_discarded_stand_by_has_no_fence_and_no_copies(lab, port, old, new):
     for _ in TWICE:
         port.discard(new)
         facts = lab.frontends.facts(new)
-        assert (facts.database, facts.ahead) == (None, None)
+        assert (facts.database, facts.premigrated) == (None, None)
         assert lab.read_unit(new) == {"masked"}
     assert lab.frontends.unreached(old, new, [2633]) == ()
     with pytest.raises(RefusedError, match="no complete seed"):
         port.begin(new, timeout_s=TIMEOUT_S)
 
 
-def test_a_complete_copy_counts_as_a_seed_and_keeps_its_warm_database_until_settled(lab, port, new):
+def test_a_complete_copy_counts_as_a_seed_and_keeps_its_replica_database_until_settled(
+    lab, port, new
+):
     seed(lab)
     port.begin(new, timeout_s=TIMEOUT_S)
     for _ in TWICE:
         port.mark_complete(new)
         facts = lab.frontends.facts(new)
-        assert (facts.ahead, facts.schema) == (None, SCHEMAS[VERSION])
+        assert (facts.premigrated, facts.schema) == (None, SCHEMAS[VERSION])
     assert port.replica_checksums(new)[0] == facts.database
     port.settle(new)
     with pytest.raises(StepFailedError):

@@ -134,7 +134,7 @@ def test_refused_and_no_url(caplog):
         assert_no_secret(caught.value, caplog)
 
 
-def test_the_wrong_password_is_said_with_the_way_out(caplog):
+def test_the_wrong_password_is_said_with_the_remedy(caplog):
     with serving(Replay("7.0.2", "10.89.0.16")) as endpoint:
         wrong = OneZone(Secret(f"oneadmin:x{SESSION.partition(':')[2]}"))
         with pytest.raises(OnebatonError) as caught:

@@ -179,7 +179,7 @@ def unfolded(text: str) -> str:
     return " ".join(text.split())
 
 
-def test_a_migrator_that_numbers_rows_is_found_out_and_the_plain_way_is_taken(cut: Lab):
+def test_a_migrator_that_numbers_rows_is_found_out_and_the_offline_migration_is_taken(cut: Lab):
     node = cut.addresses("b")[0]
     if cut.sh(node, f"test -e {MIGRATOR} && echo there || true").strip() != "there":
         pytest.skip("the vendor's own migrator is not rewritten")

@@ -119,7 +119,7 @@ def test_machines_are_replaced_whether_they_answer_or_not(zone: Lab):
     zone.require_none_lost(zone.running(), traffic)
 
 
-def test_a_roll_is_given_up(zone: Lab):
+def test_a_roll_is_abandoned(zone: Lab):
     """By one who wants another image meanwhile, and is told to."""
     zone.onebaton("images", "promote", another_image(zone), "next")
     config = zone.variant("next", (f"version: {NEW}\n", f"version: {NEW}\n  channel: next\n"))

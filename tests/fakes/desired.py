@@ -10,7 +10,7 @@ from onebaton.model.image import Image, Schema
 from onebaton.rollout.situation import CutoverOptions, DesiredState, Strategy
 from onebaton.views import RehearsalView, TableRow
 
-Way = Literal["auto", "stand-by", "plain"]
+Method = Literal["auto", "stand-by", "plain"]
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
 NORMAL_MS = 5000
 STEERED_MS = 1000
@@ -95,7 +95,7 @@ def next_release(
     size: int = 3,
     strategy: Strategy = "surge",
     *losses: TableRow,
-    way: Way = "auto",
+    method: Method = "auto",
     age_s: float = 3 * 3600.0,
     **changes: object,
 ) -> DesiredState:
@@ -103,5 +103,7 @@ def next_release(
 
     :param age_s: of the rehearsal; ``losses`` and ``changes`` are those of :func:`rehearsed`.
     """
-    cut = CutoverOptions(way=way, rehearsal=rehearsed(*losses, **changes), rehearsal_age_s=age_s)
+    cut = CutoverOptions(
+        method=method, rehearsal=rehearsed(*losses, **changes), rehearsal_age_s=age_s
+    )
     return desired(size, strategy, of=image("7.0.2", schema=NEXT_SCHEMA), cut=cut)

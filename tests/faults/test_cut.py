@@ -140,7 +140,7 @@ def test_the_held_server_dies_right_before_its_release(cut: Trial):
     require_nothing_lost(cut, seen)
 
 
-def test_the_plain_way_the_new_server_does_not_start(cut: Trial):
+def test_the_offline_migration_the_new_server_does_not_start(cut: Trial):
     with writes(cut.lab) as seen, contextlib.ExitStack() as fault:
         outcome = fails_after(
             cut,

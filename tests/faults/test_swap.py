@@ -55,7 +55,7 @@ def test_a_swap_killed_in_the_middle_of_its_steps(swapping: Trial):
     assert not set(exchanged.values()) & set(machines.values())
 
 
-def test_a_half_done_swap_that_is_given_up(swapping: Trial):
+def test_a_half_done_swap_that_is_abandoned(swapping: Trial):
     """One server was swapped, and another one is being: both go back to the image they had.
 
     The second one's machine does not answer any more.

@@ -137,7 +137,7 @@ def test_what_ec2_refuses_is_told_in_one_line_and_the_vendors_hook_runs_all_the_
     assert pair.called == ["leader lo 10.0.0.100/24"]
 
 
-def test_a_metadata_service_that_never_answers_is_given_up(pair: Machines):
+def test_a_metadata_service_that_never_answers_is_abandoned(pair: Machines):
     with metadata_service(pair.enis[0], answers=False) as metadata:
         status, said = pair.run("leader", metadata, deadline_s=2.0)
     assert (status, said) == (1, "leader-address: 10.0.0.100/24 is not here: timed out\n")

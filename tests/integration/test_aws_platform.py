@@ -214,7 +214,7 @@ def test_a_lost_state_and_new_settings_cost_no_living_node(lab: AwsLab):
     assert lab.rights() == {"network-interface/*": "ec2:AssignPrivateIpAddresses"}
 
 
-def test_a_lock_whose_owner_died_is_named_with_its_way_out(lab: AwsLab):
+def test_a_lock_whose_owner_died_is_named_with_its_remedy(lab: AwsLab):
     store = lab.cloud.store.client
     store.put_object(Bucket=BUCKET, Key=LOCK, Body=json.dumps(DEAD).encode())
     before = instances(lab)

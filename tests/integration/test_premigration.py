@@ -40,14 +40,14 @@ VMS = 1500
 class Road:
     """A source that held a zone, and a node with the next release.
 
-    :param strict: as ``ahead``, but no table may lose rows.
+    :param strict: as ``copies``, but no table may lose rows.
     """
 
     lab: Lab
     source: SshTarget
     node: SshTarget
     nodes: NewNodes
-    ahead: CutoverPorts
+    copies: CutoverPorts
     strict: CutoverPorts
     own: Server
     reports: list[str] = field(default_factory=list)
@@ -86,7 +86,7 @@ class Road:
     def whole(self) -> Contents:
         """The replica of this moment, migrated whole."""
         self.nodes.copy_database(self.node, "opennebula_warm", REFERENCE, timeout_s=60)
-        self.nodes.upgrade(self.node, REFERENCE, way="beside", timeout_s=60)
+        self.nodes.upgrade(self.node, REFERENCE, mode="beside", timeout_s=60)
         return self.contents(REFERENCE)
 
     def unequal(self) -> list[str]:
@@ -167,7 +167,7 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
         lab.frontends.configuration.configure(node, server_id=1, election_timeout_ms=1000)
         lab.sh(node, "echo MIGRATE_ROW_MS=0.2 >> /etc/one/standin.conf")
         nodes = NewNodes(lab.ssh, DatabaseConfig(), lab.vip.address, 2633, 22)
-        ahead, strict = (
+        copies, strict = (
             CutoverPorts(
                 nodes,
                 session=lambda: pytest.fail("no oned is asked"),
@@ -175,7 +175,7 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
             )
             for accepted in (("document_pool",), ())
         )
-        road = Road(lab, source, node, nodes, ahead, strict, Server(1, "n1", endpoint(node)))
+        road = Road(lab, source, node, nodes, copies, strict, Server(1, "n1", endpoint(node)))
         rows = ";".join([_vm(oid) + ";" + _history(oid, 0) for oid in range(VMS)])
         road.sql(source, "opennebula", f"START TRANSACTION;{rows};COMMIT")
         road.write(
@@ -191,19 +191,19 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
 
 def test_nothing_is_begun_without_a_complete_seed(road):
     with pytest.raises(RefusedError, match="no complete seed"):
-        road.ahead.begin(road.node, timeout_s=60)
-    assert road.ahead.stage(road.node) is None
+        road.copies.begin(road.node, timeout_s=60)
+    assert road.copies.stage(road.node) is None
 
 
 def test_the_seed_is_set_aside_and_its_copy_migrated_whole(road):
     road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
     begin = time.monotonic()
-    run = road.ahead.begin(road.node, timeout_s=120)
+    run = road.copies.begin(road.node, timeout_s=120)
     road.reports.append(f"begin: {time.monotonic() - begin:.2f} s, onedb {run.seconds:.2f} s")
     assert run.status == 0
-    assert road.ahead.stage(road.node) is PremigrationStage.MIGRATED
-    ((warm,),) = road.sql(road.node, "opennebula_warm", "SELECT version FROM db_versioning")
-    assert warm == "6.10.0"
+    assert road.copies.stage(road.node) is PremigrationStage.MIGRATED
+    ((replica,),) = road.sql(road.node, "opennebula_warm", "SELECT version FROM db_versioning")
+    assert replica == "6.10.0"
     assert road.lab.frontends.facts(road.node).schema.shared == "7.0.0"
     assert road.unequal() == []
 
@@ -211,13 +211,13 @@ def test_the_seed_is_set_aside_and_its_copy_migrated_whole(road):
 def test_a_seed_is_set_aside_once(road):
     before = road.contents("opennebula_warm")
     # As after a crash in the middle of the copy.
-    road.ahead.set_stage(road.node, PremigrationStage.WARM)
+    road.copies.set_stage(road.node, PremigrationStage.REPLICATED)
     road.sql(road.node, "mysql", "DROP DATABASE opennebula; CREATE DATABASE opennebula")
     with pytest.raises(StepFailedError, match="loses rows of document_pool") as caught:
         road.strict.begin(road.node, timeout_s=120)
     assert "document_pool: 30 → 20" in caught.value.details
-    assert road.ahead.stage(road.node) is PremigrationStage.WARM
-    road.ahead.begin(road.node, timeout_s=120)
+    assert road.copies.stage(road.node) is PremigrationStage.REPLICATED
+    road.copies.begin(road.node, timeout_s=120)
     assert road.contents("opennebula_warm") == before
     assert road.unequal() == []
 
@@ -250,7 +250,7 @@ def test_changed_rows_of_every_kind_come_over(road):
         "INSERT INTO system_attributes VALUES ('X', '<X/>')",
     )
     begin = time.monotonic()
-    batch = road.ahead.follow(road.source, road.node, timeout_s=60)
+    batch = road.copies.follow(road.source, road.node, timeout_s=60)
     road.reports.append(
         f"follow of {batch.records} records, next batch made ready: "
         f"{time.monotonic() - begin:.2f} s, onedb {batch.migrator_s:.2f} s"
@@ -273,22 +273,22 @@ def test_a_batch_that_loses_rows_is_not_put_in_place(road):
     with pytest.raises(StepFailedError, match="loses rows of document_pool"):
         road.strict.follow(road.source, road.node, timeout_s=60)
     assert road.contents("opennebula") == before
-    road.ahead.follow(road.source, road.node, timeout_s=60)
+    road.copies.follow(road.source, road.node, timeout_s=60)
     assert road.unequal() == []
 
 
 def test_the_last_batch_costs_little_besides_the_migrator(road):
     road.write(_vm(20, state=1))
-    road.ahead.follow(road.source, road.node, timeout_s=60)
+    road.copies.follow(road.source, road.node, timeout_s=60)
     index = road.write(_vm(VMS + 1), _history(VMS + 1, 0), _document(200, 100))
     begin = time.monotonic()
-    batch = road.ahead.follow(road.source, road.node, up_to=index, timeout_s=60)
+    batch = road.copies.follow(road.source, road.node, up_to=index, timeout_s=60)
     seconds = time.monotonic() - begin
     road.reports.append(f"last follow: {seconds:.2f} s, onedb {batch.migrator_s:.2f} s")
     assert batch.reached == LogPosition(index, index, batch.reached.term)
     assert batch.records == 3
     begin = time.monotonic()
-    assert road.ahead.differing_rows(road.source, road.node) == ()
+    assert road.copies.differing_rows(road.source, road.node) == ()
     road.reports.append(f"comparing rows: {time.monotonic() - begin:.2f} s")
 
 
@@ -296,21 +296,21 @@ def test_a_row_that_differs_from_the_source_is_named(road):
     road.sql(road.node, "opennebula_warm", f"UPDATE vm_pool SET uid = 5 WHERE oid = {VMS + 1}")
     # The note is open again; nothing was followed.
     road.sql(road.node, "opennebula_changes", f"UPDATE vm_pool SET {USED} = 1")
-    assert road.ahead.differing_rows(road.source, road.node) == ("vm_pool",)
+    assert road.copies.differing_rows(road.source, road.node) == ("vm_pool",)
     road.sql(road.node, "opennebula_warm", f"UPDATE vm_pool SET uid = 0 WHERE oid = {VMS + 1}")
     # Nothing to ship: what changed in the replica comes over all the same.
-    assert road.ahead.follow(road.source, road.node, timeout_s=60).rows == {"vm_pool": 1}
-    assert road.ahead.differing_rows(road.source, road.node) == ()
+    assert road.copies.follow(road.source, road.node, timeout_s=60).rows == {"vm_pool": 1}
+    assert road.copies.differing_rows(road.source, road.node) == ()
     assert road.unequal() == []
     # What brings nothing forgets nothing of what the last one named.
-    assert road.ahead.follow(road.source, road.node, timeout_s=60).rows == {}
+    assert road.copies.follow(road.source, road.node, timeout_s=60).rows == {}
     used = f"SELECT COUNT(*) FROM vm_pool WHERE {USED} = 1"
     assert road.sql(road.node, "opennebula_changes", used) == [("1",)]
 
 
 def test_a_new_table_that_is_made_of_a_small_one_comes_over(road):
     road.write(_named("cluster_pool", 101, "newer", "CLUSTER"))
-    assert road.ahead.follow(road.source, road.node, timeout_s=60).migrator_s > 0
+    assert road.copies.follow(road.source, road.node, timeout_s=60).migrator_s > 0
     assert road.unequal() == []
     plans = "SELECT COUNT(*) FROM plan_pool WHERE cid = 101"
     assert road.sql(road.node, "opennebula", plans) == [("1",)]
@@ -329,7 +329,7 @@ def test_what_is_the_nodes_own_stays(road):
         "'<NAME>OpenNebula</NAME>', '<NAME>Renamed</NAME>'), '<STATE>0', '<STATE>1')",
         "UPDATE system_attributes SET body = '<Y/>' WHERE name = 'X'",
     )
-    road.ahead.follow(road.source, road.node, timeout_s=60)
+    road.copies.follow(road.source, road.node, timeout_s=60)
     ((name, body),) = road.sql(road.node, "opennebula", "SELECT name, body FROM zone_pool")
     assert name == "Renamed"
     assert "<NAME>Renamed</NAME><STATE>0</STATE>" in body
@@ -357,11 +357,11 @@ def test_a_batch_that_was_interrupted_is_made_again(road, monkeypatch):
         with monkeypatch.context() as patch:
             patch.setattr(place, name, interrupted)
             with pytest.raises(KeyboardInterrupt):
-                road.ahead.follow(road.source, road.node, timeout_s=60)
+                road.copies.follow(road.source, road.node, timeout_s=60)
         road.write(_vm(31))
-        batch = road.ahead.follow(road.source, road.node, timeout_s=60)
+        batch = road.copies.follow(road.source, road.node, timeout_s=60)
         assert batch.rows["vm_pool"] >= 1, name
-        assert road.ahead.differing_rows(road.source, road.node) == (), name
+        assert road.copies.differing_rows(road.source, road.node) == (), name
     assert road.unequal() == ["system_attributes", "zone_pool"]
 
 
@@ -373,17 +373,17 @@ def test_a_failing_migrator_leaves_the_copy_as_it_was(road):
     road.write(_vm(40))
     try:
         with pytest.raises(StepFailedError, match="onedb upgrade of opennebula_batch") as caught:
-            road.ahead.follow(road.source, road.node, timeout_s=60)
+            road.copies.follow(road.source, road.node, timeout_s=60)
     finally:
         road.patch(bad, good)
     assert any("no number" in line for line in caught.value.details)
     assert road.contents("opennebula") == before
-    road.ahead.follow(road.source, road.node, timeout_s=60)
+    road.copies.follow(road.source, road.node, timeout_s=60)
     assert road.unequal() == ["system_attributes", "zone_pool"]
 
 
 def test_lists_are_written_whatever_runs(road):
-    road.ahead.list_alone(road.node, server=road.own)
+    road.copies.list_alone(road.node, server=road.own)
     ((body,),) = road.sql(road.node, "opennebula", "SELECT body FROM zone_pool")
     assert body.count("<SERVER>") == 1
     assert f"<![CDATA[{endpoint(road.node)}]]>" in body
@@ -394,28 +394,28 @@ def test_what_was_written_is_told_from_the_log(road):
     ((last,),) = road.sql(road.source, "opennebula", "SELECT MAX(log_index) FROM logdb")
     road.write(_document(300, 100), _document(301, 100), "DELETE FROM document_pool WHERE oid=300")
     index = road.write("UPDATE pool_control SET last_oid = 301 WHERE tablename = 'document_pool'")
-    road.ahead.follow(road.source, road.node, timeout_s=60)
-    written = road.ahead.written_since(road.node, int(last))
+    road.copies.follow(road.source, road.node, timeout_s=60)
+    written = road.copies.written_since(road.node, int(last))
     assert written.records == 4
     assert written.objects == {"document_pool": 3}
     assert (written.first_at, written.last_at) == (1763800001 + int(last), 1763800000 + index)
-    assert road.ahead.written_since(road.node, index).records == 0
-    assert road.ahead.written_since(road.node, index).first_at is None
+    assert road.copies.written_since(road.node, index).records == 0
+    assert road.copies.written_since(road.node, index).first_at is None
 
 
-def test_warm_sums_are_those_of_the_source(road):
+def test_the_replicas_sums_are_those_of_the_source(road):
     there = road.lab.frontends.raft.table_checksums(road.source)
-    here = road.ahead.replica_checksums(road.node)
+    here = road.copies.replica_checksums(road.node)
     assert here[0] == there[0]
     assert here[1] == there[1]
     assert len(here[1]) > 30
 
 
 def test_a_released_node_is_not_begun_anew(road):
-    road.ahead.set_stage(road.node, PremigrationStage.RELEASED)
+    road.copies.set_stage(road.node, PremigrationStage.RELEASED)
     before = road.contents("opennebula")
     with pytest.raises(RefusedError, match="may have accepted writes"):
-        road.ahead.begin(road.node, timeout_s=60)
+        road.copies.begin(road.node, timeout_s=60)
     assert road.contents("opennebula") == before
 
 
@@ -425,36 +425,36 @@ def _databases(road: Road) -> set[str]:
 
 def test_what_only_the_way_needed_goes(road):
     before = road.contents("opennebula")
-    road.ahead.settle(road.node)
-    assert road.ahead.stage(road.node) is None
+    road.copies.settle(road.node)
+    assert road.copies.stage(road.node) is None
     assert {name for name in _databases(road) if name.startswith("opennebula")} == {"opennebula"}
     assert road.contents("opennebula") == before
-    road.ahead.settle(road.node)
+    road.copies.settle(road.node)
     for _ in range(2):
-        road.ahead.discard(road.node)
+        road.copies.discard(road.node)
         assert "opennebula" not in _databases(road)
 
 
-def test_the_plain_way_migrates_the_nodes_own_database(road):
+def test_the_offline_migration_migrates_the_nodes_own_database(road):
     road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
-    road.ahead.list_alone(road.node, server=road.own)
+    road.copies.list_alone(road.node, server=road.own)
     good = 'row["resched"] = '
     bad = f'int("no number" if row["oid"] == 40 else "0"); {good}'
     road.patch(good, bad)
     try:
         with pytest.raises(StepFailedError, match="ended with status 255"):
-            road.ahead.upgrade(road.node, timeout_s=60)
+            road.copies.upgrade(road.node, timeout_s=60)
     finally:
         road.patch(bad, good)
     # What it left is not migrated a second time.
     with pytest.raises(RefusedError, match="did not complete"):
-        road.ahead.upgrade(road.node, timeout_s=60)
+        road.copies.upgrade(road.node, timeout_s=60)
     road.lab.frontends.database.seed(road.source, [road.node], timeout_s=60)
-    assert road.ahead.upgrade(road.node, timeout_s=60).status == 0
+    assert road.copies.upgrade(road.node, timeout_s=60).status == 0
     # The same again, after a run that was killed: it is migrated already.
     with pytest.raises(StepFailedError, match="loses rows of document_pool"):
         road.strict.upgrade(road.node, source=road.source, timeout_s=60)
-    assert road.ahead.upgrade(road.node, source=road.source, timeout_s=60).status == 0
+    assert road.copies.upgrade(road.node, source=road.source, timeout_s=60).status == 0
     assert road.lab.frontends.facts(road.node).schema.shared == "7.0.0"
 
 

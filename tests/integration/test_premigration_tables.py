@@ -41,7 +41,7 @@ class Migrator(NewNodes):
     def open_database(self, host: SshTarget, name: str) -> LocalDatabase:
         return LocalDatabase(self.socket, name, host.name)
 
-    def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
+    def upgrade(self, host: SshTarget, database: str, *, mode: str, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         there = self.open_database(host, database)
         there.rows(f"SELECT 1 FROM db_versioning; {self.migration}", what="", timeout_s=10)
         if there.rows("SELECT 1 FROM vm_import LIMIT 1", what="migrating", timeout_s=10):
@@ -58,11 +58,11 @@ def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 @contextmanager
 def migrated_ahead(socket: Path, contents: str, migration: str = "DO 0") -> Iterator[Premigration]:
     admin = LocalDatabase(socket, "mysql", "admin")
-    for name in (NAMES.warm, NAMES.migrated):
+    for name in (NAMES.replica, NAMES.migrated):
         create = f"CREATE OR REPLACE DATABASE `{name}`; USE `{name}`"
         admin.change(f"{create};{SCHEMA}{IMPORTS};{contents}", what="making", timeout_s=10)
     nodes = Migrator(None, DatabaseConfig(), "", 0, 0, socket, migration)  # type: ignore[arg-type] # no ssh
-    with LocalDatabase(socket, NAMES.warm, "node").session(timeout_s=60) as session:
+    with LocalDatabase(socket, NAMES.replica, "node").session(timeout_s=60) as session:
         copy = Premigration(nodes, SshTarget("node", ""), NAMES, session, time.monotonic() + 60)
         copy.track_changes()
         copy.upgrade()

@@ -136,7 +136,7 @@ def test_harm_is_found(tmp_path: Path, restic: Restic, harm: str):
         restic.check(found.database)
 
 
-def test_old_ones_are_given_up_with_all_that_belongs_to_them(restic: Restic):
+def test_old_ones_are_abandoned_with_all_that_belongs_to_them(restic: Restic):
     now = time.time()
     for days in (9, 3, 2, 1):
         store(restic, f"{days} days ago", now - days * DAY_S, (10, 12))

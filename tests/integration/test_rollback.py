@@ -63,7 +63,7 @@ def sides(lab: Lab, nodes: NewNodes) -> Sides:
     server = Server(1, new.name, endpoint(new))
     frontends.configuration.configure(new, server_id=1, election_timeout_ms=1000, servers=[server])
     nodes.write_list(new, [server], enabled=True)
-    nodes.upgrade(new, "opennebula", way="alone", timeout_s=60)
+    nodes.upgrade(new, "opennebula", mode="alone", timeout_s=60)
     start(lab, new)
     call(lab, new, "template.delete", 1)
     facts = frontends.facts(old)

@@ -115,9 +115,9 @@ def test_a_zone_serves_and_a_copy_of_it_is_migrated(lab, standby, old, new):
     with pytest.raises(RefusedError, match="no migrated copy"):
         hold(standby, lab)
     standby.begin(new, timeout_s=120)
-    ahead = lab.frontends.facts(new).ahead
-    assert ahead.stage is PremigrationStage.MIGRATED
-    assert ahead.warm == lab.frontends.facts(new).database
+    premigrated = lab.frontends.facts(new).premigrated
+    assert premigrated.stage is PremigrationStage.MIGRATED
+    assert premigrated.replica == lab.frontends.facts(new).database
     assert standby.held_status(new) is None
 
 
@@ -147,7 +147,7 @@ def test_it_is_held(lab, standby, old, new):
     hold(standby, lab)
     sys.stdout.write(f"held after {time.monotonic() - began:.1f} s\n")
     facts = lab.frontends.facts(new)
-    assert facts.ahead.stage is PremigrationStage.HELD
+    assert facts.premigrated.stage is PremigrationStage.HELD
     assert facts.oned_active
     assert not facts.oned_enabled
     assert not facts.holds_vip
@@ -257,7 +257,7 @@ def test_it_stays_held_when_the_run_that_holds_it_dies(lab, standby, new):
     assert pid(lab, new) == before
     assert lab.sh(new, "nft list table inet onebaton_held") != ""
     wait_for(lambda: reached(lab, new), "the node over ssh")
-    assert lab.frontends.facts(new).ahead.stage is PremigrationStage.HELD
+    assert lab.frontends.facts(new).premigrated.stage is PremigrationStage.HELD
 
 
 def test_its_database_follows_meanwhile(lab, standby, old, new):
@@ -301,7 +301,7 @@ def test_after_a_restart_of_the_machine_nothing_starts_it(lab, standby, new):
     facts = lab.frontends.facts(new)
     assert not facts.oned_active
     assert not facts.oned_enabled
-    assert facts.ahead.stage is PremigrationStage.HELD
+    assert facts.premigrated.stage is PremigrationStage.HELD
     assert lab.sh(new, "nft list tables") == ""
     # Not by hand either: there is no fence.
     lab.sh(new, "systemctl start opennebula", check=False)
@@ -411,7 +411,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     )
     assert number > 0
     facts = lab.frontends.facts(new)
-    assert facts.ahead.stage is PremigrationStage.RELEASED
+    assert facts.premigrated.stage is PremigrationStage.RELEASED
     assert facts.oned_enabled
     assert facts.known_servers == {server(new).known_as}
     assert lab.sh(new, "systemctl is-active opennebula-hem", check=False) == "inactive"
@@ -440,7 +440,7 @@ def test_let_go_once_more_nothing_changes_and_it_is_not_held_again(lab, standby,
     standby.settle(new)
     standby.settle(new)
     assert pid(lab, new) == before
-    assert lab.frontends.facts(new).ahead is None
+    assert lab.frontends.facts(new).premigrated is None
     assert lab.sh(new, "ls /var/lib/onebaton | grep held", check=False) == ""
     assert lab.write(new, "settled") > 0
 
@@ -452,7 +452,7 @@ def test_thrown_away_nothing_of_it_is_left(lab, standby, new):
     assert facts.oned_masked
     assert not facts.holds_vip
     assert facts.database is None
-    assert facts.ahead is None
+    assert facts.premigrated is None
     standby.discard(new)
 
 

@@ -362,7 +362,7 @@ def play_single(schedule: Schedule, tell: Callable[[str], None]) -> Outcome:
     case = Single(
         is_solo=dice.random() < 0.7,
         size=dice.choice((1, 3, 5)),
-        way=dice.choice(METHODS),
+        method=dice.choice(METHODS),
         changes_schema=dice.random() < 0.7,
     )
     tell(str(case))

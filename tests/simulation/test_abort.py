@@ -30,7 +30,7 @@ def assert_old(cluster: SimulatedCluster, goal: DesiredState) -> None:
         assert set(cluster.acknowledged) <= database.tables[TRAFFIC].keys()
 
 
-def test_a_roll_is_given_up_after_any_change_before_the_first_retirement() -> None:
+def test_a_roll_is_abandoned_after_any_change_before_the_first_retirement() -> None:
     goal = desired(3)
     trunk = running_zone(goal)
     found: list[SimulatedCluster] = []
@@ -86,7 +86,7 @@ def test_a_new_node_that_cannot_be_reached_goes_with_its_machine() -> None:
     assert_old(cluster, goal)
 
 
-def test_a_roll_whose_old_servers_are_retired_is_not_given_up() -> None:
+def test_a_roll_whose_old_servers_are_retired_is_not_abandoned() -> None:
     goal = desired(3)
     cluster = running_zone(goal)
     let_die(cluster, Tool(cluster, goal).roll, "before stop z-a3")
@@ -106,7 +106,7 @@ def test_a_cut_over_that_was_only_prepared_leaves_the_zone_alone(moment: str) ->
     assert_old(cluster, goal)
 
 
-def test_a_cut_over_that_was_carried_out_is_not_given_up() -> None:
+def test_a_cut_over_that_was_carried_out_is_not_abandoned() -> None:
     goal = cutover.goal_of()
     cluster = cutover.zone(goal)
     assert let_die(cluster, Tool(cluster, goal).roll, "after add_server z-b2")

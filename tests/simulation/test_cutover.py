@@ -39,9 +39,9 @@ MAX_OUTAGE_S, START_S = 40, 35
 
 
 @pytest.mark.parametrize("own", [True, False], ids=["own", "foreign"])
-@pytest.mark.parametrize("way", METHODS)
-def test_a_cut_over_keeps_every_acknowledged_write(way: MethodName, own: bool) -> None:
-    goal = goal_of(way)
+@pytest.mark.parametrize("method", METHODS)
+def test_a_cut_over_keeps_every_acknowledged_write(method: MethodName, own: bool) -> None:
+    goal = goal_of(method)
     cluster = zone(goal, own=own)
     taken = Tool(cluster, goal).roll()
     first = "z-b1" if own else "z-a1"
@@ -50,7 +50,7 @@ def test_a_cut_over_keeps_every_acknowledged_write(way: MethodName, own: bool) -
     assert cluster.elections == [first]
     assert len(cluster.acknowledged) > 80
     # Of the offline migration: two seconds of migration, five to start, one to be elected.
-    assert cluster.longest_gap_s < (3.0 if way == "stand-by" else 11.0)
+    assert cluster.longest_gap_s < (3.0 if method == "stand-by" else 11.0)
 
 
 class AMomentAgo(SimulatedApi):
@@ -131,13 +131,13 @@ def test_default_quotas_that_change_in_the_last_seconds_are_told() -> None:
 # The tool dies
 
 
-@pytest.mark.parametrize("way", METHODS)
-def test_a_cut_over_may_die_before_and_after_each_change(way: MethodName) -> None:
+@pytest.mark.parametrize("method", METHODS)
+def test_a_cut_over_may_die_before_and_after_each_change(method: MethodName) -> None:
     """The next run finishes it, whatever there is by then.
 
     Of the moments before the cut, when the tool's end is no more than that of a roll, some.
     """
-    goal = goal_of(way)
+    goal = goal_of(method)
     trunk = zone(goal)
     for number, (what, cluster) in enumerate(moments(trunk, Tool(trunk, goal).roll)):
         if cluster.cutover_note.record is None and number % 5:
@@ -148,10 +148,10 @@ def test_a_cut_over_may_die_before_and_after_each_change(way: MethodName) -> Non
         assert_served_by_the_new(cluster, goal)
 
 
-@pytest.mark.parametrize("way", METHODS)
-def test_a_run_that_dies_in_a_cut_over_and_is_not_repeated(way: MethodName) -> None:
+@pytest.mark.parametrize("method", METHODS)
+def test_a_run_that_dies_in_a_cut_over_and_is_not_repeated(method: MethodName) -> None:
     """One generation serves again by itself; the next run understands what happened."""
-    goal = goal_of(way, max_outage_s=MAX_OUTAGE_S)
+    goal = goal_of(method, max_outage_s=MAX_OUTAGE_S)
     trunk = zone(goal)
     served: set[Schema] = set()
     for what, cluster in moments(trunk, Tool(trunk, goal).roll):
@@ -215,7 +215,7 @@ def test_a_run_that_lost_its_lock_in_the_outage_takes_nothing_back() -> None:
     assert_served_by_the_new(cluster, goal)
 
 
-def test_a_migration_that_fails_in_the_plain_way_is_taken_back() -> None:
+def test_a_migration_that_fails_in_the_offline_migration_is_taken_back() -> None:
     goal = goal_of("plain")
     cluster = zone(goal)
     cluster.standby.faults.migrator.add("z-b1")
@@ -224,7 +224,7 @@ def test_a_migration_that_fails_in_the_plain_way_is_taken_back() -> None:
     through(cluster, goal)
 
 
-def test_a_new_server_that_does_not_start_in_the_plain_way_is_taken_back() -> None:
+def test_a_new_server_that_does_not_start_in_the_offline_migration_is_taken_back() -> None:
     goal = goal_of("plain")
     cluster = zone(goal)
     wrong = Schema("8.0.0", "8.0.0")
@@ -261,9 +261,9 @@ def test_rows_that_differ_in_the_last_batch_are_taken_back() -> None:
     through(cluster, goal)
 
 
-@pytest.mark.parametrize("way", METHODS)
-def test_an_overrun_budget_is_taken_back(way: MethodName) -> None:
-    goal = goal_of(way, max_outage_s=12.0)
+@pytest.mark.parametrize("method", METHODS)
+def test_an_overrun_budget_is_taken_back(method: MethodName) -> None:
+    goal = goal_of(method, max_outage_s=12.0)
     cluster = zone(goal)
     let_happen(cluster, "after freeze z-a3", lambda: cluster.clock.sleep(13.0))
     assert_taken_back(cluster, goal, "its limit of 12 s")

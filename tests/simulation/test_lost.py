@@ -77,13 +77,13 @@ def require_refused(cluster: StormyCluster, goal: DesiredState, name: str) -> No
     assert (cluster.platform.nodes(), cluster.servers) == before
 
 
-def test_a_machine_that_runs_and_is_only_unreachable_is_not_given_up() -> None:
+def test_a_machine_that_runs_and_is_only_unreachable_is_not_abandoned() -> None:
     cluster = half_rolled(desired(3))
     cluster.network.cut.add((TOOL, "z-a3"))
     require_refused(cluster, desired(3), "z-a3")
 
 
-def test_a_foreign_machine_is_not_given_up_because_no_platform_shows_its_state() -> None:
+def test_a_foreign_machine_is_not_abandoned_because_no_platform_shows_its_state() -> None:
     cluster = half_rolled(desired(3), own=False)
     cluster.network.cut.add((TOOL, "one-3"))
     require_refused(cluster, desired(3), "one-3")

@@ -362,7 +362,7 @@ def test_terraform_run_by_somebody_else_between_two_runs(zone: Commands):
     zone.refused(*carry_out(zone), naming="Terraform state: planned serial 2")
 
 
-def test_a_rollout_that_was_given_up_is_not_gone_on_with(zone: Commands):
+def test_a_rollout_that_was_abandoned_is_not_gone_on_with(zone: Commands):
     zone.planned()
     zone.killed(*carry_out(zone), at="after add_server z-b2")
     zone.cluster.clock.sleep(25.0)

@@ -49,7 +49,7 @@ def test_after_a_cut_the_others_are_listed_without_a_start(start_s: float) -> No
     assert [point for point in after_cut if "start" in point] == []
 
 
-def test_the_plain_way_causes_no_further_election_with_slow_starts() -> None:
+def test_the_offline_migration_causes_no_further_election_with_slow_starts() -> None:
     goal = goal_of("plain")
     cluster = zone(goal)
     cluster.start_s = lambda: 90.0
@@ -58,10 +58,10 @@ def test_the_plain_way_causes_no_further_election_with_slow_starts() -> None:
     assert cluster.elections == ["z-b1"]
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("method", METHODS)
 @pytest.mark.parametrize("moment", [LISTED, "after note_known z-b2", "before add_server z-b3"])
-def test_the_same_run_recovers_the_zone_and_finishes(way, moment: str) -> None:
-    goal = goal_of(way)
+def test_the_same_run_recovers_the_zone_and_finishes(method, moment: str) -> None:
+    goal = goal_of(method)
     cluster = zone(goal)
     let_happen(cluster, moment, lambda: fail(cluster))
     assert "recover:z-b1" in Tool(cluster, goal).roll()

@@ -104,7 +104,7 @@ def test_lost_rows_are_refused_with_their_counts():
     assert [t.name for t in accepted.tables if t.accepted] == ["user_pool"]
 
 
-def test_what_is_not_migrated_row_by_row_is_found_out_and_the_plain_way_is_named():
+def test_what_is_not_migrated_row_by_row_is_found_out_and_the_offline_migration_is_named():
     there = stage(FakeMigrator(NEXT_SCHEMA, numbers=("user_pool",)))
     before = there.standing()
 
@@ -122,7 +122,7 @@ def test_what_is_not_migrated_row_by_row_is_found_out_and_the_plain_way_is_named
     assert there.standing() == before
 
 
-def test_a_migrator_that_cannot_do_without_a_row_leaves_the_plain_way():
+def test_a_migrator_that_cannot_do_without_a_row_leaves_the_offline_migration():
     there = stage(FakeMigrator(NEXT_SCHEMA, misses=("user_pool", "u0")))
     view = there.rehearse()
     assert view.ahead_proven is False
@@ -132,9 +132,9 @@ def test_a_migrator_that_cannot_do_without_a_row_leaves_the_plain_way():
     assert dict(view.pools)[TRAFFIC] > 0
 
 
-def test_a_way_that_is_asked_for_and_not_proved_is_none():
+def test_a_method_that_is_asked_for_and_not_proved_is_none():
     there = stage(FakeMigrator(NEXT_SCHEMA, numbers=("user_pool",)))
-    there.goal = replace(there.goal, cut=CutoverOptions(way="stand-by"))
+    there.goal = replace(there.goal, cut=CutoverOptions(method="stand-by"))
     view = there.rehearse()
     assert view.way is None
     assert "user_pool" in view.why_this_way
@@ -150,7 +150,7 @@ def test_the_copies_hold_what_was_written_meanwhile():
     assert view.log_index > 0
 
 
-def test_a_kept_node_is_warm_masked_and_used_again():
+def test_a_kept_node_is_seeded_masked_and_used_again():
     there = stage()
     there.rehearse(keep=True)
     machine = there.cluster.machines["z-b1"]
@@ -187,11 +187,11 @@ def prepare(there: Stage, number: int, stage: PremigrationStage) -> None:
     machine = cluster.machines[f"z-b{number + 1}"]
     source = cluster.machines["z-a2"].database
     assert source is not None
-    machine.warm, machine.database = deepcopy(source), deepcopy(source)
+    machine.replica, machine.database = deepcopy(source), deepcopy(source)
     machine.stage = stage
 
 
-def test_a_stand_by_where_the_rehearsal_takes_place_is_given_up_and_others_stay():
+def test_a_stand_by_where_the_rehearsal_takes_place_is_abandoned_and_others_stay():
     there = stage()
     prepare(there, 0, PremigrationStage.MIGRATED)
     prepare(there, 1, PremigrationStage.MIGRATED)

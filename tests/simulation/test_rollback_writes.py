@@ -111,7 +111,7 @@ def test_an_old_server_that_is_lost_in_the_exchange_is_put_back_later(cluster):
     assert_served_by_the_old(cluster)
 
 
-def test_converted_databases_can_be_given_up_until_they_serve(cluster):
+def test_converted_databases_can_be_abandoned_until_they_serve(cluster):
     before = {*cluster.machines["z-a2"].database.tables[TRAFFIC]}
     accept_loss(cluster)
     assert let_die(cluster, Tool(cluster, GOAL).rollback, "before start z-a1")

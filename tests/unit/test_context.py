@@ -92,7 +92,7 @@ def test_what_the_file_says_of_a_cut_over_reaches_the_planner(directory):
     )
     with cluster(directory, *changes) as context:
         cut = Target(context).desired_or_unbaked.cut
-    assert (cut.way, cut.max_outage_s, cut.rehearsal_max_age_s) == ("stand-by", 4.0, 43200.0)
+    assert (cut.method, cut.max_outage_s, cut.rehearsal_max_age_s) == ("stand-by", 4.0, 43200.0)
     assert (cut.rehearsal, cut.accepted.tables) == (None, frozenset())
 
 
@@ -133,7 +133,7 @@ def test_the_command_line_counts_before_the_file(directory):
     said = {"cut": "plain", "accepted": ("document_pool", "vm_import")}
     with cluster(directory, ("cut: auto", "cut: stand-by"), **said) as context:
         cut = Target(context).desired_or_unbaked.cut
-    assert (cut.way, cut.accepted.tables) == ("plain", {"document_pool", "vm_import"})
+    assert (cut.method, cut.accepted.tables) == ("plain", {"document_pool", "vm_import"})
 
 
 @pytest.mark.parametrize(

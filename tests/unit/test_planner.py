@@ -141,7 +141,7 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
     assert (view.title, view.steps) == ("roll zone z", ())
     assert view.warnings == (
         "the old generation (z-a1, z-a2, z-a3) is kept: `onebaton rollback` brings it back, "
-        "`onebaton finalize` gives it up",
+        "`onebaton finalize` ends that option",
     )
     (back,) = plan_rollback(lab.observe())
     assert describe_step(1, back).what == (

@@ -98,12 +98,14 @@ class StoredDatabase(Dump):
     def __str__(self) -> str:
         return f"the backup {self.backup.name}"
 
-    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
+    def load(
+        self, pipes: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float
+    ) -> None:
         name = self.backup.name
         dump = self.restic.read(self.backup.database)
-        way.load(database, name, dump, target, timeout_s=timeout_s)
-        own = NodeDatabase(way.ssh, target, database)
-        records = NodeDatabase(way.ssh, target, derive_name(database, "_records"))
+        pipes.load(database, name, dump, target, timeout_s=timeout_s)
+        own = NodeDatabase(pipes.ssh, target, database)
+        records = NodeDatabase(pipes.ssh, target, derive_name(database, "_records"))
         records.place = f"the backup {name}"
         what = "replaying the backup's log"
         (encoding, collation), *_ = own.rows(
@@ -117,7 +119,7 @@ class StoredDatabase(Dump):
         insert = f"{shell.script('node/database/sql.sh')}sql {records.name}"
         for part in self.backup.log:
             log = self.restic.read(part.snapshot)
-            way.fill(name, log, [target], insert, timeout_s=timeout_s)
+            pipes.fill(name, log, [target], insert, timeout_s=timeout_s)
         raft_log.ship(records, own, warn=self.warn, timeout_s=timeout_s)
         own.administer(f"DROP DATABASE {records.name}", what=what)
         # The log may be ahead if two runs stored parts of the log at the same time.

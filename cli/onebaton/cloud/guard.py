@@ -117,7 +117,7 @@ class CloudGuard:
         hosts = []
         for spec in situation.targets if situation.old_leads else situation.waiting:
             node, facts = situation.node_of(spec), situation.facts_of(spec)
-            if node is not None and facts is not None and (facts.database or facts.ahead):
+            if node is not None and facts is not None and (facts.database or facts.premigrated):
                 hosts.append(node.host)
         return [host for host in hosts if self._compared.get(host, -math.inf) <= since]
 

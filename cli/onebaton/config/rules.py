@@ -121,32 +121,32 @@ def find_examples(config: ClusterConfig) -> Iterator[Conflict]:
         yield "zone.vip.address", f"{config.zone.vip.address} is an example: set the real address"
 
 
-def _steered_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
+def _preferred_after_broadcasts(config: ClusterConfig) -> Iterator[Conflict]:
     """With both at 500 ms, such elections were observed (docs/opennebula.md, "Elections")."""
     preferred = config.rollout.steered_election_timeout_ms
     broadcast = config.oned.broadcast_timeout_ms
     if preferred < 2 * broadcast:
         yield (
-            _steered_or(config, "broadcast_timeout_ms"),
+            _preferred_or(config, "broadcast_timeout_ms"),
             f"the short timeout {preferred} is less than twice oned.broadcast_timeout_ms "
             f"({broadcast}): the node would start elections against a healthy leader",
         )
 
 
-def _steered_before_others(config: ClusterConfig) -> Iterator[Conflict]:
+def _preferred_before_others(config: ClusterConfig) -> Iterator[Conflict]:
     preferred, election = (
         config.rollout.steered_election_timeout_ms,
         config.oned.election_timeout_ms,
     )
     if preferred >= election:
         yield (
-            _steered_or(config, "election_timeout_ms"),
+            _preferred_or(config, "election_timeout_ms"),
             f"the short timeout {preferred} is not below oned.election_timeout_ms "
             f"({election}): the node would not be the first to stand for election",
         )
 
 
-def _steered_or(config: ClusterConfig, other: str) -> str:
+def _preferred_or(config: ClusterConfig, other: str) -> str:
     """The key of the short timeout if the file sets it, else that of the other setting."""
     preferred = "steered_election_timeout_ms"
     return (
@@ -283,8 +283,8 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _federated_id,
     _addresses_in_subnet,
     _vip_in_subnet,
-    _steered_after_broadcasts,
-    _steered_before_others,
+    _preferred_after_broadcasts,
+    _preferred_before_others,
     _downtime,
     _repository_key,
     _repository_components,

@@ -49,12 +49,12 @@ class Prepare(Step):
 
     def world_after(self, situation: Situation) -> World:
         def migrated(facts: FrontEndFacts) -> FrontEndFacts:
-            warm = facts.ahead.warm if facts.ahead is not None else facts.database
+            replica = facts.premigrated.replica if facts.premigrated is not None else facts.database
             return replace(
                 facts,
-                database=warm,
+                database=replica,
                 schema=situation.desired.image.schema,
-                ahead=PremigratedCopy(PremigrationStage.MIGRATED, warm),
+                premigrated=PremigratedCopy(PremigrationStage.MIGRATED, replica),
             )
 
         return with_facts(situation.world, self.targets, migrated)
@@ -95,8 +95,10 @@ class Hold(Step):
 
     def world_after(self, situation: Situation) -> World:
         def held(facts: FrontEndFacts) -> FrontEndFacts:
-            ahead = facts.ahead and replace(facts.ahead, stage=PremigrationStage.HELD)
-            return replace(facts, oned_active=True, oned_masked=False, ahead=ahead)
+            premigrated = facts.premigrated and replace(
+                facts.premigrated, stage=PremigrationStage.HELD
+            )
+            return replace(facts, oned_active=True, oned_masked=False, premigrated=premigrated)
 
         return with_facts(situation.world, (self.node,), held)
 

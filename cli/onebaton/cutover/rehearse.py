@@ -135,7 +135,7 @@ class Rehearsal:
             if facts is None:
                 continue
             # Rehearsals of any image are cleared: an oned outside of the zone fails a gate.
-            if facts.ahead is None:
+            if facts.premigrated is None:
                 if self.migrations.clear(node.host):
                     self.ctx.reporter.note(f"cleared what an earlier rehearsal left on {name}")
                     is_cleared = True
@@ -320,8 +320,8 @@ class Rehearsal:
         found = (*refuse_losses(view, accepted), *refuse_shared_changes(view, self.desired.role))
         refusals = tuple(map(str, found))
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
-        way, why = choose_method(self.desired.cut, view)
-        return replace(view, way=way, why_this_way=why)
+        method, why = choose_method(self.desired.cut, view)
+        return replace(view, way=method, why_this_way=why)
 
     def _check_consistency(
         self, source: SshTarget, host: SshTarget, view: RehearsalView
@@ -546,25 +546,25 @@ def _sum(forecast: Sequence[PartRow]) -> float:
 def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[MethodName | None, str]:
     """The method that a rollout will use, and why; ``None`` if it is unproven or too slow."""
     doubts = "; ".join(view.doubts) or "no copy was premigrated"
-    way: MethodName
-    if view.ahead_proven and options.way != "plain":
-        way, named = "stand-by", "the held stand-by"
+    method: MethodName
+    if view.ahead_proven and options.method != "plain":
+        method, named = "stand-by", "the held stand-by"
         because = "a premigrated copy ended up equal to one migrated whole"
-    elif options.way == "stand-by":
+    elif options.method == "stand-by":
         return None, f"the held stand-by was requested, but not proven: {doubts}"
     else:
-        way, named = "plain", "the offline migration"
-        because = "it was requested" if options.way == "plain" else doubts
-    outage_s = view.outage_s(way)
+        method, named = "plain", "the offline migration"
+        because = "it was requested" if options.method == "plain" else doubts
+    outage_s = view.outage_s(method)
     if outage_s is None:
-        return way, f"{named}, because {because}"
-    allowed_s = allowed_outage_s(options.max_outage_s, way, options.deadline_factor)
+        return method, f"{named}, because {because}"
+    allowed_s = allowed_outage_s(options.max_outage_s, method, options.deadline_factor)
     if outage_s > allowed_s:
         return (
             None,
             f"{named} needs {outage_s:.1f} s of write downtime; the limit is {allowed_s:g} s",
         )
-    return way, f"{named}, because {because}: {outage_s:.1f} s of write downtime"
+    return method, f"{named}, because {because}: {outage_s:.1f} s of write downtime"
 
 
 # Reports are kept in the state, because a cut-over is planned with them

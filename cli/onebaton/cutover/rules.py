@@ -172,7 +172,7 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
 
 def standby_proven(situation: Situation) -> Iterator[Finding]:
     cut = situation.desired.cut
-    if cut.way == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
+    if cut.method == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
             "standby-unproven",
             "a premigrated copy was not proven equal to one migrated whole",
@@ -184,8 +184,8 @@ def standby_proven(situation: Situation) -> Iterator[Finding]:
 
 def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     cut, found = situation.desired.cut, situation.desired.cut.rehearsal
-    outage_s = found.outage_s(situation.way) if found is not None else None
-    allowed_s = allowed_outage_s(cut.max_outage_s, situation.way, cut.deadline_factor)
+    outage_s = found.outage_s(situation.method) if found is not None else None
+    allowed_s = allowed_outage_s(cut.max_outage_s, situation.method, cut.deadline_factor)
     if found is None or outage_s is None or outage_s <= allowed_s:
         return
     remedy = "Raise rollout.max_outage_s if that downtime is acceptable."
@@ -198,7 +198,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
     yield Finding(
         "downtime-too-long",
         "the write downtime would exceed its limit",
-        f"{outage_s:.1f} s {METHODS[situation.way]}, and {allowed_s:g} s are allowed",
+        f"{outage_s:.1f} s {METHODS[situation.method]}, and {allowed_s:g} s are allowed",
         remedy,
     )
 
@@ -207,7 +207,7 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
     """The zone's log keeps what is written while copies are seeded and migrated."""
     settings, found = situation.world.settings, situation.desired.cut.rehearsal
     budget = situation.log_window
-    if settings is None or budget is None or found is None or situation.way == "plain":
+    if settings is None or budget is None or found is None or situation.method == "plain":
         return
     if all(situation.is_prepared(spec) for spec in situation.targets):
         return
@@ -282,10 +282,10 @@ def finish_cut(situation: Situation) -> Choice | None:
     last_cutover = situation.world.last_cutover
     if last_cutover is None or not situation.cutting:
         return None
-    way: MethodName = "plain" if last_cutover.is_offline else "stand-by"
+    method: MethodName = "plain" if last_cutover.is_offline else "stand-by"
     others = _completed(situation, last_cutover.node)
     return (
-        CutOver(last_cutover.node, way, others, situation.desired.size),
+        CutOver(last_cutover.node, method, others, situation.desired.size),
         "an earlier run began it: it is finished, or rolled back if that is impossible",
     )
 
@@ -315,12 +315,12 @@ def provision_all(situation: Situation) -> Choice | None:
 def seed_all(situation: Situation) -> Choice | None:
     """The offline migration seeds only one node: the others' schema would be too old."""
     return seed(
-        situation, situation.targets if situation.way == "stand-by" else (_first(situation),)
+        situation, situation.targets if situation.method == "stand-by" else (_first(situation),)
     )
 
 
 def prepare(situation: Situation) -> Choice | None:
-    if situation.way == "plain":
+    if situation.method == "plain":
         return None
     targets = tuple(spec.name for spec in situation.targets if not situation.is_prepared(spec))
     if not targets:
@@ -334,7 +334,7 @@ def prepare(situation: Situation) -> Choice | None:
 
 def hold(situation: Situation) -> Choice | None:
     first = _first(situation)
-    if situation.way == "plain" or situation.is_held(first):
+    if situation.method == "plain" or situation.is_held(first):
         return None
     return (
         Hold(first.name, source_name(situation, first), _completed(situation, first.name)),
@@ -344,14 +344,14 @@ def hold(situation: Situation) -> Choice | None:
 
 def cut(situation: Situation) -> Choice | None:
     first = _first(situation)
-    others = _completed(situation, first.name) if situation.way == "stand-by" else ()
+    others = _completed(situation, first.name) if situation.method == "stand-by" else ()
     why = (
         f"servers of schema {situation.schema} and of {situation.desired.image.schema} cannot "
         "serve one zone; the old ones are kept, stopped and masked"
     )
     if not situation.changes_schema:
         why = "a single server cannot hand over; it is kept, stopped and masked"
-    return CutOver(first.name, situation.way, others, situation.desired.size), why
+    return CutOver(first.name, situation.method, others, situation.desired.size), why
 
 
 RUNBOOK: tuple[Rule, ...] = (
@@ -379,7 +379,7 @@ def _completed(situation: Situation, first: str) -> tuple[str, ...]:
         for spec in situation.targets
         if spec.name != first
         and (facts := situation.facts_of(spec)) is not None
-        and facts.ahead is not None
-        and facts.ahead.warm is not None
+        and facts.premigrated is not None
+        and facts.premigrated.replica is not None
         and stage_of(facts) in (PremigrationStage.MIGRATED, PremigrationStage.HELD)
     )

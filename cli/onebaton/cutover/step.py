@@ -42,7 +42,7 @@ class CutOver(Step):
 
     The new zone then has one server; the other new nodes join it next.
 
-    :param way: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
+    :param method: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
     :param others: new nodes whose copies are also premigrated, and completed afterwards.
     :param size: of the new zone when it is complete.
     """
@@ -50,7 +50,7 @@ class CutOver(Step):
     stage = "cut"
     restarts_zone = True
     node: str
-    way: MethodName
+    method: MethodName
     others: tuple[str, ...] = field(compare=False, default=())
     size: int = field(compare=False, default=1)
 
@@ -59,7 +59,7 @@ class CutOver(Step):
         return f"cut-over:{self.node}"
 
     def __str__(self) -> str:
-        if self.way == "stand-by":
+        if self.method == "stand-by":
             return f"cut over to {self.node}, which is held"
         return f"cut over to {self.node} by offline migration: migrate during the downtime"
 
@@ -76,10 +76,10 @@ class CutOver(Step):
             if member.facts is not None and member.server in last_cutover.zone.servers
         }
         world = replace(world, node_facts=world.node_facts | old)
-        if self.way == "stand-by":
+        if self.method == "stand-by":
             last = LogPosition(index, index, 1)
             world = with_facts(
-                world, self.others, lambda facts: replace(facts, database=last, ahead=None)
+                world, self.others, lambda facts: replace(facts, database=last, premigrated=None)
             )
         spec = spec_named(situation, self.node)
         alone = Server(-1, spec.name, situation.desired.endpoint(spec.address))
@@ -135,14 +135,14 @@ class CutOver(Step):
 
     def _choose_method(self, ctx: StepContext, world: World) -> CutMethod:
         host, record = host_named(world, self.node), record_cutover(world, self)
-        limit_s = allowed_outage_s(ctx.max_outage_s, self.way, ctx.deadline_factor)
+        limit_s = allowed_outage_s(ctx.max_outage_s, self.method, ctx.deadline_factor)
         old, downtime = OldGeneration.of(ctx, record, world), Downtime(ctx, record, limit_s)
         new = NewLeader(ctx, host, future_server(ctx, host, record.zone, world), downtime)
         others, images = tuple(host_named(world, name) for name in self.others), None
         if len(old.servers) == 1:
             # Another node if possible: the stand-by's fence blocks its network file systems.
             images = ImageCopy(ctx, old.source, (*others, host)[0], is_shared=self.size > 1)
-        method = StandbyCut if self.way == "stand-by" else OfflineCut
+        method = StandbyCut if self.method == "stand-by" else OfflineCut
         return method(ctx, old, new, downtime, others, images)
 
 
@@ -168,7 +168,7 @@ def record_cutover(world: World, step: CutOver) -> CutoverRecord:
         schema=leader.facts.schema,
         version=leader.version,
         image_digest=node.spec.image_digest,
-        way=step.way,
+        way=step.method,
         phase=CutoverPhase.CUTTING,
         began_at=0.0,
     )

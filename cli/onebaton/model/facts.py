@@ -49,8 +49,8 @@ class LogPosition:
 class PremigrationStage(Enum):
     """The state of a database copy that is premigrated of a cut-over."""
 
-    #: The warm copy is set aside; its migrated one is not complete.
-    WARM = "warm"
+    #: The replica is set aside; its migrated one is not complete.
+    REPLICATED = "warm"
     #: The migrated copy follows the replica.
     MIGRATED = "migrated"
     #: The next release's ``oned`` runs on the migrated copy, and can win no election.
@@ -61,10 +61,10 @@ class PremigrationStage(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PremigratedCopy:
-    """A node's copies for a cut-over; ``warm`` has the zone's schema (``None`` if unreadable)."""
+    """A node's copies for a cut-over; ``replica`` has the old schema (``None`` if unreadable)."""
 
     stage: PremigrationStage
-    warm: LogPosition | None
+    replica: LogPosition | None
 
 
 class WaitingState(Enum):
@@ -101,7 +101,7 @@ class FrontEndFacts:
     :param is_reconfigured: onebaton wrote ``oned.conf`` after it last started ``oned``, which may
         therefore run with another election timeout.
     :param is_outdated: its running ``oned`` started before the operator's latest settings arrived.
-    :param ahead: if set, ``database`` and ``schema`` describe this copy.
+    :param premigrated: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
     """
@@ -120,7 +120,7 @@ class FrontEndFacts:
     database_bytes: int = 0
     election_timeout_ms: int | None = None
     local_datastores: bool = False
-    ahead: PremigratedCopy | None = None
+    premigrated: PremigratedCopy | None = None
     parked_at: float | None = None
     cluster: str | None = None
     waiting: WaitingState | None = None

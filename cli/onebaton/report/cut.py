@@ -46,9 +46,9 @@ class CutReport:
         last_cutover, size = served_cutover(self._world), len(self._world.members)
         if last_cutover is None or last_cutover.served_at is None:
             return ()
-        way = "offline migration" if last_cutover.is_offline else "held stand-by"
+        method = "offline migration" if last_cutover.is_offline else "held stand-by"
         seconds = last_cutover.served_at - last_cutover.began_at
-        took = f"the cut ({way}): {seconds:.1f} s from its beginning to the first write"
+        took = f"the cut ({method}): {seconds:.1f} s from its beginning to the first write"
         # The probe's figure is the one to show, if this run has made the cut.
         is_measured = self._is_probed and bool(self._parts)
         notes: list[str] = [DetailNote(took) if is_measured else ClosingNote(took)]

@@ -216,7 +216,7 @@ def _member_row(member: Member) -> MemberRow:
 
 
 _PREMIGRATION_ROLES = {
-    PremigrationStage.WARM: "being premigrated",
+    PremigrationStage.REPLICATED: "being premigrated",
     PremigrationStage.MIGRATED: "premigrated",
     PremigrationStage.HELD: "held stand-by",
     PremigrationStage.RELEASED: "",
@@ -237,8 +237,8 @@ def _role(node: Node, world: World) -> str:
     if facts is not None and facts.oned_active and facts.waiting is not None:
         return "waiting to be listed"
     return (
-        _PREMIGRATION_ROLES[facts.ahead.stage]
-        if facts is not None and facts.ahead is not None
+        _PREMIGRATION_ROLES[facts.premigrated.stage]
+        if facts is not None and facts.premigrated is not None
         else ""
     )
 

@@ -166,7 +166,7 @@ def _gaps(desired: DesiredState, plan: Plan) -> Iterator[PlannedGap]:
             )
         if isinstance(step, CutOver):
             found = desired.cut.rehearsal
-            seconds = found.outage_s(step.way) if found is not None else None
+            seconds = found.outage_s(step.method) if found is not None else None
             if seconds is None:
                 yield PlannedGap(step.id, None, "it was not rehearsed")
             else:

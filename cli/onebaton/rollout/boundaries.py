@@ -117,7 +117,7 @@ class StageBoundaries:
             return Clearance.GO
         if self.check_cloud(route) or any(self._leave(stage, route) for stage in route.over):
             return Clearance.OBSERVE_AGAIN
-        if route.ahead and self.until in route.over:
+        if route.remaining and self.until in route.over:
             return self._stop(route)
         # Only the stage begun last may need a soak: those of earlier ones are over, or were
         # configured too late.
@@ -125,7 +125,7 @@ class StageBoundaries:
         last = entered[-1].stage if entered else None
         if last is not None and last in route.over and self._soak(last, world):
             return Clearance.OBSERVE_AGAIN
-        return self._enter(route.ahead[0], route) if route.ahead else Clearance.GO
+        return self._enter(route.remaining[0], route) if route.remaining else Clearance.GO
 
     # After a stage
 

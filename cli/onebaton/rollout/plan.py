@@ -361,7 +361,7 @@ def restore(situation: Situation) -> Choice | None:
         if member.facts is None:
             continue
         seen_ms = member.facts.election_timeout_ms
-        if member.facts.ahead is not None:
+        if member.facts.premigrated is not None:
             return ResetElectionTimeout(member.host.name), "the cut-over left temporary files"
         if seen_ms is not None and seen_ms != usual_ms:
             why = (

@@ -149,7 +149,7 @@ def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
     names = ", ".join(server.name for server in last_cutover.zone.servers)
     return (
         f"the old generation ({names}) is kept: `onebaton rollback` brings it back, "
-        "`onebaton finalize` gives it up",
+        "`onebaton finalize` ends that option",
     )
 
 

@@ -35,10 +35,10 @@ METHODS: dict[MethodName, str] = {
 STANDBY_OUTAGE_S = 60.0
 
 
-def allowed_outage_s(max_outage_s: float, way: MethodName, deadline_factor: float) -> float:
+def allowed_outage_s(max_outage_s: float, method: MethodName, deadline_factor: float) -> float:
     """The downtime after which a cut is rolled back; never more than the operator allows."""
     hangs_after_s = STANDBY_OUTAGE_S * deadline_factor
-    return min(max_outage_s, hangs_after_s) if way == "stand-by" else max_outage_s
+    return min(max_outage_s, hangs_after_s) if method == "stand-by" else max_outage_s
 
 
 #: How long seeding may take: SEED_S seconds, and one more for each SEED_BYTES_S bytes of database.
@@ -57,13 +57,13 @@ def seeding_s(database_bytes: int) -> float:
 class CutoverOptions:
     """Options for a schema change.
 
-    :param way: ``auto`` uses the stand-by if the rehearsal proved it, else an offline migration.
+    :param method: ``auto`` uses the stand-by if the rehearsal proved it, else an offline migration.
     :param max_outage_s: a cut-over with a longer estimated downtime is refused.
     :param rehearsal: the newest one of this image.
     :param rehearsal_age_s: seconds since it began.
     """
 
-    way: Literal["auto", "stand-by", "plain"] = "auto"
+    method: Literal["auto", "stand-by", "plain"] = "auto"
     max_outage_s: float = 900.0
     rehearsal_max_age_s: float = 7 * 86400.0
     rehearsal: RehearsalView | None = None
@@ -152,7 +152,7 @@ class DesiredState:
 
 
 def stage_of(facts: FrontEndFacts) -> PremigrationStage | None:
-    return facts.ahead.stage if facts.ahead is not None else None
+    return facts.premigrated.stage if facts.premigrated is not None else None
 
 
 def answers(member: Member) -> bool:
@@ -384,10 +384,10 @@ class Situation:
         return self.changes_schema or self.single is not None
 
     @cached_property
-    def way(self) -> MethodName:
+    def method(self) -> MethodName:
         cut = self.desired.cut
-        if cut.way != "auto":
-            return cut.way
+        if cut.method != "auto":
+            return cut.method
         return "stand-by" if cut.rehearsal and cut.rehearsal.ahead_proven else "plain"
 
     @property
@@ -533,7 +533,7 @@ class Situation:
         facts, source = self.facts_of(spec), self.source
         if facts is None or source is None or source.facts is None:
             return False
-        if facts.ahead is not None and self.member_of(spec) is None:
+        if facts.premigrated is not None and self.member_of(spec) is None:
             return self.needs_cut_over and self._has_replica(facts)
         return shares_secrets_and_schema(facts, source.facts) and self._is_good(facts.database)
 
@@ -555,12 +555,12 @@ class Situation:
         Secrets are ignored: migrators may add files there (docs/opennebula.md, "Migrators").
         """
         if (
-            self.way == "plain"
-            or facts.ahead is None
+            self.method == "plain"
+            or facts.premigrated is None
             or stage_of(facts) is PremigrationStage.RELEASED
         ):
             return False
-        return self._is_good(facts.ahead.warm)
+        return self._is_good(facts.premigrated.replica)
 
     def is_prepared(self, spec: NodeSpec) -> bool:
         """Whether the node holds a copy that was pre-migrated and follows the zone."""

@@ -42,16 +42,18 @@ WINDOW_STAGES: tuple[Stage, ...] = ("cut", "handed-over")
 
 @dataclass(frozen=True, slots=True)
 class Itinerary:
-    """The rest of a rollout: all ``stages`` of its kind, and in ``ahead`` that of each step."""
+    """The rest of a rollout: all ``stages`` of its kind, and in ``remaining`` that of each step."""
 
     world: World
     plan: Plan
     stages: tuple[Stage, ...]
-    ahead: tuple[Stage, ...]
+    remaining: tuple[Stage, ...]
 
     @property
     def over(self) -> tuple[Stage, ...]:
-        return self.stages[: self.stages.index(self.ahead[0])] if self.ahead else self.stages
+        return (
+            self.stages[: self.stages.index(self.remaining[0])] if self.remaining else self.stages
+        )
 
     @property
     def step_ids(self) -> tuple[str, ...]:
@@ -95,16 +97,16 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
         # The last machine that was swapped is rejoining.
         new_leads and any(_brings_back(step, world) for step in steps[:1])
     ):
-        ahead = tuple(_stages_of_swap(world, plan, new_leads=new_leads))
-        return Itinerary(world, plan, ROLL, ahead)
+        remaining = tuple(_stages_of_swap(world, plan, new_leads=new_leads))
+        return Itinerary(world, plan, ROLL, remaining)
     works = [_work_of(step, world) for step in steps]
     for stages in (CUT, ROLL):
         change, last = stages[-2:]
         if change in works:
             # All steps after the leader change, even seeds and joins, are the last stage.
             end = len(works) - works[::-1].index(change)
-            ahead = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
-            return Itinerary(world, plan, stages, ahead)
+            remaining = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
+            return Itinerary(world, plan, stages, remaining)
     was_cut = last_cutover is not None and last_cutover.state is not CutoverState.FINAL
     if was_cut and last_cutover is not None and last_cutover.image_digest == image_digest:
         return Itinerary(world, plan, CUT, (CUT[-1],) * len(works))

@@ -180,7 +180,9 @@ def _no_other_change(world: World, pending: PendingChanges) -> Iterator[Finding]
             unfinished,
             "Finish or undo that change.",
         )
-    elif copies := [m.host.name for m in world.members if m.facts and m.facts.ahead is not None]:
+    elif copies := [
+        m.host.name for m in world.members if m.facts and m.facts.premigrated is not None
+    ]:
         yield Finding(
             "cutover-unfinished",
             "a cut-over is unfinished",

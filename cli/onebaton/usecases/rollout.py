@@ -110,7 +110,7 @@ def approve_and_resume(
 def _may_wait(decision: Decision) -> bool:
     """Once the leader is changing, the zone is completed before any hypervisor is examined."""
     route = decision.route
-    return not route.must_continue and (decision.leader_change is not None or not route.ahead)
+    return not route.must_continue and (decision.leader_change is not None or not route.remaining)
 
 
 def _require_stage(context: Context, decision: Decision) -> None:

@@ -75,7 +75,7 @@ class Target:
             preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
             port=config.zone.port,
             cut=CutoverOptions(
-                way=context.options.cut or config.rollout.cut,
+                method=context.options.cut or config.rollout.cut,
                 max_outage_s=config.rollout.max_outage_s,
                 deadline_factor=config.deadline_factor,
                 rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,

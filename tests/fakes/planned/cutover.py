@@ -85,15 +85,15 @@ def prepare(lab: "Lab", action: Prepare) -> Steps:
         if machine.stage is None:
             insist(machine.index is not None, f"{machine.name} was not seeded")
             insist(machine.schema == _zone_schema(lab), f"{machine.name} holds another schema")
-            machine.warm = machine.index
-        machine.stage, machine.index, machine.schema = PremigrationStage.WARM, None, None
+            machine.replica = machine.index
+        machine.stage, machine.index, machine.schema = PremigrationStage.REPLICATED, None, None
 
     def migrate(machine: Machine) -> None:
-        if machine.stage is PremigrationStage.WARM:
+        if machine.stage is PremigrationStage.REPLICATED:
             machine.stage, machine.schema = PremigrationStage.MIGRATED, lab.desired.image.schema
 
     def follow(machine: Machine) -> None:
-        machine.index = machine.warm = lab.named(action.source).index
+        machine.index = machine.replica = lab.named(action.source).index
 
     return [
         lambda part=part, name=name: part(lab.named(name))
@@ -141,7 +141,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
             schema=_zone_schema(lab),
             version="6.10.0",
             image_digest=lab.desired.image.digest,
-            way=action.way,
+            way=action.method,
             phase=CutoverPhase.CUTTING,
             began_at=100.0,
         )
@@ -164,16 +164,16 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     def bring() -> None:
         if released():
             return
-        if action.way == "stand-by":
+        if action.method == "stand-by":
             insist(new.stage is PremigrationStage.HELD and new.oned, f"{new.name} is not held")
-            new.warm = new.index = _noted(lab).cut_index
+            new.replica = new.index = _noted(lab).cut_index
             return
         insist(new.stage is None and not new.oned, f"{new.name} is premigrated")
         if new.schema == _noted(lab).schema:
             new.index = _noted(lab).cut_index
 
     def migrate() -> None:
-        if action.way == "plain":
+        if action.method == "plain":
             new.schema = lab.desired.image.schema
 
     def let_lead() -> None:
@@ -186,7 +186,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
         insist(new.index == lab.index, "an acknowledged write is missing")
         new.oned, new.masked, new.election_timeout_ms = True, False, STEERED_MS
         new.server_id = _next_id(lab)
-        if action.way == "stand-by":
+        if action.method == "stand-by":
             new.stage = PremigrationStage.RELEASED
         lab.servers = [Server(new.server_id, new.name, lab.desired.endpoint(new.address))]
         new.known = lab.listed
@@ -202,10 +202,10 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
     def complete(name: str) -> None:
         machine = lab.named(name)
         if machine.stage is not None:
-            machine.index, machine.stage, machine.warm = _noted(lab).cut_index, None, None
+            machine.index, machine.stage, machine.replica = _noted(lab).cut_index, None, None
 
     def settle() -> None:
-        new.stage = new.warm = None
+        new.stage = new.replica = None
 
     servers = lab.last_cutover.zone.servers if _cutting(lab) else sorted(lab.servers)
     return [

@@ -16,7 +16,7 @@ class Machine:
     :ivar stage: how far it is with a premigrated copy, which ``index`` and ``schema`` are of.
     :ivar passed_over: a record that it will never apply, though later ones are.
     :ivar waits: its ``oned`` runs before the zone lists it, and can ask nobody for a vote.
-    :ivar warm: last record of the copy beside it that has the zone's own schema.
+    :ivar replica: last record of the copy beside it that has the zone's own schema.
     """
 
     name: str
@@ -37,7 +37,7 @@ class Machine:
     waits: bool = False
     election_timeout_ms: int | None = None
     stage: PremigrationStage | None = None
-    warm: int | None = None
+    replica: int | None = None
     parked_at: float | None = None
     passed_over: int | None = None
     instance: str = "i"
@@ -61,7 +61,9 @@ class Machine:
             disk_free_bytes=10**10,
             database_bytes=self.database_bytes,
             election_timeout_ms=self.election_timeout_ms,
-            ahead=None if self.stage is None else PremigratedCopy(self.stage, _position(self.warm)),
+            premigrated=None
+            if self.stage is None
+            else PremigratedCopy(self.stage, _position(self.replica)),
             parked_at=self.parked_at,
             has_no_voting_peers=self.waits or self.stage is PremigrationStage.HELD,
         )
@@ -72,7 +74,7 @@ class Machine:
 
     def empty(self) -> None:
         """Its database goes, and what was premigrated."""
-        self.index = self.schema = self.stage = self.warm = self.passed_over = None
+        self.index = self.schema = self.stage = self.replica = self.passed_over = None
 
 
 def _position(index: int | None, passed_over: int | None = None) -> LogPosition | None:

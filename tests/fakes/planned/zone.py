@@ -485,7 +485,7 @@ class Lab:
     def _restore(self, node: str) -> None:
         machine = self.named(node)
         machine.election_timeout_ms = self.desired.oned.election_timeout_ms
-        machine.stage = machine.warm = None
+        machine.stage = machine.replica = None
         if machine.server_id == self.leader:
             machine.known = self.listed
 

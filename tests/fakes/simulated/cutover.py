@@ -23,7 +23,7 @@ METHODS: tuple[MethodName, ...] = ("stand-by", "plain")
 PAUSES_S = (0.0, 30.0)
 
 
-def goal_of(way: MethodName = "stand-by", *, max_outage_s: float = 900.0) -> DesiredState:
+def goal_of(method: MethodName = "stand-by", *, max_outage_s: float = 900.0) -> DesiredState:
     """A zone of three on the next release, whose change of the schema was rehearsed."""
     found = rehearsed(
         image_digest=NEXT.digest,
@@ -32,7 +32,7 @@ def goal_of(way: MethodName = "stand-by", *, max_outage_s: float = 900.0) -> Des
         forecast_s=12.0,
         forecast_ahead_s=3.0,
     )
-    cut = CutoverOptions(way=way, rehearsal=found, max_outage_s=max_outage_s)
+    cut = CutoverOptions(method=method, rehearsal=found, max_outage_s=max_outage_s)
     return replace(desired(3, of=NEXT), cut=cut)
 
 
@@ -88,7 +88,7 @@ def assert_served_by_the_new(cluster: SimulatedCluster, goal: DesiredState) -> N
         assert set(cluster.acknowledged) <= database.tables[TRAFFIC].keys()
         assert database.checksums() == leader.database.checksums()
         assert machine.election_timeout_ms == NORMAL_MS
-        assert (machine.stage, machine.warm, machine.fenced) == (None, None, False)
+        assert (machine.stage, machine.replica, machine.fenced) == (None, None, False)
         assert leader.server_id in cluster.raft.oneds[name].servers
     written_before = {
         key

@@ -129,7 +129,7 @@ class FakeMachine:
     :param stuck: its ``oned`` does not end, whatever is done.
     :param seed: ``None`` if it was never seeded.
     :param stage: how far a copy is that is premigrated; ``None`` if there is none.
-    :param warm: the replica of such a copy.
+    :param replica: the replica of such a copy.
     :param fenced: nothing but ssh gets in or out.
     :param held_as: the server and the election timeout of a held ``oned``.
     :param held_oned: the ``oned`` that was started for this; a restart makes another one.
@@ -164,7 +164,7 @@ class FakeMachine:
     stuck: bool = False
     seed: SeedState | None = None
     stage: PremigrationStage | None = None
-    warm: FakeDatabase | None = None
+    replica: FakeDatabase | None = None
     fenced: bool = False
     held_as: tuple[Server, int] | None = None
     held_oned: object = None
@@ -275,7 +275,7 @@ def _ahead(machine: FakeMachine) -> PremigratedCopy | None:
     if machine.stage is None:
         return None
     return PremigratedCopy(
-        machine.stage, machine.warm.position if machine.warm is not None else None
+        machine.stage, machine.replica.position if machine.replica is not None else None
     )
 
 
@@ -329,7 +329,7 @@ class FakeFrontEnds:
             election_timeout_ms=machine.election_timeout_ms,
             local_datastores=bool(machine.images),
             bound_objects=machine.bound_objects,
-            ahead=_ahead(machine),
+            premigrated=_ahead(machine),
             parked_at=machine.parked_at,
             cluster=machine.cluster,
             has_no_voting_peers=outside,

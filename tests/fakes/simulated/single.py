@@ -24,13 +24,13 @@ class Single:
 
     is_solo: bool = True
     size: int = 3
-    way: MethodName = "stand-by"
+    method: MethodName = "stand-by"
     changes_schema: bool = True
 
     def __str__(self) -> str:
         source = "no Raft" if self.is_solo else "a zone of one"
         schema = "the next" if self.changes_schema else "the same"
-        return f"{source} to {self.size} with {schema} schema, {self.way}"
+        return f"{source} to {self.size} with {schema} schema, {self.method}"
 
     @property
     def old(self) -> str:
@@ -46,7 +46,7 @@ class Single:
             forecast_s=12.0,
             forecast_ahead_s=3.0,
         )
-        cut = CutoverOptions(way=self.way, rehearsal=found)
+        cut = CutoverOptions(method=self.method, rehearsal=found)
         return replace(desired(self.size, of=image), cut=cut)
 
     def build(self) -> SimulatedCluster:
@@ -72,7 +72,7 @@ class Single:
             machine = cluster.machines[name]
             assert set(cluster.acknowledged) <= machine.database.tables[TRAFFIC].keys()
             assert machine.database.checksums() == leader.database.checksums()
-            assert (machine.stage, machine.warm, machine.fenced) == (None, None, False)
+            assert (machine.stage, machine.replica, machine.fenced) == (None, None, False)
 
     def assert_served_by_the_old(self, cluster: SimulatedCluster) -> None:
         rest(cluster)

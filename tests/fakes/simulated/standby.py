@@ -86,14 +86,14 @@ class FakeStandBy:
             if not is_aside:
                 if machine.seed is None or machine.database is None:
                     raise RefusedError(f"{host.name} holds no complete seed to set aside")
-                machine.warm, machine.database = machine.database, None
+                machine.replica, machine.database = machine.database, None
                 machine.seed = SeedState.SET_ASIDE
             self._named.pop(host.name, None)
-            machine.stage = PremigrationStage.WARM
+            machine.stage = PremigrationStage.REPLICATED
         with self._cluster.change(f"migrate copy {host.name}", before_s=4.0):
             machine = self._asked(host)
-            warm = self._warm(machine, host)
-            machine.database = self._migrated(warm, host)
+            replica = self._replica(machine, host)
+            machine.database = self._migrated(replica, host)
             machine.stage = PremigrationStage.MIGRATED
         return OnedbRun(0, 4.0, 50_000_000, ())
 
@@ -107,50 +107,58 @@ class FakeStandBy:
     ) -> Batch:
         with self._cluster.change(f"follow {host.name}", before_s=self.faults.batch_s):
             ours, machine = self._asked(source).database, self._asked(host)
-            warm, ahead = self._warm(machine, host), machine.database
-            if ours is None or ahead is None:
+            replica, premigrated = self._replica(machine, host), machine.database
+            if ours is None or premigrated is None:
                 raise StepFailedError(f"no copy to follow {source.name} with on {host.name}")
-            records = ship(ours, warm, host.name, up_to=up_to)
+            records = ship(ours, replica, host.name, up_to=up_to)
         with self._cluster.change(f"bring over {host.name}"):
             # This includes the rows that an interrupted batch has shipped.
-            named = {warm.log[index][1][:2] for index in range(ahead.applied + 1, warm.applied + 1)}
+            named = {
+                replica.log[index][1][:2]
+                for index in range(premigrated.applied + 1, replica.applied + 1)
+            }
             if ours.is_logless:
-                named = _find_unmigrated(warm, ahead)
+                named = _find_unmigrated(replica, premigrated)
             if named:
                 self._fail_migrator(host)
                 self._named[host.name] = named
-            self._put_in_place(machine, warm, ahead, named)
+            self._put_in_place(machine, replica, premigrated, named)
             if host.name in self.faults.rows and named:
                 table, key = min(named)
-                warm.tables[table][key] = "another"
+                replica.tables[table][key] = "another"
         rows: dict[str, int] = {}
         for table, _ in named:
             rows[table] = rows.get(table, 0) + 1
         migrator_s = 0.6 if rows else 0.0
-        return Batch(records, rows, warm.position, migrator_s)
+        return Batch(records, rows, replica.position, migrator_s)
 
     @contextmanager
     def prime(self, source: SshTarget, host: SshTarget, *, timeout_s: float) -> Iterator[None]:  # noqa: ARG002 - part of the interface
         with self._cluster.change(f"prime {host.name}", before_s=0.2):
             ours = self._own(self._asked(source), source)
-            ship(ours, self._warm(self._asked(host), host), host.name, up_to=None)
+            ship(ours, self._replica(self._asked(host), host), host.name, up_to=None)
         yield
 
     @staticmethod
     def _put_in_place(
-        machine: FakeMachine, warm: FakeDatabase, ahead: FakeDatabase, named: set[tuple[str, str]]
+        machine: FakeMachine,
+        replica: FakeDatabase,
+        premigrated: FakeDatabase,
+        named: set[tuple[str, str]],
     ) -> None:
-        own = {ZONE_POOL} if machine.stage is not PremigrationStage.WARM else set()
+        own = {ZONE_POOL} if machine.stage is not PremigrationStage.REPLICATED else set()
         for table, key in named:
             if table not in own:
-                ahead.tables.setdefault(table, {})[key] = migrated(table, warm.tables[table][key])
-        for index in range(ahead.applied + 1, warm.applied + 1):
-            ahead.log[index] = warm.log[index]
-        ahead.applied = warm.applied
+                premigrated.tables.setdefault(table, {})[key] = migrated(
+                    table, replica.tables[table][key]
+                )
+        for index in range(premigrated.applied + 1, replica.applied + 1):
+            premigrated.log[index] = replica.log[index]
+        premigrated.applied = replica.applied
 
     def differing_rows(self, source: SshTarget, host: SshTarget) -> tuple[str, ...]:
         ours = self._own(self._asked(source), source)
-        theirs = self._warm(self._asked(host), host)
+        theirs = self._replica(self._asked(host), host)
         return tuple(
             sorted(
                 {
@@ -162,8 +170,8 @@ class FakeStandBy:
         )
 
     def replica_checksums(self, host: SshTarget) -> tuple[LogPosition, Checksums]:
-        warm = self._warm(self._asked(host), host)
-        return warm.position, warm.checksums()
+        replica = self._replica(self._asked(host), host)
+        return replica.position, replica.checksums()
 
     def hold(
         self,
@@ -403,7 +411,7 @@ class FakeStandBy:
             machine = self._asked(host)
             if machine.fenced:
                 raise RefusedError(f"oned is held on {host.name}")
-            machine.warm, machine.stage = None, None
+            machine.replica, machine.stage = None, None
 
     def discard(self, host: SshTarget) -> None:
         with self._cluster.change(f"discard {host.name}"):
@@ -411,7 +419,7 @@ class FakeStandBy:
             machine.masked, machine.enabled = True, False
             self._end(machine, host)
             machine.given_up, machine.fenced, machine.parked_at = True, False, None
-            machine.warm, machine.stage, machine.database = None, None, None
+            machine.replica, machine.stage, machine.database = None, None, None
 
     def _asked(self, host: SshTarget) -> FakeMachine:
         return find_machine(self._cluster.machines, host)
@@ -438,9 +446,9 @@ class FakeStandBy:
 
     @staticmethod
     def _warm(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
-        if machine.warm is None:
-            raise StepFailedError(f"{host.name} has no warm copy")
-        return machine.warm
+        if machine.replica is None:
+            raise StepFailedError(f"{host.name} has no replica")
+        return machine.replica
 
     @staticmethod
     def _own(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
@@ -470,13 +478,14 @@ def migrated(table: str, value: str) -> str:
     return f"{MARK}{value}" if table in CHANGED and value else value
 
 
-def _find_unmigrated(warm: FakeDatabase, ahead: FakeDatabase) -> set[tuple[str, str]]:
+def _find_unmigrated(replica: FakeDatabase, premigrated: FakeDatabase) -> set[tuple[str, str]]:
     """The rows that have changed since the last batch."""
     return {
         (table, key)
-        for table, rows in warm.tables.items()
+        for table, rows in replica.tables.items()
         for key, value in rows.items()
-        if table != ZONE_POOL and ahead.tables.get(table, {}).get(key) != migrated(table, value)
+        if table != ZONE_POOL
+        and premigrated.tables.get(table, {}).get(key) != migrated(table, value)
     }
 
 

@@ -181,7 +181,7 @@ class Tool:
             "gates": desired.gates,
             "steered_election_timeout_ms": desired.preferred_timeout_ms,
             "track_changes": self.tracks_changes,
-            "cut": desired.cut.way,
+            "cut": desired.cut.method,
             "max_outage_s": desired.cut.max_outage_s,
         }
         solo = IPv4Address(SOLO) if SOLO in self.cluster.machines else None

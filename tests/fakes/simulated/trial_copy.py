@@ -77,7 +77,7 @@ class FakeMigrator:
 class PremigratedCopy:
     """A copy that was premigrated.
 
-    :param noted: the warm tables as they were when their changes began to be noted.
+    :param noted: the replica's tables as they were when their changes began to be noted.
     :param held_back: keys of rows that the copy was migrated without, by table.
     """
 
@@ -92,7 +92,7 @@ class Left:
 
     machine: FakeMachine
     copy: Tables | None = None
-    ahead: PremigratedCopy | None = None
+    premigrated: PremigratedCopy | None = None
     is_fenced: bool = False
 
 
@@ -215,36 +215,36 @@ class FakeMigrations:
             if database is None:
                 raise StepFailedError(f"{host.name} has no database")
             left = self._on(host.name)
-            left.ahead = None
+            left.premigrated = None
             tables = deepcopy(database.tables)
             held_back = {name: set(sorted(rows)[::HELD_BACK]) for name, rows in tables.items()}
             for name, keys in held_back.items():
                 for key in keys:
                     del tables[name][key]
             self._migrate(tables)
-            left.ahead = PremigratedCopy(tables, deepcopy(database.tables), held_back)
+            left.premigrated = PremigratedCopy(tables, deepcopy(database.tables), held_back)
         return sum(map(len, held_back.values()))
 
     def verify_premigration(self, host: SshTarget, *, timeout_s: float) -> PremigrationProof:
         with self.cluster.change(f"prove {host.name}", before_s=2.0):
             left, database = self._of(host.name), self.cluster.machines[host.name].database
-            if left is None or left.ahead is None or database is None:
+            if left is None or left.premigrated is None or database is None:
                 raise StepFailedError(f"no copy was premigrated on {host.name}")
-            ahead, warm = left.ahead, database.tables
-            keys = {name: _changed(ahead, warm, name) for name in warm}
+            premigrated, replica = left.premigrated, database.tables
+            keys = {name: _changed(premigrated, replica, name) for name in replica}
             batch = {
-                name: {key: warm[name][key] for key in keys[name] if key in warm[name]}
-                for name in warm
+                name: {key: replica[name][key] for key in keys[name] if key in replica[name]}
+                for name in replica
             }
             self._migrate(batch)
             for name, rows in batch.items():
-                there = ahead.tables.setdefault(name, {})
+                there = premigrated.tables.setdefault(name, {})
                 for key in keys.get(name, ()):
                     there.pop(key, None)
                 there.update(rows)
             whole = self._copy(host)
-            names = sorted({*whole, *ahead.tables})
-            differing = tuple(n for n in names if whole.get(n) != ahead.tables.get(n))
+            names = sorted({*whole, *premigrated.tables})
+            differing = tuple(n for n in names if whole.get(n) != premigrated.tables.get(n))
         return PremigrationProof(
             differing=tuple(f"{name}: contents" for name in differing),
             rows={name: len(changed) for name, changed in keys.items()},
@@ -276,11 +276,11 @@ def _fsck_run(status: int, findings: tuple[str, ...]) -> OnedbRun:
     return OnedbRun(status, 1.0, 1, lines)
 
 
-def _changed(ahead: PremigratedCopy, warm: Tables, name: str) -> set[str]:
+def _changed(premigrated: PremigratedCopy, replica: Tables, name: str) -> set[str]:
     """Keys that must be brought over: held back, changed since, and every fifth besides."""
-    before, now = ahead.noted.get(name, {}), warm[name]
+    before, now = premigrated.noted.get(name, {}), replica[name]
     differ = {key for key in {*before, *now} if before.get(key) != now.get(key)}
-    return differ | ahead.held_back.get(name, set()) | set(sorted(now)[::5])
+    return differ | premigrated.held_back.get(name, set()) | set(sorted(now)[::5])
 
 
 def _size(rows: dict[str, str]) -> int:

@@ -90,7 +90,7 @@ def _when(moment: int) -> str:
 
 def _refuse_if_running() -> None:
     # The real one is Ruby, and loads the file that RUBYOPT names. That removes this check.
-    if os.environ.get("ONEBATON_WAY") == "scratch":
+    if os.environ.get("ONEBATON_MODE") == "scratch":
         return
     if _PLACES.lock_file.exists():
         raise CommandFailed(f"First stop OpenNebula. Lock file found: {_PLACES.lock_file}")

@@ -48,6 +48,6 @@ NEW = replace(
 def test_phase(stage, node, seen, expected):
     """Without a stage, it is an offline migration."""
     record = replace(PRIOR, way="stand-by" if stage else "plain", cut_index=INDEX)
-    new = replace(NEW, ahead=stage and PremigratedCopy(stage, None), **node)
+    new = replace(NEW, premigrated=stage and PremigratedCopy(stage, None), **node)
     flags = {name: name in seen for name in ("is_abandoned", "old_leads", "new_leads")}
     assert phase_of(record, CutFacts(new, **flags)) is expected

@@ -124,7 +124,7 @@ DOUBTED = found(False, "acl differs")
 
 
 @pytest.mark.parametrize(
-    ("wish", "view", "way", "reason"),
+    ("wish", "view", "method", "reason"),
     [
         ("auto", PROVEN, "stand-by", "2.9 s"),
         ("auto", DOUBTED, "plain", "acl differs: 80.0 s"),
@@ -135,14 +135,14 @@ DOUBTED = found(False, "acl differs")
         ("auto", found(False, ahead_s=None, plain_s=None), "plain", "no copy was premigrated"),
     ],
 )
-def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reason):
-    chosen, why = rehearse.choose_method(CutoverOptions(way=wish), view)
-    assert chosen == way
+def test_the_method_follows_from_the_request_and_the_proof(wish, view, method, reason):
+    chosen, why = rehearse.choose_method(CutoverOptions(method=wish), view)
+    assert chosen == method
     assert reason in why
 
 
 @pytest.mark.parametrize(
-    ("wish", "view", "allowed_s", "way"),
+    ("wish", "view", "allowed_s", "method"),
     [
         ("auto", PROVEN, 3.0, "stand-by"),
         ("auto", PROVEN, 2.5, None),
@@ -151,7 +151,7 @@ def test_the_method_follows_from_the_request_and_the_proof(wish, view, way, reas
         ("auto", DOUBTED, 90.0, "plain"),
     ],
 )
-def test_a_method_over_the_downtime_limit_is_not_chosen(wish, view, allowed_s, way):
-    chosen, why = rehearse.choose_method(CutoverOptions(way=wish, max_outage_s=allowed_s), view)
-    assert chosen == way
-    assert (f"the limit is {allowed_s:g} s" in why) == (way is None)
+def test_a_method_over_the_downtime_limit_is_not_chosen(wish, view, allowed_s, method):
+    chosen, why = rehearse.choose_method(CutoverOptions(method=wish, max_outage_s=allowed_s), view)
+    assert chosen == method
+    assert (f"the limit is {allowed_s:g} s" in why) == (method is None)

@@ -58,7 +58,7 @@ def test_what_was_found_is_what_is_planned_on():
     found = newest_rehearsal(stored(r1=view()), NEXT)
     assert found == view()
     assert found.losses == {"document_pool": "40 → 0", "vm_import": "3 → 0"}
-    assert [found.outage_s(way) for way in ("plain", "stand-by")] == [80.0, 2.9]
+    assert [found.outage_s(method) for method in ("plain", "stand-by")] == [80.0, 2.9]
 
 
 def test_the_newest_counts():
@@ -80,7 +80,7 @@ def test_a_rehearsal_of_another_image_is_ignored(other):
     assert newest_rehearsal(stored(r1=view(), r2=other), NEXT) is not None
 
 
-def test_one_from_before_copies_were_migrated_ahead_proves_nothing():
+def test_one_from_before_copies_were_premigrated_proves_nothing():
     report = asdict(view())
     for name in ("ahead_proven", "doubts", "stamps", "forecast_ahead", "forecast_ahead_s", "way"):
         del report[name]
@@ -105,4 +105,4 @@ def test_an_unreadable_report_is_named(content):
 
 def test_what_was_measured_in_a_clone_counts_for_more_than_what_was_added_up():
     measured = replace(view(), clone="try", measured_s=3.4, way="stand-by")
-    assert [measured.outage_s(way) for way in ("plain", "stand-by")] == [80.0, 3.4]
+    assert [measured.outage_s(method) for method in ("plain", "stand-by")] == [80.0, 3.4]

@@ -70,14 +70,14 @@ def test_a_cut_over_of_three_with_the_held_stand_by():
     assert ids(plan) == expected
     cut = plan.steps[4]
     assert isinstance(cut, CutOver)
-    assert (cut.way, cut.others) == ("stand-by", ("z-b2", "z-b3"))
+    assert (cut.method, cut.others) == ("stand-by", ("z-b2", "z-b3"))
     assert carry_out(lab) == expected
     assert_cut_over(lab)
 
 
 def test_a_cut_over_of_three_by_offline_migration():
     """One copy is migrated; the others would have the old schema, and are seeded afterwards."""
-    lab = zone(next_release(3, way="plain"))
+    lab = zone(next_release(3, method="plain"))
     expected = [
         "provision:z-b1,z-b2,z-b3",
         "seed:z-b1",
@@ -92,9 +92,9 @@ def test_a_cut_over_of_three_by_offline_migration():
     assert_cut_over(lab)
 
 
-@pytest.mark.parametrize("way", ["stand-by", "plain"])
-def test_a_zone_of_one_server_is_cut_over(way):
-    lab = zone(next_release(1, way=way))
+@pytest.mark.parametrize("method", ["stand-by", "plain"])
+def test_a_zone_of_one_server_is_cut_over(method):
+    lab = zone(next_release(1, method=method))
     assert "cut-over:z-b1" in carry_out(lab)
     assert_cut_over(lab)
 
@@ -111,7 +111,7 @@ def test_the_size_may_change_on_the_way():
 def test_what_the_rehearsal_did_not_prove_is_migrated_offline():
     lab = zone(next_release(3, ahead_proven=False))
     plan = plan_of(lab)
-    assert [a.way for a in plan.steps if isinstance(a, CutOver)] == ["plain"]
+    assert [a.method for a in plan.steps if isinstance(a, CutOver)] == ["plain"]
     assert not [step for step in ids(plan) if step.startswith(("prepare", "hold"))]
 
 
@@ -163,7 +163,7 @@ def test_a_copy_that_was_not_finished_is_prepared_again():
     lab = zone(next_release(3))
     carry_out(lab, until="prepare")
     lab.steps(plan_of(lab).steps[0])[0]()
-    assert lab.named("z-b1").stage is PremigrationStage.WARM
+    assert lab.named("z-b1").stage is PremigrationStage.REPLICATED
     assert ids(plan_of(lab))[0] == "prepare:z-b1,z-b2,z-b3"
 
 
@@ -195,10 +195,10 @@ def test_a_held_node_that_vanished_is_recreated_and_another_is_not_held_beside_i
     assert ids(plan_of(lab))[:4] == ["provision:z-b1", "seed:z-b1", "prepare:z-b1", "hold:z-b1"]
 
 
-def test_copies_migrated_ahead_are_of_no_use_for_the_offline_migration():
+def test_copies_premigrated_are_of_no_use_for_the_offline_migration():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
-    lab.desired = next_release(3, way="plain")
+    lab.desired = next_release(3, method="plain")
     assert ids(plan_of(lab))[:2] == ["seed:z-b1", "cut-over:z-b1"]
     carry_out(lab)
     assert_cut_over(lab)
@@ -253,7 +253,7 @@ def test_only_a_whole_copy_joins_after_the_cut(left):
     lab = zone(next_release(3))
     carry_out(lab, until="join:z-b2")
     machine = lab.named("z-b3")
-    machine.warm = lab.last_cutover.cut_index
+    machine.replica = lab.last_cutover.cut_index
     for name, value in left.items():
         setattr(machine, name, value)
     assert ids(plan_of(lab))[0] == "seed:z-b3"
@@ -289,22 +289,22 @@ def begun(lab: Lab, steps: int) -> Lab:
     return lab
 
 
-@pytest.mark.parametrize("way", ["stand-by", "plain"])
+@pytest.mark.parametrize("method", ["stand-by", "plain"])
 @pytest.mark.parametrize("steps", range(1, 10))
-def test_a_cut_that_was_begun_is_the_one_thing_to_do(way, steps):
-    lab = begun(zone(next_release(3, way=way)), steps)
+def test_a_cut_that_was_begun_is_the_one_thing_to_do(method, steps):
+    lab = begun(zone(next_release(3, method=method)), steps)
     assert lab.last_cutover.phase is CutoverPhase.CUTTING
     plan = plan_of(lab)
     assert isinstance(plan.steps[0], CutOver)
-    assert (plan.steps[0].node, plan.steps[0].way) == ("z-b1", way)
+    assert (plan.steps[0].node, plan.steps[0].method) == ("z-b1", method)
     carry_out(lab)
     assert_cut_over(lab)
 
 
 def test_an_interrupted_cut_resumes_with_its_method():
     lab = begun(zone(next_release(3)), 3)
-    lab.desired = next_release(3, way="plain")
-    assert plan_of(lab).steps[0].way == "stand-by"
+    lab.desired = next_release(3, method="plain")
+    assert plan_of(lab).steps[0].method == "stand-by"
 
 
 def test_an_interrupted_cut_asks_for_no_rehearsal_and_no_health():
@@ -433,15 +433,15 @@ def test_a_kept_server_that_runs_is_found(slot):
 # What holds for every plan
 
 labs = st.builds(
-    lambda size, goal, strategy, leader, slot, way: zone(
-        next_release(goal, strategy, way=way), size, leader=leader % size, slot=slot
+    lambda size, goal, strategy, leader, slot, method: zone(
+        next_release(goal, strategy, method=method), size, leader=leader % size, slot=slot
     ),
     size=st.integers(1, 9),
     goal=st.integers(1, 9),
     strategy=st.sampled_from(["surge", "one-by-one"]),
     leader=st.integers(0, 8),
     slot=st.sampled_from(["a", "b", None]),
-    way=st.sampled_from(["auto", "stand-by", "plain"]),
+    method=st.sampled_from(["auto", "stand-by", "plain"]),
 )
 relaxed = settings(
     max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True

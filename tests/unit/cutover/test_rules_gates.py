@@ -25,8 +25,8 @@ def only_reason(lab: Lab) -> str:
     return reason
 
 
-def lab_of(*losses, way="auto", accepted=NO_LOSSES, max_outage_s=900.0, **rehearsal) -> Lab:
-    goal = next_release(3, "surge", *losses, way=way, **rehearsal)
+def lab_of(*losses, method="auto", accepted=NO_LOSSES, max_outage_s=900.0, **rehearsal) -> Lab:
+    goal = next_release(3, "surge", *losses, method=method, **rehearsal)
     return zone(replace(goal, cut=replace(goal.cut, accepted=accepted, max_outage_s=max_outage_s)))
 
 
@@ -74,19 +74,19 @@ def test_losses_are_accepted_table_by_table():
 
 
 def test_the_stand_by_is_asked_for_and_not_proven():
-    found = only_reason(lab_of(way="stand-by", ahead_proven=False, doubts=("vm_pool differs",)))
+    found = only_reason(lab_of(method="stand-by", ahead_proven=False, doubts=("vm_pool differs",)))
     assert found.startswith(
         "a premigrated copy was not proven equal to one migrated whole: vm_pool differs."
     )
     assert "`--cut plain`" in found
 
 
-def test_the_forecast_of_the_way_that_is_taken_counts():
+def test_the_forecast_of_the_chosen_method_counts():
     assert passes(lab_of(max_outage_s=3.0))
     assert "2.6 s with the held stand-by, and 2 s are allowed" in only_reason(
         lab_of(max_outage_s=2.0)
     )
-    found = only_reason(lab_of(way="plain", max_outage_s=3.0))
+    found = only_reason(lab_of(method="plain", max_outage_s=3.0))
     assert "14.9 s" in found
     assert found.endswith("The held stand-by takes 2.6 s: `--cut stand-by`.")
     found = only_reason(lab_of(ahead_proven=False, max_outage_s=3.0))
@@ -135,7 +135,7 @@ def test_a_server_masked_by_an_operator_is_not_taken_for_a_step_of_ours():
     assert "server 1 (z-a2) is unhealthy" in only_reason(lab)
 
 
-def test_steering_is_no_matter_of_a_cut_over():
+def test_a_short_election_timeout_is_no_matter_of_a_cut_over():
     lab = lab_of()
     lab.desired = replace(lab.desired, preferred_timeout_ms=5000)
     assert passes(lab)
@@ -168,7 +168,7 @@ def test_the_log_grows_while_copies_are_migrated():
         "the leader may delete records that the copies still need while they are migrated: "
         "100.0 records/s for 3660 s"
     )
-    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, way="plain"))
+    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, method="plain"))
     assert passes(lab)
 
 

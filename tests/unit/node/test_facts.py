@@ -139,14 +139,14 @@ def test_a_package_that_was_removed_is_not_installed():
     assert _parse(package="config-files 6.10.0").package_version is None
 
 
-def test_a_node_without_a_copy_ahead():
-    assert _parse().ahead is None
+def test_a_node_without_a_premigrated_copy():
+    assert _parse().premigrated is None
 
 
 @pytest.mark.parametrize("stage", list(PremigrationStage))
-def test_how_far_a_copy_ahead_is(stage):
+def test_how_far_a_premigrated_copy_is(stage):
     facts = _parse(ahead=stage.value, warm="21 20 3 0")
-    assert facts.ahead == PremigratedCopy(
+    assert facts.premigrated == PremigratedCopy(
         stage, LogPosition(last_index=21, last_applied=20, term=3)
     )
     # The node's own database is the migrated one.
@@ -154,14 +154,14 @@ def test_how_far_a_copy_ahead_is(stage):
 
 
 def test_a_copy_that_is_just_being_set_aside_stands_nowhere():
-    assert _parse(ahead="warm", warm="", position=None).ahead == PremigratedCopy(
-        PremigrationStage.WARM, None
+    assert _parse(ahead="warm", warm="", position=None).premigrated == PremigratedCopy(
+        PremigrationStage.REPLICATED, None
     )
 
 
-def test_the_warm_database_is_asked_by_its_own_name():
+def test_the_replica_database_is_asked_by_its_own_name():
     script = facts_script(vips="10.0.0.100", database="n" * 64)
-    assert f"warm_database={'n' * 59}_warm\n" in script
+    assert f"replica_database={'n' * 59}_warm\n" in script
 
 
 @pytest.mark.parametrize(

@@ -116,7 +116,7 @@ def test_in_the_middle_of_a_cut_over_both_sides_are_named():
 @pytest.mark.parametrize(
     ("stage", "role"),
     [
-        (PremigrationStage.WARM, "being premigrated"),
+        (PremigrationStage.REPLICATED, "being premigrated"),
         (PremigrationStage.MIGRATED, "premigrated"),
         (PremigrationStage.HELD, "held stand-by"),
     ],
@@ -125,5 +125,5 @@ def test_a_node_on_the_way_to_a_cut_over_shows_how_far_it_is(stage, role):
     facts = OLD.members[0].facts
     assert facts is not None
     node = cut_over(None).nodes[3]
-    ahead = {node.spec.name: replace(facts, ahead=PremigratedCopy(stage, None))}
+    ahead = {node.spec.name: replace(facts, premigrated=PremigratedCopy(stage, None))}
     assert roles(replace(OLD, nodes=(*OLD.nodes, node), node_facts=ahead)) == {"z-b1": role}

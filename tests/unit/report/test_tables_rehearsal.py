@@ -91,7 +91,7 @@ def test_losses_stand_in_rows_and_what_is_left_alone_does_not(monkeypatch: pytes
     assert "user_pool" not in rows
 
 
-def test_doubts_are_shown_and_a_way_that_is_refused_is_none():
+def test_doubts_are_shown_and_a_method_that_is_refused_is_none():
     doubted = replace(
         VIEW, ahead_proven=False, doubts=("acl differs",), way=None, why_this_way="not proved"
     )

@@ -70,7 +70,7 @@ def test_one_server():
     assert_founded(lab)
 
 
-def test_the_second_server_is_seeded_from_the_only_one_and_nobody_is_steered():
+def test_the_second_server_is_seeded_from_the_only_one_and_nobody_is_preferred():
     plan = planned(bare(desired(3)))
     assert plan.steps[2].source == "z-a1"
     assert not any(a.preferred for a in plan.steps if isinstance(a, Join | Restart))

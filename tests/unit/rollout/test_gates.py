@@ -303,18 +303,18 @@ def test_an_endless_timeout():
     assert blockers(lab) == [("no-rpc-timeout", "XMLRPC_TIMEOUT_MS is 0")]
 
 
-def test_steering_at_the_pace_of_heartbeats():
+def test_a_short_election_timeout_at_the_pace_of_heartbeats():
     """Measured: a timeout equal to the heartbeat's broke the zone for seconds."""
     lab = settings(zone(desired(3)), broadcast_timeout_ms=501)
     assert blockers(lab) == [("steering-too-short", "1000 ms, and heartbeats come every 501 ms")]
 
 
-def test_steering_that_would_not_win():
+def test_a_short_election_timeout_that_would_not_win():
     lab = zone(desired(3, election_timeout_ms=1000))
     assert blockers(lab) == [("steering-too-long", ANY)]
 
 
-def test_a_leader_that_was_steered_itself_can_be_rolled_again():
+def test_a_leader_that_was_preferred_itself_can_be_rolled_again():
     """It runs with the shorter timeout until its next start; it does not stand for election."""
     lab = settings(zone(desired(3)), election_timeout_ms=1000)
     assert plan_roll(lab.desired, lab.observe()).steps

@@ -89,7 +89,7 @@ def test_the_quorum_at_each_step_of_a_surge():
     ]
 
 
-def test_only_the_first_to_join_is_steered():
+def test_only_the_first_to_join_is_preferred():
     lab = zone(desired(3))
     joins = [a for a in plan_roll(lab.desired, lab.observe()).steps if isinstance(a, Join)]
     assert [join.preferred for join in joins] == [True, False, False]
@@ -185,7 +185,7 @@ def test_the_wrong_winner_of_the_election_leads_on_and_the_roll_completes():
     assert_rolled(lab)
 
 
-def test_nobody_is_steered_once_a_new_server_leads():
+def test_nobody_is_preferred_once_a_new_server_leads():
     lab = zone(desired(3))
     lab.winner = "z-b3"
     while plan := plan_roll(lab.desired, lab.observe()).steps:

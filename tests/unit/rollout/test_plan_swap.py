@@ -80,7 +80,7 @@ def test_the_quorum_at_each_step():
     assert during[-1] == "2 of 3 needed, 3 healthy seen"
 
 
-def test_only_the_one_that_shall_lead_is_steered():
+def test_only_the_one_that_shall_lead_is_preferred():
     plan = plan_roll(of(5).desired, of(5).observe())
     preferred = [a.node for a in plan.steps if a.id.startswith("join") and a.preferred]
     assert preferred == ["z-a2"]

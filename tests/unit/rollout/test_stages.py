@@ -103,7 +103,7 @@ def test_each_step_has_its_stage_whatever_was_done_before_it(steps, stages):
     for begin in range(last):
         rest = steps[begin:]
         found = itinerary(WORLD, plan(*(a for a, _ in rest)), IMAGE.digest)
-        assert list(found.ahead) == [stage for _, stage in rest]
+        assert list(found.remaining) == [stage for _, stage in rest]
         assert found.over == stages[: stages.index(rest[0][1])]
 
 
@@ -114,10 +114,10 @@ def test_a_swap_waits_before_and_after_its_followers_and_never_while_one_is_down
         world = lab.observe()
         found = itinerary(world, left, lab.desired.image.digest)
         assert found.stages is ROLL
-        assert len(found.ahead) == len(left)
+        assert len(found.remaining) == len(left)
         waits = not found.must_continue
         assert waits == (lab.healthy == 3), left.steps[0].id
-        stages.append((left.steps[0].id, found.ahead[0], waits))
+        stages.append((left.steps[0].id, found.remaining[0], waits))
         lab.do(left.steps[0])
         lab.write(10)
     assert stages == [
@@ -151,9 +151,9 @@ def test_after_a_cut_all_that_is_left_are_joins(phase):
     world = replace(WORLD, last_cutover=last_cutover)
     found = itinerary(world, plan(SEED, join("z-b2")), IMAGE.digest)
     if phase is CutoverPhase.FINAL:
-        assert found.ahead == ("provisioned", "joined")
+        assert found.remaining == ("provisioned", "joined")
         return
-    assert found.ahead == ("joined", "joined")
+    assert found.remaining == ("joined", "joined")
     assert found.stages is CUT
     # Of another image it is an ordinary roll.
     assert itinerary(world, plan(SEED, join("z-b2")), "sha256:other").stages is ROLL
@@ -161,4 +161,4 @@ def test_after_a_cut_all_that_is_left_are_joins(phase):
 
 def test_a_plan_of_nothing_has_every_stage_behind_it():
     found = itinerary(WORLD, plan(), IMAGE.digest)
-    assert (found.ahead, found.over) == ((), ROLL)
+    assert (found.remaining, found.over) == ((), ROLL)

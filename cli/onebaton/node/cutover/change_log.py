@@ -1,6 +1,6 @@
 """Statements that note the changed rows of a replica, and that transfer and compare them.
 
-Joins read the few notes first (STRAIGHT_JOIN). The server would read the large table first, because
+Joins read the few entries first (STRAIGHT_JOIN). The server would start with the table, because
 its statistics still show the other one as empty.
 """
 
@@ -20,7 +20,7 @@ SMALL_ROWS = 1000
 NEVER_WHOLE = frozenset({"logdb", "document_pool", "history"})
 #: Each user in a batch lengthens the downtime. The first ones include OpenNebula's own accounts.
 FIRST_USERS = {"user_pool": "oid < 50", "user_quotas": "user_oid < 50"}
-#: Further tables beside the notes, described in ``create_notes.sql``.
+#: Further tables beside the change log, described in ``create_change_log.sql``.
 WHOLE_NOTES, TABLES, READY = "onebaton_whole", "onebaton_tables", "onebaton_ready"
 #: Column of a note: 0 open, 1 used by the last batch.
 USED = "onebaton_used"
@@ -29,23 +29,23 @@ LOCAL_COLUMNS = {"logdb": frozenset({"timestamp", "applied"})}
 
 
 def notes_sql(names: Names, tables: Sequence[Table]) -> str:
-    """Re-create the database of notes, and the triggers that record changed rows there."""
-    notes = names.notes
-    statements = [sql("node/cutover/create_notes.sql", notes=notes)]
+    """Re-create the change log's database, and the triggers that record changed rows there."""
+    change_log = names.change_log
+    statements = [sql("node/cutover/create_change_log.sql", change_log=change_log)]
     for table in tables:
         if table.key:
             key = identifiers(table.key)
             # The SELECT gives the columns the key's types, character sets and collations.
             statements.append(
-                f"CREATE TABLE `{notes}`.`{table.name}` ({USED} TINYINT NOT NULL DEFAULT 0, "
+                f"CREATE TABLE `{change_log}`.`{table.name}` ({USED} TINYINT NOT NULL DEFAULT 0, "
                 f"PRIMARY KEY ({key})) ENGINE=InnoDB "
-                f"SELECT {key} FROM `{names.warm}`.`{table.name}` LIMIT 0"
+                f"SELECT {key} FROM `{names.replica}`.`{table.name}` LIMIT 0"
             )
         statements += _triggers(names, table)
         limit = SMALL_ROWS if table.name not in NEVER_WHOLE else -1
         statements.append(
-            f"INSERT INTO `{notes}`.{TABLES} SELECT '{table.name}', COUNT(*) <= {limit} "
-            f"FROM (SELECT 1 FROM `{names.warm}`.`{table.name}` LIMIT {SMALL_ROWS + 1}) AS some"
+            f"INSERT INTO `{change_log}`.{TABLES} SELECT '{table.name}', COUNT(*) <= {limit} "
+            f"FROM (SELECT 1 FROM `{names.replica}`.`{table.name}` LIMIT {SMALL_ROWS + 1}) AS some"
         )
     return ";\n".join(statements)
 
@@ -62,9 +62,9 @@ def _triggers(names: Names, table: Table) -> Iterator[str]:
         else:
             target, values = f"{WHOLE_NOTES} (name, {USED})", f"('{table.name}', 0)"
         yield (
-            f"CREATE OR REPLACE TRIGGER `{names.warm}`.{trigger_name(table.name, event)} "
-            f"AFTER {event.upper()} ON `{names.warm}`.`{table.name}` FOR EACH ROW "
-            f"INSERT INTO `{names.notes}`.{target} VALUES {values} "
+            f"CREATE OR REPLACE TRIGGER `{names.replica}`.{trigger_name(table.name, event)} "
+            f"AFTER {event.upper()} ON `{names.replica}`.`{table.name}` FOR EACH ROW "
+            f"INSERT INTO `{names.change_log}`.{target} VALUES {values} "
             f"ON DUPLICATE KEY UPDATE {USED} = 0"
         )
 
@@ -75,7 +75,7 @@ def trigger_name(table: str, event: str) -> str:
 
 
 def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str) -> list[str]:
-    """Replace the rows with open notes in the target by those of the source.
+    """Replace the rows with open entries in the target by those of the source.
 
     All are deleted before any is inserted, because a unique value may have moved between rows.
     """
@@ -87,7 +87,7 @@ def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str
             statements.append(f"{into} {columns} FROM `{source}`.`{table.name}` AS s")
             continue
         statements.append(
-            f"{into} {columns} FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
+            f"{into} {columns} FROM `{names.change_log}`.`{table.name}` AS c STRAIGHT_JOIN "
             f"`{source}`.`{table.name}` AS s ON {_on(table, 's')} WHERE c.{USED} = 0"
             f"{_except_own(table, 's')}"
         )
@@ -95,11 +95,11 @@ def exchange_sql(names: Names, tables: Sequence[Table], source: str, target: str
 
 
 def delete_sql(names: Names, table: Table, target: str) -> str:
-    """Delete the rows with open notes from the target; all rows of a table without a key."""
+    """Delete the rows with open entries from the target; all rows of a table without a key."""
     if not table.key:
         return f"DELETE FROM `{target}`.`{table.name}`"
     return (
-        f"DELETE t FROM `{names.notes}`.`{table.name}` AS c STRAIGHT_JOIN "
+        f"DELETE t FROM `{names.change_log}`.`{table.name}` AS c STRAIGHT_JOIN "
         f"`{target}`.`{table.name}` AS t ON {_on(table, 't')} WHERE c.{USED} = 0"
         f"{_except_own(table, 't')}"
     )

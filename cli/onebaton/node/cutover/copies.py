@@ -108,7 +108,7 @@ class SshCopies:
             return copy.differing_rows(session)
 
     def replica_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
-        return raft_log.read_checksums(self.nodes.open_database(host, self._names.warm))
+        return raft_log.read_checksums(self.nodes.open_database(host, self._names.replica))
 
     def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
         return Premigration.open(
@@ -131,7 +131,7 @@ class SshCopies:
     def _require_in_sync(self, host: SshTarget, session: Session, reached: LogPosition) -> None:
         names = self._names
         rows = session.rows(
-            f"USE `{names.migrated}`;{raft_log.POSITION_SQL};\nUSE `{names.warm}`",
+            f"USE `{names.migrated}`;{raft_log.POSITION_SQL};\nUSE `{names.replica}`",
             what="reading the log position",
         )
         migrated = raft_log.position_of(rows[0])

@@ -34,7 +34,7 @@ class SshDatabases:
     def upgrade(
         self, host: SshTarget, *, source: SshTarget | None = None, timeout_s: float
     ) -> OnedbRun:
-        run = self.nodes.upgrade(host, self.nodes.database.name, way="once", timeout_s=timeout_s)
+        run = self.nodes.upgrade(host, self.nodes.database.name, mode="once", timeout_s=timeout_s)
         if source is not None:
             readers = (row_sync.open_reader(self.nodes.own(node)) for node in (source, host))
             before, after = map(count_rows, readers)

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Stop and mask oned, and remove the node's database and the cut-over's leftovers, the fence last.
-: "${vips:?}" "${user:?}" "${database:?}" "${warm:?}" "${notes:?}" "${batch:?}"
+: "${vips:?}" "${user:?}" "${database:?}" "${replica:?}" "${change_log:?}" "${batch:?}"
 source held.sh
 source databases.sh
 source decision.sh
@@ -10,7 +10,7 @@ end_at_once
 give_up
 # A migrator that hangs would keep the run waiting, long after the cut-over was rolled back.
 kill_matching -u oneadmin -f '/onedb upgrade '
-drop_databases "$user" "$warm" "$notes" "$batch"
+drop_databases "$user" "$replica" "$change_log" "$batch"
 # The user keeps its permissions on this database, as they belong to the node's configuration.
 end_work "$database"
 sql -e "DROP DATABASE IF EXISTS \`$database\`"

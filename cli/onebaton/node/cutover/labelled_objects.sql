@@ -6,4 +6,4 @@ SELECT :pool AS pool, oid,
     CONCAT('<TEMPLATE><LABELS><![CDATA[', labels, ']]></LABELS></TEMPLATE>'), body) USING utf8mb4)
     COLLATE utf8mb4_bin AS body
 FROM (SELECT oid, body, EXTRACTVALUE(body, '//TEMPLATE/LABELS | //USER_TEMPLATE/LABELS') AS labels
-      FROM `:warm`.`:pool` WHERE body LIKE '%<LABELS%') AS labelled
+      FROM `:replica`.`:pool` WHERE body LIKE '%<LABELS%') AS labelled

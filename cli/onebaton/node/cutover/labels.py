@@ -11,7 +11,7 @@ from onebaton.node.database.tables import Table
 
 # ruff: noqa: S608 - names are the server's own, or the configuration's
 
-#: A table beside the notes, and a view of it in each batch.
+#: A table beside the change log, and a view of it in each batch.
 INDEX = "onebaton_labels"
 #: The rows that may get such a list, by table. They are in every batch.
 LISTING = {"user_pool": "body LIKE '%<LABELS%'", "group_pool": "TRUE"}
@@ -21,15 +21,19 @@ def create_index_sql(names: Names, tables: Iterable[Table]) -> list[str]:
     """Fill the index unless it exists, and show it to the batch's migrator."""
     rows = " UNION ALL ".join(select for _, select in _select_labelled(names, tables))
     return [
-        f"CREATE TABLE IF NOT EXISTS `{names.notes}`.{INDEX} (pool VARCHAR(64) NOT NULL, "
+        f"CREATE TABLE IF NOT EXISTS `{names.change_log}`.{INDEX} (pool VARCHAR(64) NOT NULL, "
         f"oid INTEGER NOT NULL, body LONGTEXT, PRIMARY KEY (pool, oid)) ENGINE=InnoDB {rows}",
-        f"CREATE OR REPLACE VIEW `{names.batch}`.{INDEX} AS SELECT * FROM `{names.notes}`.{INDEX}",
+        f"CREATE OR REPLACE VIEW `{names.batch}`.{INDEX} "
+        f"AS SELECT * FROM `{names.change_log}`.{INDEX}",
     ]
 
 
 def update_index_sql(names: Names, changed: Iterable[Table]) -> Iterator[str]:
     for pool, select in _select_labelled(names, changed):
-        noted, index = f"`{names.notes}`.`{pool}` AS c STRAIGHT_JOIN", f"`{names.notes}`.{INDEX}"
+        noted, index = (
+            f"`{names.change_log}`.`{pool}` AS c STRAIGHT_JOIN",
+            f"`{names.change_log}`.{INDEX}",
+        )
         yield f"DELETE i FROM {noted} {index} AS i ON i.pool = '{pool}' AND i.oid = c.oid"
         yield f"INSERT INTO {index} SELECT s.* FROM {noted} ({select}) AS s ON s.oid = c.oid"
 
@@ -57,5 +61,7 @@ def compare_lists_sql(names: Names, tables: Container[str]) -> list[str]:
 def _select_labelled(names: Names, tables: Iterable[Table]) -> Iterator[tuple[str, str]]:
     for table in tables:
         if table.name.endswith("_pool") and table.key == ("oid",) and "body" in table.shape:
-            select = sql("node/cutover/labelled_objects.sql", warm=names.warm, pool=table.name)
+            select = sql(
+                "node/cutover/labelled_objects.sql", replica=names.replica, pool=table.name
+            )
             yield table.name, select

@@ -64,7 +64,7 @@ def start_migrator(
 ) -> Iterator[Migrator]:
     """Start a blocked migrator. It runs when the block ends, at the latest."""
     connect = nodes.open_database(host, database).session
-    upgrade = partial(nodes.upgrade, host, database, way="beside", timeout_s=timeout_s)
+    upgrade = partial(nodes.upgrade, host, database, mode="beside", timeout_s=timeout_s)
     # The connection is closed first: until then the migrator cannot end.
     with ExitStack() as running, connect(timeout_s=timeout_s) as lock:
         lock.rows("LOCK TABLES db_versioning WRITE", what="blocking onedb")

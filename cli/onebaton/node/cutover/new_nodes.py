@@ -92,17 +92,17 @@ class NewNodes:
         self.run(host, text, "copying the database", timeout_s=timeout_s)
 
     def onedb(
-        self, host: SshTarget, command: str, database: str, *, way: str = "alone", timeout_s: float
+        self, host: SshTarget, command: str, database: str, *, mode: str = "alone", timeout_s: float
     ) -> OnedbRun:
         """Run a command of ``onedb``, with its options; a failure is returned, not raised.
 
-        :param way: ``alone``, ``once``, ``beside`` or ``scratch``; see ``onedb.sh``.
+        :param mode: ``alone``, ``once``, ``beside`` or ``scratch``; see ``onedb.sh``.
         """
         text = self.script(
             "node/cutover/onedb.sh",
             command=command,
             database=database,
-            way=way,
+            mode=mode,
             role=self.role,
             time=int(self.began_at),
             limit_s=math.ceil(timeout_s) + 1,
@@ -111,8 +111,8 @@ class NewNodes:
             self.run(host, text, f"onedb {command.partition(' ')[0]}", timeout_s=timeout_s)
         )
 
-    def upgrade(self, host: SshTarget, database: str, *, way: str, timeout_s: float) -> OnedbRun:
-        run = self.onedb(host, "upgrade --no-backup -v", database, way=way, timeout_s=timeout_s)
+    def upgrade(self, host: SshTarget, database: str, *, mode: str, timeout_s: float) -> OnedbRun:
+        run = self.onedb(host, "upgrade --no-backup -v", database, mode=mode, timeout_s=timeout_s)
         if run.status != 0:
             raise StepFailedError(
                 f"onedb upgrade of {database} on {host.name} ended with status {run.status}",

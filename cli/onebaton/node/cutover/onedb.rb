@@ -11,7 +11,7 @@ end)
 
 # A scratch copy is repaired while oned runs on another database. It needs no backup, for which onedb
 # would put the password on a command line.
-if ENV['ONEBATON_WAY'] == 'scratch'
+if ENV['ONEBATON_MODE'] == 'scratch'
   class OneDB
     prepend(Module.new do
       def backup(*) end
@@ -83,7 +83,7 @@ module KeptIndexes
 end
 
 # A rehearsal compares the copy that is premigrated with one that has none of these shortcuts.
-if ENV['ONEBATON_WAY'] == 'beside'
+if ENV['ONEBATON_MODE'] == 'beside'
   module Migrator
     prepend LabelIndex, KnownEncodings
   end
@@ -99,7 +99,7 @@ if ENV['ONEBATON_WAY'] == 'beside'
 end
 
 # The proof of a rollback.
-if ENV['ONEBATON_WAY'] == 'scratch'
+if ENV['ONEBATON_MODE'] == 'scratch'
   module Migrator
     prepend KnownEncodings
   end

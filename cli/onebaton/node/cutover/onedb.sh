@@ -9,7 +9,7 @@
 # this seed failed before: migrators rename old tables, and drop those that an earlier run renamed,
 # so a second run would lose rows. beside: an oned may run on another database. scratch: the same, on a
 # server of the zone, for a copy that is discarded afterwards.
-: "${way:?}"
+: "${mode:?}"
 : "${role:?}"  # in a federation
 : "${time:?}"  # what migrators take for the current time
 : "${limit_s:?}"  # onedb has its own process group, which the end of this script does not reach
@@ -17,21 +17,21 @@ source ../service/unit.sh
 source databases.sh
 
 half=/var/lib/onebaton/half-migrated
-if [ "$way" = beside ]; then
+if [ "$mode" = beside ]; then
   # Without an oned its lock file is left over; that of a held oned has another name.
   [ -n "$(oned_processes)" ] || rm -f /var/lock/one/one
   # A waiting server gets its own back when it is admitted.
   if [ -d $waiting ] && [ -e /var/lock/one/one ]; then mv -f /var/lock/one/one $waiting/one; fi
   # Nothing listens on port 1.
   endpoint=http://127.0.0.1:1/RPC2
-elif [ "$way" = scratch ]; then
+elif [ "$mode" = scratch ]; then
   endpoint=http://127.0.0.1:1/RPC2
 else
   require_no_oned
   rm -f /var/lock/one/one
   endpoint=http://localhost:$port/RPC2
 fi
-if [ "$way" = once ]; then
+if [ "$mode" = once ]; then
   seed=$(sha256sum /var/lib/onebaton/seed.json 2>/dev/null | cut -d ' ' -f 1)
   [ "$(cat $half 2>/dev/null || echo none)" != "$seed" ] ||
     refuse half-migrated "an earlier migration of the database on {host} did not complete" \
@@ -54,10 +54,10 @@ set -m
 # shellcheck disable=SC2086
 timeout -s KILL "$limit_s" runuser -u oneadmin -- \
   env HOME=/var/lib/one "RUBYOPT=-r$out.rb" "ONEBATON_TIME=$time" "ONEBATON_ROLE=$role" \
-  "ONEBATON_WAY=$way" onedb $command -S localhost -u "$user" -d "$database" </dev/null >"$out" 2>&1 &
+  "ONEBATON_MODE=$mode" onedb $command -S localhost -u "$user" -d "$database" </dev/null >"$out" 2>&1 &
 job=$!
 set +m
-if [ "$way" != beside ]; then
+if [ "$mode" != beside ]; then
   # VmHWM, the peak memory use, must be read before the process exits. A cut-over has no time for
   # it.
   peak=0
@@ -80,4 +80,4 @@ echo "$status"
 echo "$(( (end - begin) / 1000000 ))"
 echo "$(tail -n 1 "$out.peak" 2>/dev/null || true)"
 cat "$out"
-if [ "$way" = once ] && [ "$status" = 0 ]; then rm -f $half; fi
+if [ "$mode" = once ] && [ "$status" = 0 ]; then rm -f $half; fi

@@ -3,9 +3,9 @@
 A stand-by runs on such a copy, and a rehearsal verifies it. Each has its own names for the four
 databases on a new node (:class:`~onebaton.node.database.mariadb.Names`):
 
-- the *warm* one has the zone's own schema, and is kept current by shipping Raft's log;
+- the *replica* has the zone's own schema, and is kept current by shipping Raft's log;
 - the *migrated* one is a copy of it with the next release's schema;
-- the *notes* list the rows of the replica that changed since; triggers write them;
+- the *change log* lists the rows of the replica that changed since; triggers write them;
 - the *batch* takes these rows through the migrator: it holds small tables whole, and of large ones
   and of most users only the changed rows. The result replaces the rows in the migrated one
   (docs/opennebula.md, "Migrators"). It is created in advance, and filled when it is used.
@@ -92,8 +92,8 @@ class Premigration:
         accepted: Collection[str] | None = None,
     ) -> Iterator[Self]:
         deadline = time.monotonic() + timeout_s
-        warm = nodes.open_database(host, names.warm)
-        with warm.session(timeout_s=timeout_s) as session:
+        replica = nodes.open_database(host, names.replica)
+        with replica.session(timeout_s=timeout_s) as session:
             yield cls(nodes, host, names, session, deadline, accepted)
 
     @property
@@ -107,7 +107,7 @@ class Premigration:
 
     def duplicate(self) -> None:
         names, user = self.names, self.nodes.database.user
-        self.nodes.copy_database(self.host, names.warm, names.migrated, timeout_s=self.left_s)
+        self.nodes.copy_database(self.host, names.replica, names.migrated, timeout_s=self.left_s)
         self.session.rows(
             f"GRANT ALL PRIVILEGES ON `{names.batch}`.* TO '{user}'@'localhost'",
             what="granting access to the batch's database",
@@ -133,7 +133,7 @@ class Premigration:
         If it lacked some users, they are compared in another batch.
         """
         _, small = self._progress()
-        users = f"`{self.names.warm}`.user_pool WHERE NOT ({FIRST_USERS['user_pool']})"
+        users = f"`{self.names.replica}`.user_pool WHERE NOT ({FIRST_USERS['user_pool']})"
         if self.session.rows(f"SELECT 1 FROM {users} LIMIT 1", what="counting users"):
             if found := self._compare_batch(small - FIRST_USERS.keys()):
                 return found
@@ -147,9 +147,11 @@ class Premigration:
 
     def _compare_batch(self, whole: set[str]) -> list[str]:
         names = self.names
-        warm, migrated, batch = read_tables(self.session, names.warm, names.migrated, names.batch)
+        replica, migrated, batch = read_tables(
+            self.session, names.replica, names.migrated, names.batch
+        )
         in_both = [name for name in batch if name in migrated]
-        found = self._differing([name for name in in_both if name in whole or name not in warm])
+        found = self._differing([name for name in in_both if name in whole or name not in replica])
         for statement in labels.compare_lists_sql(names, {*in_both} - whole):
             found += (name for (name,) in self.session.rows(statement, what="comparing labels"))
         return found
@@ -162,23 +164,25 @@ class Premigration:
         if exists:
             return
         whole = small if with_all_users else small - FIRST_USERS.keys()
-        (tables,) = read_tables(self.session, names.warm)
+        (tables,) = read_tables(self.session, names.replica)
         what = "creating the next batch's database"
         self.session.rows(_DUMP_SETTINGS, what=what)
         statements = [
             self._not_ready_sql,
-            sql("node/cutover/create_batch.sql", batch=names.batch, warm=names.warm),
+            sql("node/cutover/create_batch.sql", batch=names.batch, replica=names.replica),
         ]
         for name, table in tables.items():
-            statements.append(f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.warm}`.`{name}`")
+            statements.append(
+                f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.replica}`.`{name}`"
+            )
             some = " OR ".join(rows[name] for rows in (FIRST_USERS, labels.LISTING) if name in rows)
             if chosen := "TRUE" if name in whole or name in VERSIONS else some:
                 columns = identifiers(table.names)
                 statements.append(
                     f"INSERT INTO `{names.batch}`.`{name}` ({columns}) "
-                    f"SELECT {columns} FROM `{names.warm}`.`{name}` WHERE {chosen}"
+                    f"SELECT {columns} FROM `{names.replica}`.`{name}` WHERE {chosen}"
                 )
-        statements.append(f"REPLACE INTO `{names.notes}`.{READY} VALUES ({BATCH_EXISTS})")
+        statements.append(f"REPLACE INTO `{names.change_log}`.{READY} VALUES ({BATCH_EXISTS})")
         self.session.rows(";\n".join(statements), what=what)
 
     def start_migrator(self) -> AbstractContextManager[Migrator]:
@@ -188,13 +192,13 @@ class Premigration:
         return start_migrator(self.nodes, self.host, self.names.batch, timeout_s=self.left_s)
 
     def apply_batch(self, started: Migrator | None = None) -> tuple[dict[str, int], float]:
-        """Transfer all rows with open notes, with the migrator ``started`` if there is one.
+        """Transfer all rows with open entries, with the migrator ``started`` if there is one.
 
         :returns: number of rows by table, including deleted ones, and the migrator's seconds.
         """
         names = self.names
-        warm, migrated = read_tables(self.session, names.warm, names.migrated)
-        tables = _followed(warm)
+        replica, migrated = read_tables(self.session, names.replica, names.migrated)
+        tables = _followed(replica)
         opened, used = self._notes(tables)
         changed = [table for table in tables if table.name in opened]
         if not changed and started is None:
@@ -202,16 +206,16 @@ class Premigration:
         what = "transferring changed rows"
         self.session.rows(_DUMP_SETTINGS, what=what)
         with nullcontext(started) if started else self.start_migrator() as migrator:
-            fill = exchange_sql(names, changed, names.warm, names.batch)
+            fill = exchange_sql(names, changed, names.replica, names.batch)
             self._commit([*fill, *labels.update_index_sql(names, changed)], what)
             with self._keeping_rows(names.batch):
                 seconds = migrator.finish(timeout_s=self.left_s).seconds
         (result,) = read_tables(self.session, names.batch)
-        concerned = [*opened, *(name for name in result if name not in warm)]
+        concerned = [*opened, *(name for name in result if name not in replica)]
         if statements := self._follow_migrator(concerned, result, migrated):
             # CREATE and DROP commit implicitly; a repeated run skips what is done.
             self.session.rows(";\n".join(statements), what=what)
-        put = [*self._put_changed(changed, result), *self._put_new(warm, result)]
+        put = [*self._put_changed(changed, result), *self._put_new(replica, result)]
         put += labels.put_lists_sql(names, result)
         self._commit([*put, *self._use_notes(tables, opened, used)], what)
         return {table.name: opened[table.name] for table in changed}, seconds
@@ -235,7 +239,7 @@ class Premigration:
         return self._notes(self.tables())[0]
 
     def tables(self) -> list[Table]:
-        return _followed(read_tables(self.session, self.names.warm)[0])
+        return _followed(read_tables(self.session, self.names.replica)[0])
 
     def _follow_migrator(
         self, tables: Sequence[str], result: Tables, migrated: Tables
@@ -286,8 +290,8 @@ class Premigration:
             )
         return statements
 
-    def _put_new(self, warm: Tables, result: Tables) -> list[str]:
-        new = self._differing([name for name in result if name not in warm])
+    def _put_new(self, replica: Tables, result: Tables) -> list[str]:
+        new = self._differing([name for name in result if name not in replica])
         tables = [replace(result[name], key=()) for name in new]
         return exchange_sql(self.names, tables, self.names.batch, self.names.migrated)
 
@@ -304,14 +308,14 @@ class Premigration:
     def _differs(self, table: Table, theirs: Session) -> bool:
         what = f"comparing rows of {table.name}"
         for chosen in self._choices(table):
-            here = digest_sql(table, chosen, database=self.names.warm)
+            here = digest_sql(table, chosen, database=self.names.replica)
             there = digest_sql(table, chosen)
             if theirs.rows(there, what=what) != self.session.rows(here, what=what):
                 return True
         return False
 
     def _choices(self, table: Table) -> Iterator[str]:
-        """Conditions that together choose all rows with used notes."""
+        """Conditions that together choose all rows with used entries."""
         if not table.key:
             yield "TRUE"
             return
@@ -321,7 +325,7 @@ class Premigration:
             for name in table.key
         )
         rows = self.session.rows(
-            f"SELECT CONCAT('(', {values}, ')') FROM `{self.names.notes}`.`{table.name}` "
+            f"SELECT CONCAT('(', {values}, ')') FROM `{self.names.change_log}`.`{table.name}` "
             f"WHERE {USED} = 1",
             what="reading the keys of changed rows",
         )
@@ -333,22 +337,23 @@ class Premigration:
     def _progress(self) -> tuple[bool, set[str]]:
         """Whether the next batch's database exists, and which tables are small."""
         rows = self.session.rows(
-            f"SELECT 'r', '' FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS};\n"
-            f"SELECT 'w', name FROM `{self.names.notes}`.{TABLES} WHERE is_whole",
+            f"SELECT 'r', '' FROM `{self.names.change_log}`.{READY} "
+            f"WHERE is_ready = {BATCH_EXISTS};\n"
+            f"SELECT 'w', name FROM `{self.names.change_log}`.{TABLES} WHERE is_whole",
             what="reading the state of the copy",
         )
         return ("r", "") in rows, {value for kind, value in rows if kind == "w"}
 
     def _notes(self, tables: Sequence[Table]) -> tuple[dict[str, int], dict[str, int]]:
-        """Number of open and of used notes, by table; tables without any are left out."""
-        notes = self.names.notes
+        """Number of open and of used entries, by table; tables without any are left out."""
+        change_log = self.names.change_log
         parts = [
             f"SELECT '{table.name}', COALESCE(SUM({USED} = 0), 0), COALESCE(SUM({USED} = 1), 0) "
-            f"FROM `{notes}`.`{table.name}`"
+            f"FROM `{change_log}`.`{table.name}`"
             for table in tables
             if table.key
         ]
-        parts.append(f"SELECT name, {USED} = 0, {USED} = 1 FROM `{notes}`.{WHOLE_NOTES}")
+        parts.append(f"SELECT name, {USED} = 0, {USED} = 1 FROM `{change_log}`.{WHOLE_NOTES}")
         rows = self.session.rows(" UNION ALL ".join(parts), what="counting what changed")
         opened = {name: int(count) for name, count, _ in rows if int(count)}
         return opened, {name: int(count) for name, _, count in rows if int(count)}
@@ -356,12 +361,12 @@ class Premigration:
     def _use_notes(
         self, tables: Sequence[Table], opened: Collection[str], used: Collection[str]
     ) -> Iterator[str]:
-        """Statements that delete the used notes and turn the open ones into used ones."""
+        """Statements that delete the used entries and turn the open ones into used ones."""
         for table in tables:
-            place = f"`{self.names.notes}`.`{table.name}`"
+            place = f"`{self.names.change_log}`.`{table.name}`"
             also = ""
             if not table.key:
-                place = f"`{self.names.notes}`.{WHOLE_NOTES}"
+                place = f"`{self.names.change_log}`.{WHOLE_NOTES}"
                 also = f" AND name = '{table.name}'"
             if table.name in used:
                 yield f"DELETE FROM {place} WHERE {USED} = 1{also}"
@@ -370,7 +375,7 @@ class Premigration:
 
     @property
     def _not_ready_sql(self) -> str:
-        return f"DELETE FROM `{self.names.notes}`.{READY} WHERE is_ready = {BATCH_EXISTS}"
+        return f"DELETE FROM `{self.names.change_log}`.{READY} WHERE is_ready = {BATCH_EXISTS}"
 
     def _use_batch(self) -> None:
         """Mark the batch's database as used: it is migrated only once, then re-created."""
@@ -384,14 +389,14 @@ class Premigration:
 
     def _upgrade(self, database: str) -> OnedbRun:
         with self._keeping_rows(database):
-            return self.nodes.upgrade(self.host, database, way="beside", timeout_s=self.left_s)
+            return self.nodes.upgrade(self.host, database, mode="beside", timeout_s=self.left_s)
 
     @contextmanager
     def _keeping_rows(self, database: str) -> Iterator[None]:
         def count() -> dict[str, int]:
             self.session.rows(f"USE `{database}`", what="counting rows")
             counts = count_rows(MariaDbReader(self.session))
-            self.session.rows(f"USE `{self.names.warm}`", what="counting rows")
+            self.session.rows(f"USE `{self.names.replica}`", what="counting rows")
             return counts
 
         before = count() if self.accepted is not None else {}
@@ -444,5 +449,5 @@ def require_rows_kept(
         )
 
 
-def _followed(warm: Tables) -> list[Table]:
-    return [table for name, table in warm.items() if name not in VERSIONS]
+def _followed(replica: Tables) -> list[Table]:
+    return [table for name, table in replica.items() if name not in VERSIONS]

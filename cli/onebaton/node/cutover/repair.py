@@ -141,7 +141,7 @@ class Repairer:
         return {Row(t, k, int(oid)): (md5, bytes.fromhex(body)) for t, k, oid, md5, body in found}
 
     def _fsck(self, host: SshTarget, command: str, database: str) -> tuple[str, ...]:
-        run = self.nodes.onedb(host, command, database, way="scratch", timeout_s=ONEDB_TIMEOUT_S)
+        run = self.nodes.onedb(host, command, database, mode="scratch", timeout_s=ONEDB_TIMEOUT_S)
         if onedb_output.count_errors(run) is None:
             raise StepFailedError(
                 f"onedb fsck on {host.name} ended with status {run.status}",

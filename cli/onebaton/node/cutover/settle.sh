@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Remove what only the cut-over needed; a released oned keeps running.
-: "${user:?}" "${warm:?}" "${notes:?}" "${batch:?}"
+: "${user:?}" "${replica:?}" "${change_log:?}" "${batch:?}"
 source held.sh
 source databases.sh
 
@@ -11,6 +11,6 @@ fi
 forget_held
 # These files exist as long as the databases do.
 if [ ! -e /var/lib/onebaton/ahead.seed ] && [ ! -e /var/lib/onebaton/ahead ]; then exit 0; fi
-drop_databases "$user" "$warm" "$notes" "$batch"
+drop_databases "$user" "$replica" "$change_log" "$batch"
 rm -f /var/lib/onebaton/ahead /var/lib/onebaton/ahead.seed
 sync /var/lib/onebaton

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Remove all that a rehearsal left, except for the seed; prints "cleared" if there was anything.
-: "${vips:?}" "${user:?}" "${warm:?}"
+: "${vips:?}" "${user:?}" "${replica:?}"
 # Names of databases, separated by spaces.
 : "${copies:?}"
 source ../service/unit.sh
@@ -15,7 +15,7 @@ saved=/etc/one/oned.conf.onebaton-rehearsal
 # A killed rehearsal's dump may still run, and would lock the tables whose triggers are dropped.
 # shellcheck disable=SC2086
 end_work $copies
-drop_triggers "$warm"
+drop_triggers "$replica"
 # shellcheck disable=SC2086
 drop_databases "$user" $copies
 rm -f /var/lib/onebaton/rehearsal

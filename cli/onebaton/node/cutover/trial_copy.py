@@ -104,17 +104,17 @@ class Migrations:
 
     def __init__(self, nodes: NewNodes) -> None:
         self._nodes = nodes
-        self._warm = nodes.database.name
-        self._copy = derive_name(self._warm, "_rehearsal")
-        self._names = rehearsal_names(self._warm)
+        self._replica = nodes.database.name
+        self._copy = derive_name(self._replica, "_rehearsal")
+        self._names = rehearsal_names(self._replica)
 
     def clear(self, host: SshTarget) -> bool:
         """Remove a rehearsal's leftovers, except the seeded database; True if there were any."""
         names = self._names
         text = self._nodes.script(
             "node/cutover/trial_clear.sh",
-            warm=names.warm,
-            copies=f"{self._copy} {names.migrated} {names.notes} {names.batch}",
+            replica=names.replica,
+            copies=f"{self._copy} {names.migrated} {names.change_log} {names.batch}",
         )
         what = "cleaning up a rehearsal"
         return self._nodes.run(host, text, what, timeout_s=LONG_TIMEOUT_S).strip() == "cleared"
@@ -133,7 +133,7 @@ class Migrations:
 
     def copy(self, host: SshTarget, *, timeout_s: float) -> None:
         self._begin(host)
-        self._nodes.copy_database(host, self._warm, self._copy, timeout_s=timeout_s)
+        self._nodes.copy_database(host, self._replica, self._copy, timeout_s=timeout_s)
 
     def contents(self, host: SshTarget) -> Contents:
         return contents_of(self._nodes.open_database(host, self._copy))
@@ -161,14 +161,14 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
 
     def list_removed(self, host: SshTarget) -> tuple[ObjectRow, ...]:
         """The objects that the migration of the copy has ended or dropped, up to a limit a pool."""
-        warm, copy, limit = self._warm, self._copy, NAMED_OBJECTS
+        replica, copy, limit = self._replica, self._copy, NAMED_OBJECTS
         with self._nodes.own(host).session(timeout_s=LONG_TIMEOUT_S) as session:
-            before, after = read_tables(session, warm, copy)
+            before, after = read_tables(session, replica, copy)
             statements = [
                 sql(
                     "node/cutover/removed_objects.sql",
                     table=name,
-                    warm=warm,
+                    replica=replica,
                     copy=copy,
                     limit=limit,
                 )
@@ -176,7 +176,13 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 if name in after and {"oid", "name"} <= table.shape.keys()
             ]
             statements.append(
-                sql("node/cutover/ended_machines.sql", done=DONE, warm=warm, copy=copy, limit=limit)
+                sql(
+                    "node/cutover/ended_machines.sql",
+                    done=DONE,
+                    replica=replica,
+                    copy=copy,
+                    limit=limit,
+                )
             )
             rows = session.rows(";\n".join(statements), what="listing removed objects")
         return tuple(ObjectRow(table, int(oid), name, change) for table, oid, name, change in rows)
@@ -259,10 +265,10 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 seconds = time.monotonic() - begin
             # The samples may have missed the rows concerned.
             derived = [f"{name}: {DERIVED}" for name in copy.find_derived()]
-        ahead, whole = (
+        premigrated, whole = (
             self._nodes.open_database(host, name) for name in (names.migrated, self._copy)
         )
-        found = differences(contents_of(ahead), contents_of(whole))
+        found = differences(contents_of(premigrated), contents_of(whole))
         return PremigrationProof(tuple(found or derived), dict(sorted(rows.items())), seconds)
 
     def _begin(self, host: SshTarget) -> None:
@@ -273,7 +279,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         self, copy: Premigration, tables: Sequence[Table], *, limit: int, offset: int
     ) -> None:
         statements = [
-            sample_sql(self._names.notes, self._warm, table, limit=limit, offset=offset)
+            sample_sql(self._names.change_log, self._replica, table, limit=limit, offset=offset)
             for table in tables
             if table.key
         ]
@@ -297,7 +303,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
         )
 
 
-def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) -> str:
+def sample_sql(change_log: str, replica: str, table: Table, *, limit: int, offset: int) -> str:
     """Note at most ``limit`` rows, spread evenly over the table in the order of its key.
 
     The first row is left out, because OpenNebula may need it (the user oneadmin, the default
@@ -306,8 +312,8 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
     """
     return sql(
         "node/cutover/note_sample.sql",
-        notes=notes,
-        warm=warm,
+        change_log=change_log,
+        replica=replica,
         table=table.name,
         key=table.key,
         apart=SPACING,
@@ -316,16 +322,18 @@ def sample_sql(notes: str, warm: str, table: Table, *, limit: int, offset: int) 
     )
 
 
-def differences(ahead: Contents, whole: Contents) -> list[str]:
+def differences(premigrated: Contents, whole: Contents) -> list[str]:
     found = []
-    for name in sorted({*ahead.rows, *whole.rows} - set(VERSIONS)):
-        if name not in ahead.rows or name not in whole.rows:
-            found.append(f"{name}: only {'premigrated' if name in ahead.rows else 'in the whole'}")
-        elif ahead.shapes[name] != whole.shapes[name]:
+    for name in sorted({*premigrated.rows, *whole.rows} - set(VERSIONS)):
+        if name not in premigrated.rows or name not in whole.rows:
+            found.append(
+                f"{name}: only {'premigrated' if name in premigrated.rows else 'in the whole'}"
+            )
+        elif premigrated.shapes[name] != whole.shapes[name]:
             found.append(f"{name}: columns differ")
-        elif ahead.rows[name] != whole.rows[name]:
-            found.append(f"{name}: {ahead.rows[name]} rows instead of {whole.rows[name]}")
-        elif ahead.sums[name] is None or ahead.sums[name] != whole.sums[name]:
+        elif premigrated.rows[name] != whole.rows[name]:
+            found.append(f"{name}: {premigrated.rows[name]} rows instead of {whole.rows[name]}")
+        elif premigrated.sums[name] is None or premigrated.sums[name] != whole.sums[name]:
             found.append(f"{name}: contents differ")
     return found
 

@@ -300,18 +300,18 @@ def _unescape(field: str) -> str:
 class Names:
     """The databases on a node that is prepared for a cut-over; see ``premigration.py``."""
 
-    warm: str
+    replica: str
     migrated: str
-    notes: str
+    change_log: str
     batch: str
 
 
 def standby_names(database: str) -> Names:
     """For a stand-by: the migrated database has the configured name, because it will be served."""
     return Names(
-        warm=derive_name(database, "_warm"),
+        replica=derive_name(database, "_warm"),
         migrated=database,
-        notes=derive_name(database, "_changes"),
+        change_log=derive_name(database, "_changes"),
         batch=derive_name(database, "_batch"),
     )
 
@@ -319,9 +319,9 @@ def standby_names(database: str) -> Names:
 def rehearsal_names(database: str) -> Names:
     """For a rehearsal: the seeded database itself is the replica."""
     return Names(
-        warm=database,
+        replica=database,
         migrated=derive_name(database, "_ahead"),
-        notes=derive_name(database, "_aheadchanges"),
+        change_log=derive_name(database, "_aheadchanges"),
         batch=derive_name(database, "_aheadbatch"),
     )
 

@@ -66,7 +66,7 @@ def facts_script(*, vips: str, database: str) -> str:
         database=database,
         questions=questions,
         sqlite_questions=sql("node/inspection/facts_sqlite.sql"),
-        warm_database=standby_names(database).warm,
+        replica_database=standby_names(database).replica,
         position=POSITION_SQL,
     )
 
@@ -102,7 +102,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         local_directories=directories,
         bound_objects=tuple(values.get("bound", "").split()),
         election_timeout_ms=_number(conf.get("RAFT/ELECTION_TIMEOUT_MS")),
-        ahead=_ahead(values),
+        premigrated=_read_premigrated(values),
         cluster=values.get("cluster") or None,
         parked_at=float(values["parked"]) if values.get("parked") else None,
         has_no_voting_peers=has_no_voting_peers,
@@ -112,13 +112,13 @@ def parse_facts(output: str) -> FrontEndFacts:
     )
 
 
-def _ahead(values: Mapping[str, str]) -> PremigratedCopy | None:
+def _read_premigrated(values: Mapping[str, str]) -> PremigratedCopy | None:
     if "ahead" not in values:
         return None
     # While the seeded tables are being moved to the replica, it has no position.
-    warm = values.get("warm", "")
+    replica = values.get("warm", "")
     return PremigratedCopy(
-        PremigrationStage(values["ahead"]), position_of(warm.split()) if warm else None
+        PremigrationStage(values["ahead"]), position_of(replica.split()) if replica else None
     )
 
 

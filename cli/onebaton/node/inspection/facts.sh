@@ -3,9 +3,9 @@
 #
 # This runs on every machine at each observation, so it starts few processes and queries twice.
 : "${vips:?}" "${database:?}"
-# SQL for the data directory and one key=value a row; and for the log position of the warm
-# database, which only a stand-by has.
-: "${questions:?}" "${sqlite_questions:?}" "${warm_database:?}" "${position:?}"
+# SQL for the data directory and one key=value a row; and for the log position of the replica,
+# which only a stand-by has.
+: "${questions:?}" "${sqlite_questions:?}" "${replica_database:?}" "${position:?}"
 source ../service/unit.sh
 source ../config/secret_digest.sh
 source datastores.sh
@@ -52,5 +52,5 @@ echo "stores=${directories//$'\n'/$'\t'}"
 echo "bound=${bound[*]-}"
 if [ -s /var/lib/onebaton/ahead ]; then
   note ahead /var/lib/onebaton/ahead
-  echo "warm=$(sql "$warm_database" -e "$position" 2>/dev/null | tr '\t' ' ' || true)"
+  echo "warm=$(sql "$replica_database" -e "$position" 2>/dev/null | tr '\t' ' ' || true)"
 fi

@@ -179,7 +179,9 @@ class SeedByPipes(seed.Seeding):
 class Dump(Protocol):
     """A stored copy of a zone's database; ``str`` names it in messages."""
 
-    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
+    def load(
+        self, pipes: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float
+    ) -> None:
         """Load it into a new database on a target."""
 
 
@@ -192,8 +194,10 @@ class DumpFile(Dump):
     def __str__(self) -> str:
         return f"the dump {self.path}"
 
-    def load(self, way: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float) -> None:
-        way.load(database, self.path.name, _unpack(self.path), target, timeout_s=timeout_s)
+    def load(
+        self, pipes: SeedByPipes, database: str, target: SshTarget, *, timeout_s: float
+    ) -> None:
+        pipes.load(database, self.path.name, _unpack(self.path), target, timeout_s=timeout_s)
 
 
 def _unpack(dump: Path) -> AbstractContextManager[Pipe]:

@@ -79,7 +79,7 @@ class Proof:
             grant = f"GRANT ALL PRIVILEGES ON `{name}`.* TO '{user}'@'localhost'"
             nodes.own(host).administer(grant, what="granting access to the proof's database")
             machines.reporter.progress(f"migrating the converted database again on {host.name}")
-            nodes.upgrade(host, name, way="scratch", timeout_s=ONEDB_TIMEOUT_S)
+            nodes.upgrade(host, name, mode="scratch", timeout_s=ONEDB_TIMEOUT_S)
             with nodes.open_database(host, name).session(timeout_s=ONEDB_TIMEOUT_S) as session:
                 yield MariaDbReader(session)
         finally:

@@ -413,13 +413,15 @@ class ResetElectionTimeout(Step):
 
         def restored(facts: FrontEndFacts) -> FrontEndFacts:
             known = known_in(situation.world) if is_leader else facts.known_servers
-            return replace(facts, known_servers=known, election_timeout_ms=timeout_ms, ahead=None)
+            return replace(
+                facts, known_servers=known, election_timeout_ms=timeout_ms, premigrated=None
+            )
 
         return with_facts(situation.world, (self.node,), restored)
 
     def apply(self, ctx: StepContext, world: World) -> None:
         member = member_named(world, self.node)
-        if member.facts is not None and member.facts.ahead is not None:
+        if member.facts is not None and member.facts.premigrated is not None:
             # The node comes last: as long as it has its stage, this step is planned again.
             others = (m for m in world.members if m is not member and m.node and m.facts)
             on_all([other.host for other in others], ctx.copies.settle)

@@ -91,8 +91,8 @@ class Seed(Step):
             return replace(
                 facts,
                 # A copy that was pre-migrated is discarded, and the stand-by on it stopped.
-                oned_active=facts.oned_active and facts.ahead is None,
-                ahead=None,
+                oned_active=facts.oned_active and facts.premigrated is None,
+                premigrated=None,
                 database=source.database,
                 schema=source.schema,
                 secret_digest=source.secret_digest,
@@ -106,7 +106,7 @@ class Seed(Step):
         targets = [host_named(world, name) for name in self.targets]
         require_good_source(ctx, world, source)
         for target, facts in on_all(targets, ctx.frontends.facts).items():
-            if facts.ahead is not None:
+            if facts.premigrated is not None:
                 ctx.copies.discard(target)
             elif facts.oned_active:
                 ctx.frontends.service.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)

@@ -477,7 +477,7 @@ def leading_alone(
         node=situation.node_at(server.address),
         facts=replace(
             running(situation, facts, server_id=server.id, preferred=preferred),
-            ahead=None,
+            premigrated=None,
             database=LogPosition(index, index, 1),
             schema=situation.desired.image.schema,
             holds_vip=True,

@@ -28,11 +28,11 @@ def _table(name: str, *columns: str, key: tuple[str, ...] = ()) -> Table:
 def test_all_databases_have_names_of_their_own(database):
     one, two = standby_names(database), rehearsal_names(database)
     for names in (one, two):
-        found = [names.warm, names.migrated, names.notes, names.batch]
+        found = [names.replica, names.migrated, names.change_log, names.batch]
         assert database in found
         assert len(set(found)) == 4
         assert all(len(name) <= 64 for name in found)
-    assert one.migrated == two.warm == database
+    assert one.migrated == two.replica == database
 
 
 def test_names_of_triggers_are_short_and_differ():

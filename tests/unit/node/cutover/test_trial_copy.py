@@ -78,7 +78,7 @@ def test_no_script_names_a_password():
         database="x",
         user="u",
         port=2633,
-        way="alone",
+        mode="alone",
         role="standalone",
         time=1,
     )
