@@ -56,8 +56,8 @@ class Road:
     def seed(self, *targets: SshTarget, timeout_s: float = 60) -> None:
         config = S3Config(endpoint_url=self.objects.url, region="us-east-1")
         passage = S3Staging(S3Service(PLACE, config))
-        pipes = SeedInParts(self.lab.ssh, self.reporter, passage, part_bytes=PART_BYTES)
-        pipes.seed("opennebula", self.source, targets or self.targets, timeout_s=timeout_s)
+        seeding = SeedInParts(self.lab.ssh, self.reporter, passage, part_bytes=PART_BYTES)
+        seeding.seed("opennebula", self.source, targets or self.targets, timeout_s=timeout_s)
 
     def left(self) -> list[str]:
         listed = self.objects.client.list_objects_v2(Bucket=BUCKET)

@@ -445,7 +445,7 @@ class FakeStandBy:
             raise StepFailedError(f"onedb upgrade on {host.name} ended with status 255")
 
     @staticmethod
-    def _warm(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
+    def _replica(machine: FakeMachine, host: SshTarget) -> FakeDatabase:
         if machine.replica is None:
             raise StepFailedError(f"{host.name} has no replica")
         return machine.replica

@@ -163,14 +163,14 @@ exit 4"""
 def test_targets_take_all_parts_and_learn_whether_the_dump_is_complete(keys, status, ends):
     """One that ends early leaves the others alone."""
     passage = S3Staging(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
-    pipes = SeedInParts(None, ListReporter(), passage)  # no machine is asked
+    seeding = SeedInParts(None, ListReporter(), passage)  # no machine is asked
     with ExitStack() as stack:
         giver, *pipes = (
             stack.enter_context(process.pipe(["bash", "-c", script], stdin=True))
             for script in (GIVER.format(status=status), TAKER, TAKER, "exit 7")
         )
         takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
-        total, more = pipes._transfer(giver, takers, "n9", time.monotonic() + 60, "seeding")
+        total, more = seeding._transfer(giver, takers, "n9", time.monotonic() + 60, "seeding")
         assert total == 3 * 1024
         assert more == ([f"n9: status {status}"] if status else [])
         for taker, end in zip(takers, ends, strict=True):
@@ -185,14 +185,14 @@ def test_the_source_waits_for_no_target(keys, tmp_path):
     giver = f"trap 'touch {sent}' EXIT\n{GIVER.format(status=0)}"
     late = f"until [ -e {sent} ]; do sleep 0.05; done\n{TAKER}"
     passage = S3Staging(S3Service("s3://zones/lab", S3Config(region="eu-central-1")))
-    pipes = SeedInParts(None, ListReporter(), passage)  # no machine is asked
+    seeding = SeedInParts(None, ListReporter(), passage)  # no machine is asked
     with ExitStack() as stack:
         source, *pipes = (
             stack.enter_context(process.pipe(["bash", "-c", script], stdin=True))
             for script in (giver, late, TAKER)
         )
         takers = [PartLoader(f"n{number}", pipe) for number, pipe in enumerate(pipes)]
-        assert pipes._transfer(source, takers, "n9", time.monotonic() + 20, "seeding") == (
+        assert seeding._transfer(source, takers, "n9", time.monotonic() + 20, "seeding") == (
             3 * 1024,
             [],
         )
