@@ -20,6 +20,7 @@ class Host:
     :param free_cpu: in percent of a processor.
     :param reported_at: the leader's time of its last monitoring report.
     :param attributes: what ``SCHED_REQUIREMENTS`` can refer to.
+    :param bridged: the datastores that have it in their ``BRIDGE_LIST``, and only hosts besides.
     """
 
     id: int
@@ -35,6 +36,7 @@ class Host:
     reported_at: int = 0
     error: str = ""
     attributes: Mapping[str, str] = field(default_factory=dict)
+    bridged: tuple[str, ...] = ()
 
     @property
     def is_enabled(self) -> bool:

@@ -4,8 +4,8 @@ import io
 import itertools
 import math
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -15,6 +15,7 @@ from onebaton.errors import StepFailedError
 from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
+from onebaton.lists import grouped
 from onebaton.model.world import Member
 from onebaton.model.zone import version_key
 from onebaton.rollout.steps.step import StepContext
@@ -46,7 +47,8 @@ class OneHostPool(HostPool):
         inherited = {c.findtext("ID"): _attributes_in(c, "TEMPLATE/*") for c in clusters}
         hosts = filter(is_machine, self._read(leader, "HOST", "hostpool.info"))
         found = (parse_host(h, inherited.get(h.findtext("CLUSTER_ID"), {})) for h in hosts)
-        return sorted(found, key=lambda host: host.id)
+        ordered = sorted(found, key=lambda host: host.id)
+        return mark_bridges(ordered, self._read(leader, "DATASTORE", "datastorepool.info"))
 
     def read_host(self, leader: Member, host: int) -> Host:
         return parse_host(next(self._read(leader, "HOST", "host.info", host, False)), {})
@@ -116,6 +118,19 @@ def parse_host(host: Element, inherited: Mapping[str, str]) -> Host:
         error=_one_line(host.findtext("TEMPLATE/ERROR", "")),
         attributes={**inherited, **_attributes_in(host, "*", "HOST_SHARE/*", "TEMPLATE/*")},
     )
+
+
+def mark_bridges(hosts: Sequence[Host], datastores: Iterable[Element]) -> list[Host]:
+    """A bridge that is no host is never disabled, so its datastore needs no care."""
+    names = {host.name for host in hosts}
+    lists = (
+        (store.findtext("NAME", ""), {*store.findtext("TEMPLATE/BRIDGE_LIST", "").split()})
+        for store in datastores
+    )
+    bridged = grouped(
+        (host, store) for store, listed in lists if listed <= names for host in listed
+    )
+    return [replace(host, bridged=(*bridged.get(host.name, ()),)) for host in hosts]
 
 
 def _attributes_in(element: Element, *paths: str) -> dict[str, str]:

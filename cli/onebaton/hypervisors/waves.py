@@ -4,7 +4,8 @@ Hosts of an earlier run come first. Then comes one canary for each cluster and o
 one at a time, and then the other hosts.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections import Counter, deque
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from onebaton.config.hypervisors import HostUpgradeConfig
@@ -172,9 +173,43 @@ def plan_waves(
     shared = [work for work in rest if work.host.id not in alone]
     size = max(1, goal.max_unavailable - len(progress.failed))
     why = f"hypervisors.max_unavailable is {goal.max_unavailable}"
-    waves += (Wave((*shared[at : at + size],), why) for at in range(0, len(shared), size))
+    waves += (Wave(batch, why) for batch in _split(shared, size, fleet))
     waves += (Wave((work,), "it runs a front-end") for work in rest if work.host.id in alone)
     return waves
+
+
+def _split(works: Iterable[Work], size: int, fleet: Fleet) -> Iterator[tuple[Work, ...]]:
+    """In order, but a datastore's last usable bridge waits for a later wave than its others."""
+    left, usable = deque(works), _count_bridges(fleet.hosts.values())
+    while left:
+        batch, postponed, disabled = list[Work](), list[Work](), Counter[str]()
+        while left and len(batch) < size:
+            work = left.popleft()
+            stores = _count_bridges([work.host])
+            if any(0 < disabled[store] == usable[store] - 1 for store in stores):
+                postponed.append(work)
+            else:
+                batch.append(work)
+                disabled.update(stores)
+        left.extendleft(reversed(postponed))
+        yield tuple(batch)
+
+
+def _count_bridges(hosts: Iterable[Host]) -> Counter[str]:
+    """By datastore, those that OpenNebula's drivers would use."""
+    return Counter(
+        store for host in hosts if host.state in ("on", "init") for store in host.bridged
+    )
+
+
+def warn_of_bridges(fleet: Fleet, waves: Iterable[Wave]) -> Iterator[str]:
+    usable = _count_bridges(fleet.hosts.values())
+    for host in {work.host.id: work.host for wave in waves for work in wave.works}.values():
+        if stores := [store for store in _count_bridges([host]) if usable[store] == 1]:
+            yield (
+                f"creating or cloning an image fails while {host.name} is disabled: it is the "
+                f"only usable host in the BRIDGE_LIST of {abridge(stores)}. Add a second one"
+            )
 
 
 def _rank_as_canary(host: Host, alone: Collection[int]) -> tuple[bool, bool, bool, int]:

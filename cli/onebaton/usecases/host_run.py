@@ -9,7 +9,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.hypervisors.record import Records
 from onebaton.hypervisors.step import WavePlan, as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade
-from onebaton.hypervisors.waves import Goal, Wave, Work
+from onebaton.hypervisors.waves import Goal, Wave, Work, warn_of_bridges
 from onebaton.model.node import node_at
 from onebaton.model.world import World
 from onebaton.options import HostRequest
@@ -53,6 +53,7 @@ def observe_hosts(
 def list_host_warnings(upgrade: FleetUpgrade, waves: Sequence[Wave]) -> tuple[str, ...]:
     settings = upgrade.goal.settings
     warnings = [*upgrade.list_left(), *upgrade.list_side_effects()]
+    warnings += warn_of_bridges(upgrade.fleet, waves)
     if waves and upgrade.verify.template is None and not settings.templates:
         warnings.append("no canary VM will test the hypervisors: set verify.template")
     return tuple(warnings)
@@ -87,13 +88,18 @@ class HostRun:
         request: HostRequest | None = None,
         only: frozenset[int] | None = None,
         seen: FleetUpgrade | None = None,
+        world: World | None = None,
     ) -> tuple[World, FleetUpgrade]:
-        """Observe the hosts, once what a killed run had begun has ended."""
+        """Observe the hosts, once what a killed run had begun has ended.
+
+        ``seen`` and ``world`` are observations that the caller has just made.
+        """
         context, command = self._context, self._change.command
         switchover, records = context.notes.switchover.load(), Records(context.store).hosts.values()
         if switchover is not None and any(switchover.leader in r.front_ends for r in records):
             self.park(switchover.leader)
-        world = observe(context)
+            world = None
+        world = world or observe(context)
         upgrade = observe_hosts(
             context, world, command, release, request=request, only=only, seen=seen
         )
@@ -124,10 +130,14 @@ class HostRun:
         upgrade.records.save()
 
     def prepare(
-        self, release: str | None, only: frozenset[int] | None, seen: FleetUpgrade | None = None
+        self,
+        release: str | None,
+        only: frozenset[int] | None,
+        seen: FleetUpgrade | None = None,
+        world: World | None = None,
     ) -> FleetUpgrade:
         """Check the hosts and take their waves, as a part of a change of the front-ends."""
-        world, upgrade = self.begin(release, only=only, seen=seen)
+        world, upgrade = self.begin(release, only=only, seen=seen, world=world)
         upgrade.check(world)
         self.take_waves(upgrade)
         upgrade.protect_deferred(world)

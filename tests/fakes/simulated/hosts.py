@@ -43,6 +43,7 @@ class FakeHost:
     is_front_end: bool = False
     is_held: bool = False
     needs_reboot: bool = False
+    bridged: tuple[str, ...] = ()
     up_at: float = 0.0
     inspection: Inspection = field(default_factory=Inspection)
     faults: set[str] = field(default_factory=set)
@@ -128,6 +129,7 @@ class SimulatedHosts(FakeCloud):
             free_kib=found.memory_gib * GIB - sum(self.vms[vm].memory_kib for vm in found.vms),
             reported_at=int(self.cluster.clock.now()) if is_reporting else 0,
             attributes={"NAME": found.name},
+            bridged=found.bridged,
         )
 
     def set_enabled(self, _leader, host, *, is_enabled):

@@ -7,7 +7,8 @@ from xml.etree import ElementTree as ET
 import pytest
 from tests.cases import read_case
 
-from onebaton.hypervisors.pool import OneHostPool, parse_vm
+from onebaton.hypervisors.model import Host
+from onebaton.hypervisors.pool import OneHostPool, mark_bridges, parse_vm
 
 LEADER = SimpleNamespace(version="7.4.0", server=SimpleNamespace(endpoint=""))
 
@@ -27,6 +28,7 @@ def vm_xml(number=7, template="", history=((1, 0, 0),), state=(3, 3)) -> str:
 
 def test_hosts_inherit_their_cluster_s_attributes_and_only_machines_are_listed():
     answers = {
+        "datastorepool.info": "",
         "clusterpool.info": "<CLUSTER><ID>5</ID><TEMPLATE><A>c</A><B>c</B></TEMPLATE></CLUSTER>",
         "hostpool.info": "<HOST><ID>2</ID><STATE>7</STATE><CLUSTER_ID>5</CLUSTER_ID><HOST_SHARE>"
         "<MAX_MEM>9</MAX_MEM><MEM_USAGE>2</MEM_USAGE></HOST_SHARE><TEMPLATE><B>h</B><HOST>x</HOST>"
@@ -36,6 +38,16 @@ def test_hosts_inherit_their_cluster_s_attributes_and_only_machines_are_listed()
     (host,) = OneHostPool(api, 1).list_hosts(LEADER)
     assert (host.id, host.state, host.free_kib) == (2, "disabled", 7)
     assert (host.attributes["A"], host.attributes["B"]) == ("c", "h")
+
+
+def test_a_datastore_depends_on_its_bridges_only_if_all_are_hosts():
+    store = (
+        "<DATASTORE><NAME>{}</NAME><TEMPLATE><BRIDGE_LIST>{}</BRIDGE_LIST></TEMPLATE></DATASTORE>"
+    )
+    lists = {"ceph": "a  b", "san": "b storage", "files": "", "lvm": "a a"}
+    datastores = [ET.fromstring(store.format(*pair)) for pair in lists.items()]
+    hosts = mark_bridges([Host(0, "a"), Host(1, "b"), Host(2, "c")], datastores)
+    assert [host.bridged for host in hosts] == [("ceph", "lvm"), ("ceph",), ()]
 
 
 def test_vms_are_read_in_pages():
