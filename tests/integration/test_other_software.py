@@ -156,3 +156,25 @@ def test_a_service_that_ran_on_the_former_leader_must_listen_again(lab: Lab, nam
     sh(lab, f"systemctl restart {unit}")
     assert list_failures(baseline) == [f"unit:{unit}"]
     assert list_failures(replace(baseline, passed=())) == []
+
+
+def test_only_the_agents_of_silent_hosts_without_vms_are_restarted(lab: Lab):
+    hosts = {"empty": 0, "busy": 1, "reporting": 0, "without-drivers": 0}
+    body = "<HOST><IM_MAD>kvm</IM_MAD><HOST_SHARE><RUNNING_VMS>{}</RUNNING_VMS></HOST_SHARE></HOST>"
+    rows = ", ".join(f"(1, 2, '{name}', '{body.format(vms)}')" for name, vms in hosts.items())
+    table = "host_pool (oid INT, state INT, name TEXT, body TEXT)"
+    lab.frontends.database.create_database(lab.hosts[0])
+    lab.frontends.configuration.configure(lab.hosts[0], server_id=0, election_timeout_ms=1000)
+    statements = f"CREATE OR REPLACE TABLE {table}; INSERT INTO host_pool VALUES {rows}"  # noqa: S608 - our own rows
+    sh(lab, f'mariadb opennebula -e "{statements}"')
+    ssh = """#!/bin/bash
+        host=${@: -2:1}
+        [[ $* != *pkill* ]] || echo "$host $(grep -oE '[0-9.]{7,}')" >> /tmp/restarted
+        [ "$host" != without-drivers ]"""
+    put(lab, "/usr/local/bin/ssh", ssh, "755")
+    try:
+        probe = Probe(lab.ssh, lab.frontends.config)
+        probe.request_reports(lab.hosts[0], ["empty", "busy", "without-drivers"])
+    finally:
+        sh(lab, "rm /usr/local/bin/ssh")
+    assert sh(lab, "cat /tmp/restarted") == f"empty {lab.vip.address}"

@@ -14,8 +14,8 @@ from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
 #: STATE and LCM_STATE of a VM.
 RUNNING, UNDEPLOYED, DONE = (3, 3), (9, 0), (6, 0)
-#: Each action, and the state that it leads to. A canary's guest may not know how to shut down.
-_LIFE = (("undeploy-hard", UNDEPLOYED), ("resume", RUNNING), ("terminate-hard", DONE))
+#: How many states a canary waits for.
+_WAITS = 4
 #: Of ``one.vm.recover``.
 _DELETE = 3
 #: Filters of pools: objects of all users, or of the caller; then the whole range of ids.
@@ -38,12 +38,24 @@ class Canary:
     def run(self) -> None:
         """Raise an OnebatonError if a step fails. The VM is removed in any case."""
         # A younger one may be another run's.
-        self.remove_older(self.ctx.clock.now() - (1 + len(_LIFE)) * self.timeout_s)
+        self.remove_older(self.ctx.clock.now() - _WAITS * self.timeout_s)
         with self._create(is_held=False) as vm:
             self._wait(vm, "deploy", RUNNING)
-            for action, state in _LIFE:
-                self._call("vm.action", action, vm)
-                self._wait(vm, action, state)
+            # A canary's guest may not know how to shut down.
+            self._perform(vm, "undeploy-hard", UNDEPLOYED)
+            self._resume(vm)
+            self._perform(vm, "terminate-hard", DONE)
+
+    def _perform(self, vm: int, action: str, result: tuple[int, int]) -> None:
+        self._call("vm.action", action, vm)
+        self._wait(vm, action, result)
+
+    def _resume(self, vm: int) -> None:
+        """Where the scheduler has just placed it, without waiting for the scheduler's next run."""
+        record = self._read("vm.info", vm).findall("HISTORY_RECORDS/HISTORY")[-1]
+        host, datastore = (int(record.findtext(name, "")) for name in ("HID", "DS_ID"))
+        self._call("vm.deploy", vm, host, False, datastore, "")
+        self._wait(vm, "resume", RUNNING)
 
     @contextlib.contextmanager
     def _create(self, *, is_held: bool) -> Iterator[int]:
@@ -90,13 +102,13 @@ class Canary:
 
         try:
             what = f"{action} of the canary VM {vm}"
-            self.ctx.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=1.0)
+            self.ctx.wait_for(what, poll, timeout_s=self.timeout_s, interval_s=0.5)
         except DeadlineError:
             message = f"{action} of VM {vm} timed out after {self.timeout_s:g} s: {last}"
             raise StepFailedError(message) from None
 
     def _read(self, method: str, *parameters: object) -> ElementTree.Element:
-        return ElementTree.fromstring(str(self._call(method, *parameters)))  # noqa: S314 - of our own oned
+        return self.api.read_xml(self.endpoint, method, *parameters)
 
     def _call(self, method: str, *parameters: object) -> str | int:
         return self.api.request(self.endpoint, method, *parameters)
@@ -117,6 +129,5 @@ class HostCanary(Canary):
                 datastore = choose(info, self._read("datastorepool.info"), cluster)
                 self._call("vm.deploy", vm, host, False, datastore, "")
                 self._wait(vm, "deploy", RUNNING)
-            self._call("vm.action", "terminate-hard", vm)
-            self._wait(vm, "terminate-hard", DONE)
+            self._perform(vm, "terminate-hard", DONE)
         return fits

@@ -113,6 +113,8 @@ class SshCloud(Cloud):
 
         # Once the result is known, nothing is waited for.
         if is_working():
+            if not strict:
+                self._request_reports(ctx, leader, hosts)
             failures += self._wait(ctx, "the ports of the virtual IP", silent)
         unmonitored = partial(self._unmonitored, leader, hosts)
         failures += [failure for failure in unmonitored() if _IN_ERROR in failure.subjects]
@@ -251,7 +253,7 @@ class SshCloud(Cloud):
 
         try:
             ctx.wait_for(
-                what, poll, timeout_s=self.probe.config.verification.timeout_s, interval_s=2.0
+                what, poll, timeout_s=self.probe.config.verification.timeout_s, interval_s=1.0
             )
         except DeadlineError:
             if not left:
@@ -300,6 +302,11 @@ class SshCloud(Cloud):
             *(make_failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
             *(make_failure(f"unit:{unit}", leader.name, why) for unit, why in down.items()),
         ]
+
+    def _request_reports(self, ctx: StepContext, leader: SshTarget, hosts: Sequence[str]) -> None:
+        if silent := [failure.id.partition(":")[2] for failure in self._unmonitored(leader, hosts)]:
+            ctx.reporter.progress("asking hosts without VMs for a monitoring report")
+            self.probe.request_reports(leader, silent)
 
     def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Finding]:
         if not hosts:

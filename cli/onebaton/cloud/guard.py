@@ -176,6 +176,11 @@ class CloudGuard:
             monitored=tuple(sorted({*unverified.monitored, *baseline.monitored})),
         )
 
+    def has_compared(self, desired: DesiredState) -> bool:
+        """Whether new nodes of this unfinished rollout have passed, in this run or an earlier."""
+        noted = self.note.load()
+        return noted is not None and noted.digest == desired.image.digest and not noted.is_verified
+
     def is_due(self, world: World) -> bool:
         """Whether the cloud has not been verified since the leader changed."""
         baseline = self.note.load()

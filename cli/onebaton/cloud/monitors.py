@@ -5,6 +5,7 @@ import re
 from base64 import b64encode
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from math import ceil
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element, SubElement
@@ -36,9 +37,7 @@ class Monitor:
 
 
 def read_monitors(api: OneZone, endpoint: str) -> list[Monitor]:
-    def read(method: str, *values: object) -> Element:
-        return ElementTree.fromstring(str(api.request(endpoint, method, *values)))  # noqa: S314 - of the zone's own oned
-
+    read = partial(api.read_xml, endpoint)
     # Only a single datastore can be read with its passwords decrypted.
     numbers = (int(monitor.id) for monitor in list_monitors(read("datastorepool.info")))
     return list_monitors(read("datastore.info", number, True) for number in numbers)

@@ -121,7 +121,7 @@ class Services:
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """Runs the checks on one machine at a time. It changes nothing but ``known_hosts`` files."""
+    """Runs the checks on one machine at a time. They change only ``known_hosts`` files."""
 
     ssh: Ssh
     config: ClusterConfig
@@ -151,6 +151,16 @@ class Probe:
         lines = self._run(leader, script, "reading the monitoring").splitlines()
         rows = (line.partition("\t") for line in lines)
         return {name: " ".join(error.replace("\\n", " ").split())[:300] for name, _, error in rows}
+
+    def request_reports(self, leader: SshTarget, names: Sequence[str]) -> None:
+        """Restart the monitoring agents of those of these hosts that have no VMs."""
+        self._run(
+            leader,
+            shell.script("cloud/request_reports.sh", database=self.config.database.name),
+            "restarting the monitoring agents of empty hosts",
+            stdin="".join(f"{name}\n" for name in names),
+            timeout_s=TIMEOUT_S + (LOGIN_S + TIMEOUT_S) * ceil(len(names) / AT_ONCE),
+        )
 
     def log_in_to_web(self, leader: SshTarget, address: str, user: str, password: Secret) -> Result:
         script = shell.script("cloud/web_login.sh", vip=address)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Self, TypeVar
 from urllib.parse import urlsplit
+from xml.etree import ElementTree
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Fault, Marshaller, ResponseError, dumps, loads
 
@@ -360,6 +361,9 @@ class OneZone:
             else:
                 complete = False
         return Transients(tuple(found), looked_at, complete)
+
+    def read_xml(self, endpoint: str, method: str, *params: object) -> ElementTree.Element:
+        return ElementTree.fromstring(str(self.request(endpoint, method, *params)))  # noqa: S314 - of the zone's own oned
 
     def request(self, endpoint: str, method: str, *params: object) -> str | int:
         """The value of any call, as ``oned`` sent it: an id, or XML."""

@@ -10,7 +10,7 @@ LVM_DRIVERS = frozenset({"fs_lvm", "fs_lvm_ssh", "lvm"})
 
 
 def read_container_obstacles(api: OneZone, endpoint: str) -> list[Finding]:
-    pool = ElementTree.fromstring(str(api.request(endpoint, "datastorepool.info")))  # noqa: S314 - of the zone's own oned
+    pool = api.read_xml(endpoint, "datastorepool.info")
     return [*find_container_obstacles(pool)]
 
 
