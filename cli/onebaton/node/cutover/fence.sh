@@ -23,6 +23,8 @@ table inet $table {
     udp sport 546 udp dport 547 accept
     udp dport 123 accept
     icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept
+    # The test below then needs no timeout: a packet that gets here would be dropped next.
+    meta skuid 0 tcp dport $port reject with tcp reset
     drop
   }
   chain in {

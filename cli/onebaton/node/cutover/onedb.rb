@@ -98,6 +98,13 @@ if ENV['ONEBATON_MODE'] == 'beside'
   end
 end
 
+# This check creates no table.
+if ARGV.first(2) == %w[fsck --dry]
+  module OneDBFsck
+    prepend KnownEncodings
+  end
+end
+
 # The proof of a rollback.
 if ENV['ONEBATON_MODE'] == 'scratch'
   module Migrator

@@ -69,7 +69,8 @@ if [ "$mode" != beside ]; then
       done < "/proc/$pid/status"
     done
   }
-  (while kill -0 "$job"; do look; echo "$peak"; sleep 0.05; done) > "$out.peak" 2>/dev/null &
+  pause() { if ((SECONDS < 3)); then sleep 0.05; else sleep 0.3; fi; }
+  (while kill -0 "$job"; do look; echo "$peak"; pause; done) > "$out.peak" 2>/dev/null &
 fi
 status=0
 wait "$job" || status=$?
