@@ -26,9 +26,12 @@ from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
 from onebaton.usecases.rollback_check import find_obstacles
-from onebaton.views import ReportView
+from onebaton.views import ClosingNote, ReportView
 
 _observe = partial(observe, for_rollback=True)
+_NEXT = ClosingNote(
+    "next: `onebaton rollout` tries again, or `onebaton abort` removes the new nodes"
+)
 _EFFECTS = {
     RollbackMethod.KEEP: ", with all writes since the cut",
     RollbackMethod.DISCARD: ", without the writes since the cut",
@@ -96,7 +99,7 @@ def _carry_out(change: Change, record: CutoverRecord, method: Method) -> ReportV
         notes += change.follow_up_drivers(every=True)[1]
     change.verify_federation(notes)
     title = f"zone {context.config.zone.name} is back on {record.version or 'its old servers'}"
-    return change.report(title, notes=notes)
+    return change.report(title, notes=(*notes, _NEXT))
 
 
 def _return_to_new(context: Context, world: World, command: str, confirm: Confirm) -> None:
