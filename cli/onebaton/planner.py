@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
-from onebaton.cutover.duration import estimate_duration
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model.finding import refuse_if_any
@@ -118,7 +117,6 @@ def describe_roll(
         to_version=desired.image.version,
         steps=tuple(describe_step(*numbered) for numbered in enumerate(plan, start=1)),
         warnings=warnings,
-        duration_s=estimate_duration(plan, desired.cut.rehearsal),
     )
 
 

@@ -103,7 +103,8 @@ def main() -> int:
                 say(f"{name}, {machines} further VMs:")
                 switch_to(administrator, source)
                 turns.append(take_turn(administrator, limits))
-                go_back(administrator)
+                if (limits, source) != (LARGE, ROOT):
+                    go_back(administrator)
             for part, limit in limits.items():
                 ratio = turns[1][part] / turns[0][part]
                 say(f"{part}: {ratio:.2f} × {options.baseline}; the limit is {limit}")

@@ -13,12 +13,17 @@ from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing_hosts import play_hosts
 
+from onebaton.cloud.checks import make_failure
+from onebaton.cloud.guard import Findings
 from onebaton.config.schema import StagesConfig
+from onebaton.cutover.duration import UPGRADE
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.hypervisors.model import Inspection
 from onebaton.hypervisors.record import Records
 from onebaton.model.finding import BlockedError
 from onebaton.options import HostRequest
+from onebaton.usecases.plan import show_plan
+from onebaton.views import PartRow
 
 OLD, NEW = "6.10.0", "7.4.0"
 DRAIN, REBOOT = HostRequest(drain=True), HostRequest(reboot=True)
@@ -55,6 +60,49 @@ def test_each_cluster_and_system_has_a_canary_before_the_waves():
     assert hosts.of_all("changes") == [order] * 8
     assert (hosts.of_all("packages"), hosts.of_all("drivers")) == ([NEW] * 8, [OLD] * 8)
     assert tool.upgrade_hosts() == []
+
+
+@pytest.mark.parametrize(
+    ("third", "waves"), [("on", ["0", "1,2,4", "3,5"]), ("disabled", ["0", "1,3,4", "2,5"])]
+)
+def test_a_datastore_keeps_a_usable_bridge_in_each_wave(third, waves):
+    tool, hosts = make(6, max_unavailable=3)
+    for host in hosts.hosts[1:4]:
+        host.bridged = ("ceph",)
+    hosts.hosts[3].state = third
+    assert not [text for text in show_plan(tool._context()).warnings if "ceph" in text]
+    assert [step.partition(":")[2] for step in tool.upgrade_hosts()] == waves
+
+
+def test_the_plan_warns_once_of_a_datastore_s_only_bridge():
+    tool, hosts = make()
+    hosts.hosts[2].bridged = ("ceph",)
+    (warning,) = (text for text in show_plan(tool._context()).warnings if "ceph" in text)
+    assert "kvm2" in warning
+
+
+def test_the_estimated_duration_has_the_rehearsal_s_parts_and_no_waves():
+    def estimate(count: int, upgrade_s: float) -> float:
+        goal = cutover.goal_of()
+        rehearsal = replace(goal.cut.rehearsal, parts=(PartRow(UPGRADE, upgrade_s),))
+        tool, _ = make(count, goal=replace(goal, cut=replace(goal.cut, rehearsal=rehearsal)))
+        return show_plan(tool._context()).duration_s
+
+    assert estimate(1, 10.0) == estimate(30, 10.0) == estimate(1, 510.0) - 500
+
+
+def test_a_resumed_run_checks_its_new_nodes_between_the_waves_and_the_cut():
+    tool, hosts = make()
+    tool.staging.until = "held"
+    tool.roll()
+    packages = []
+    tool.staging.until = None
+    hosts.meanwhile = lambda _world: packages.append(hosts.of_all("packages"))
+    hosts.before = Findings(failures=(make_failure("hook:billing", "z-b1", "there is no jq"),))
+    with pytest.raises(RefusedError):
+        tool.roll()
+    assert packages == [[NEW] * 4]
+    assert tool.cluster.cutover_note.record is None
 
 
 def test_disabled_and_offline_hosts_stay_so_and_are_no_canaries():

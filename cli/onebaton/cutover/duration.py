@@ -15,7 +15,7 @@ _PARTS = {
     "swap": (NODE, SEED, START),
 }
 #: Typical seconds of a step's observations and proofs, and of all checks of the cloud.
-STEP_S, CHECKS_S = 8.0, 60.0
+STEP_S, CHECKS_S = 6.0, 60.0
 
 
 def estimate_duration(plan: Plan, rehearsal: RehearsalView | None) -> float | None:

@@ -98,7 +98,7 @@ class StageBoundaries:
     note: Note[Progress]
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
     notify: Callable[[Event, str, tuple[str, ...], Stage], None]
-    prepare_hosts: Callable[[], bool]
+    prepare_hosts: Callable[[World], bool]
     check_cloud: Callable[[Itinerary], bool] = lambda _itinerary: False
     update_nodes: Callable[[Itinerary], None] = lambda _itinerary: None
     restart_nodes: Callable[[World], bool] = lambda _world: False
@@ -225,7 +225,7 @@ class StageBoundaries:
 
     def _prepare_leader_change(self, stage: Stage, route: Itinerary) -> Clearance:
         """The new nodes are updated after all long waits, and again if the step is postponed."""
-        if self.prepare_hosts():
+        if self.prepare_hosts(route.world):
             return Clearance.OBSERVE_AGAIN
         if self._are_nodes_current:
             # The step looks at the operations again itself.

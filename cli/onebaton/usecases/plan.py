@@ -8,6 +8,7 @@ import onebaton
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
+from onebaton.cutover.duration import estimate_duration
 from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
 from onebaton.health.host_checks import list_warnings
@@ -85,6 +86,7 @@ class Decision:
         numbers = self.numbers
         steps = tuple(replace(row, number=numbers.reach(row.step_id)) for row in view.steps)
         view = replace(view, steps=steps, warnings=(*view.warnings, *self.host_warnings))
+        view = replace(view, duration_s=estimate_duration(self.plan, self.desired.cut.rehearsal))
         if self.examined is None:
             return view
         checkup, placement = self.examined.checkup, self.examined.placement

@@ -6,6 +6,7 @@ import socket
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from onebaton.cloud.guard import FRESH_S, CloudGuard
 from onebaton.config.schema import Event
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UsageError
@@ -199,20 +200,20 @@ class Rollout:
         )
         return self._change.recorder.ending == "finished"
 
-    def _prepare_hosts(self) -> bool:
+    def _prepare_hosts(self, world: World) -> bool:
         """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
         was_due, self._are_hosts_due = self._are_hosts_due, False
         if was_due:
-            is_current = self._is_examination_current()
-            self._require_nothing_added(observe(self._context), is_current=is_current)
+            is_current = self._is_examination_current(PREFLIGHT_VALID_S)
+            self._require_nothing_added(world, is_current=is_current)
             seen = self._decision.preflight if is_current else None
-            self._hosts.prepare(self._image.version, self._guard.hosts, seen)
+            self._hosts.prepare(self._image.version, self._guard.hosts, seen, world)
         return was_due
 
-    def _is_examination_current(self) -> bool:
+    def _is_examination_current(self, valid_s: float) -> bool:
         """Whether this run's first look is recent, and neither a step nor a hook has run since."""
         hooks = self._context.config.stages.hooks
-        is_recent = self._context.clock.monotonic() - self._examined_at < PREFLIGHT_VALID_S
+        is_recent = self._context.clock.monotonic() - self._examined_at < valid_s
         return is_recent and not (self._change.recorder.steps or hooks.before or hooks.after)
 
     def _require_nothing_added(self, world: World, *, is_current: bool) -> None:
@@ -222,7 +223,7 @@ class Rollout:
             require_nothing_added(self._change, decision.desired, world, lacking, taken)
 
     def _update_nodes(self, route: Itinerary) -> None:
-        self._require_nothing_added(route.world, is_current=False)
+        self._require_nothing_added(route.world, is_current=self._is_examination_current(FRESH_S))
         if self._change.cloud is not None:
             self._change.cloud.update_nodes(self._decision.desired, route)
 
@@ -305,6 +306,17 @@ class Rollout:
             update_nodes=self._update_nodes,
             restart_nodes=lambda world: restart_new_nodes(change, desired, world),
         )
-        if change.cloud is not None:
-            boundaries.check_cloud = change.cloud.between_steps(desired, change.recorder, stop)
+        if (cloud := change.cloud) is not None:
+            check = cloud.between_steps(desired, change.recorder, stop)
+            boundaries.check_cloud = lambda route: not self._defers_checks(cloud) and check(route)
         return boundaries
+
+    def _defers_checks(self, cloud: CloudGuard) -> bool:
+        """A run that resumes with the hypervisors checks its new nodes after their waves.
+
+        An earlier run has seen them pass, and the waves would outdate another result.
+        """
+        decision = self._decision
+        begins_with_hosts = decision.leader_change == 0 and bool(decision.waves[0])
+        is_next = begins_with_hosts and self._are_hosts_due and self._context.options.until is None
+        return is_next and cloud.has_compared(decision.desired)
