@@ -224,7 +224,7 @@ def test_the_adopted_zone_is_rolled(old: ForeignZone):
         )
         assert seen.split() == ["inactive", "masked"]
         assert old.sh(name, f"ip -o address show to {lab.net}.100/31") == ""
-        assert f"{name} ({old.address(name)}) is not a node of this cluster" in " ".join(
+        assert f"{name} ({old.address(name)}) was not created by onebaton" in " ".join(
             rolled.out.split()
         )
         # Nothing else was touched: the owner may look at everything.

@@ -111,8 +111,8 @@ def describe_foreign_machines(world: World) -> tuple[str, ...]:
     """Describe the old servers on machines that onebaton did not create."""
     silent = "and does not answer: opennebula.service must stay stopped and masked there"
     return tuple(
-        f"{server.name} ({server.address}) is not a node of this cluster: it stays as it is, "
-        + (silent if server.name in world.unseen else "stopped and masked")
+        f"{server.name} ({server.address}) was not created by onebaton: it stays as it is, "
+        + (silent if server.name in world.unseen else "with its oned stopped and masked")
         for server in (world.last_cutover.zone.servers if world.last_cutover is not None else ())
         if node_at(server.address, world.nodes) is None
     )

@@ -131,7 +131,7 @@ class CutOver(Step):
     def verify(self, ctx: StepContext, world: World) -> str:
         wait_one_vip_holder(ctx, host_named(world, self.node))
         ctx.role.announce()
-        return "every record brought over"  # otherwise it would have been rolled back
+        return "no acknowledged write lost"  # otherwise it would have been rolled back
 
     def _choose_method(self, ctx: StepContext, world: World) -> CutMethod:
         host, record = host_named(world, self.node), record_cutover(world, self)

@@ -252,7 +252,8 @@ class Rollout:
     def finish(self) -> ReportView:
         self._forget()
         self._notes += (
-            f"{name} is not a node of this cluster: it stays as it is, stopped and masked"
+            f"{name} was not created by onebaton: it stays as it is, "
+            "with its oned stopped and masked"
             for name in (() if self._is_cut_over else self._record.strangers)
         )
         return self._change.report(self._title, notes=self._notes)
