@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import sys
 import threading
 import time
@@ -75,7 +76,10 @@ class PlainReporter:
             now = time.monotonic()
             if self._doing and now - self._written_at >= SILENCE_S:
                 self._shown_at = now
-                self._write(f"{self._doing} (for {now - self._doing_since:.0f} s)")
+                # A wait names its own duration, up to its last poll.
+                timed = re.fullmatch(r"(.*) \((\d+) s\)", self._doing)
+                text, earlier_s = (timed[1], int(timed[2])) if timed else (self._doing, 0)
+                self._write(f"{text} (for {earlier_s + now - self._doing_since:.0f} s)")
 
     def _write(self, text: str) -> None:
         self._written_at = time.monotonic()
