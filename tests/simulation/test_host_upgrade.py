@@ -105,6 +105,26 @@ def test_a_resumed_run_checks_its_new_nodes_between_the_waves_and_the_cut():
     assert tool.cluster.cutover_note.record is None
 
 
+def test_an_election_during_the_pre_flight_does_not_defer_the_cloud_s_verification():
+    tool, hosts = make(1, goal=desired(3))
+    cluster, inspect, has_old_machine = tool.cluster, hosts.inspect, []
+    assert let_die(cluster, tool.roll, "before disable")
+    (old,) = (name for name in cluster.raft.oneds if name.startswith("z-a"))
+
+    def elect_and_inspect(*arguments):
+        hosts.inspect = inspect
+        cluster.kill(old)
+        cluster.clock.sleep(30.0)
+        cluster.bring_back(old)
+        cluster.clock.sleep(60.0)
+        return inspect(*arguments)
+
+    hosts.inspect = elect_and_inspect
+    hosts.meanwhile = lambda _world: has_old_machine.append(old in cluster.machines)
+    assert not [step for step in tool.roll() if step.startswith("hand-over")]
+    assert (len(hosts.verified), has_old_machine) == (1, [True])
+
+
 def test_disabled_and_offline_hosts_stay_so_and_are_no_canaries():
     tool, hosts = make(3)
     hosts.hosts[0].state, hosts.hosts[1].state = "disabled", "offline"

@@ -99,7 +99,8 @@ def _carry_out(change: Change, record: CutoverRecord, method: Method) -> ReportV
         notes += change.follow_up_drivers(every=True)[1]
     change.verify_federation(notes)
     title = f"zone {context.config.zone.name} is back on {record.version or 'its old servers'}"
-    return change.report(title, notes=(*notes, _NEXT))
+    # A reverted configuration runs as `rollout`, and no longer names the new release.
+    return change.report(title, notes=notes if change.command == "rollout" else (*notes, _NEXT))
 
 
 def _return_to_new(context: Context, world: World, command: str, confirm: Confirm) -> None:

@@ -309,10 +309,12 @@ class Rollout:
         )
         if (cloud := change.cloud) is not None:
             check = cloud.between_steps(desired, change.recorder, stop)
-            boundaries.check_cloud = lambda route: not self._defers_checks(cloud) and check(route)
+            boundaries.check_cloud = lambda route: (
+                not self._defers_checks(cloud, route) and check(route)
+            )
         return boundaries
 
-    def _defers_checks(self, cloud: CloudGuard) -> bool:
+    def _defers_checks(self, cloud: CloudGuard, route: Itinerary) -> bool:
         """A run that resumes with the hypervisors checks its new nodes after their waves.
 
         An earlier run has seen them pass, and the waves would outdate another result.
@@ -320,4 +322,6 @@ class Rollout:
         decision = self._decision
         begins_with_hosts = decision.leader_change == 0 and bool(decision.waves[0])
         is_next = begins_with_hosts and self._are_hosts_due and self._context.options.until is None
-        return is_next and cloud.has_compared(decision.desired)
+        # After an election of its own, the zone needs no hand-over, and has to be verified now.
+        is_as_planned = route.plan.steps[:1] == decision.plan.steps[:1]
+        return is_next and is_as_planned and cloud.has_compared(decision.desired)
