@@ -108,7 +108,9 @@ class PodmanYard:
         self._ask("rm", self._user)
 
     def left(self) -> set[str]:
-        names = self._ask("images", "--format", "{{.Repository}}:{{.Tag}}").splitlines()
+        # podman fails to list an image that another test is removing.
+        own = f"--filter=reference=localhost/onebaton-{CLUSTER}"
+        names = self._ask("images", own, "--format", "{{.Repository}}:{{.Tag}}").splitlines()
         return {name for name in names if name.startswith(f"localhost/onebaton-{CLUSTER}:")}
 
     def remove_all(self) -> None:
