@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from onebaton import shell
@@ -83,8 +82,7 @@ class Survey:
         return "" if document is None else document.findtext("TEMPLATE/BODY", "")
 
     def read(self, method: str, *arguments: object) -> Element:
-        answer = str(self.api.request(self.leader.server.endpoint, method, *arguments))
-        return ElementTree.fromstring(answer)  # noqa: S314 - of our own oned
+        return self.api.read_xml(self.leader.server.endpoint, method, *arguments)
 
     def _find(self, method: str, object_id: int) -> Element | None:
         try:
