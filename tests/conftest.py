@@ -48,6 +48,10 @@ class ZoneScheduling(LoadScopeScheduling):
         return "zones of their own" if path.stem in ZONES_OF_THEIR_OWN else str(path.parent)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.import_plugin("tests.network.plugin")
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ZoneScheduling:
     """Distribute the tests over the processes."""

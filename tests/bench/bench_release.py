@@ -47,7 +47,7 @@ def export(commit: str) -> Path:
 
 def use(source: Path) -> None:
     """Later commands run this source."""
-    os.environ["PYTHONPATH"] = str(source / "cli")
+    os.environ["PYTHONPATH"] = os.pathsep.join([str(source / "cli"), os.environ["PYTHONPATH"]])
 
 
 def adopt_without_checks(administrator: Administrator) -> None:

@@ -70,9 +70,12 @@ class ModuleLab:
         return {
             "cluster": self.cluster,
             "network": schema.NetworkConfig(
-                subnet=IPv4Network("10.9.0.0/24"),
-                generations={"a": ("10.9.0.11", "10.9.0.12"), "b": ("10.9.0.21", "10.9.0.22")},
-                nameservers=("10.9.0.2",),
+                subnet=IPv4Network("10.209.0.0/24"),
+                generations={
+                    "a": ("10.209.0.11", "10.209.0.12"),
+                    "b": ("10.209.0.21", "10.209.0.22"),
+                },
+                nameservers=("10.209.0.2",),
             ),
             "interface": "eth0",
             "ssh_port": SSH_PORT,
@@ -89,7 +92,7 @@ class ModuleLab:
         image = self.image()
         return NodeSpec(
             f"{self.cluster}-{generation}{number}",
-            f"10.9.0.{host}",
+            f"10.209.0.{host}",
             image.name,
             image.digest,
             generation,

@@ -72,6 +72,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
     ports = {
         "clock": cluster.clock,
         "api": cluster.api,
+        "open_api": lambda *_, **__: cluster.api,
         "frontends": cluster.frontends,
         "platform": cluster.platform,
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
