@@ -16,7 +16,7 @@ MACHINES = "machines.json"
 #: The shared options that each command on a zone takes, besides ``--config``, ``--state``,
 #: ``--plain`` and ``--verbose``. Both the parser and printed commands follow this table.
 SHARED_OPTIONS = {
-    "abort": "clone version accept_loss break_lock yes json",
+    "abort": "clone version accept_loss interrupt_operations break_lock yes json",
     "backup create": "json",
     "backup list": "json",
     "backup prune": "",
@@ -46,20 +46,20 @@ SHARED_OPTIONS = {
     "images show": "json",
     "inventory": "",
     "logs": "clone",
-    "park": "clone break_lock yes json",
+    "park": "clone interrupt_operations break_lock yes json",
     "plan": "clone version cut accept_loss json",
     "rebake": "version break_lock json",
     "rehearse": "clone version accept_loss break_lock json",
     "recover": "break_lock yes json",
-    "replace": "clone accept_loss break_lock yes json",
+    "replace": "clone accept_loss interrupt_operations break_lock yes json",
     "report list": "json",
     "report show": "json",
     "restore": "version accept_loss break_lock yes json",
-    "rollback": "clone accept_loss break_lock yes json",
+    "rollback": "clone accept_loss interrupt_operations break_lock yes json",
     "rollout": "clone yes version cut accept_loss plan until break_lock json",
     "status": "clone json",
     "support": "clone version",
-    "switchover": "clone accept_loss break_lock json",
+    "switchover": "clone accept_loss interrupt_operations break_lock json",
     "unpark": "clone accept_loss break_lock json",
     "verify": "accept_loss json",
 }
@@ -83,6 +83,7 @@ class Options:
     plan: Path | None = None
     image_digest: str | None = None
     until: Stage | None = None
+    interrupts_operations: bool = False
 
     def command_line(self, command: str) -> str:
         """The command line that runs ``command`` with those of these options that it takes."""
@@ -102,6 +103,8 @@ class Options:
         for name, value in values:
             if value is not None and name in ("config", "state", *takes):
                 words += [f"--{name.replace('_', '-')}", str(value)]
+        if self.interrupts_operations and "interrupt_operations" in takes:
+            words.append("--interrupt-operations")
         return shlex.join(["onebaton", *words])
 
     @property

@@ -13,7 +13,7 @@ from tests.fakes.simulated.commands import Commands, commands, die
 from tests.fakes.simulated.operations import RECOVERABLE
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.errors import StepFailedError
+from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.operations.recovery import StrandedError
 
 FAILING = ("disk-attach", "snapshot")
@@ -93,7 +93,7 @@ def test_killed_at_any_action_nothing_is_done_twice(outlives):
             cluster.at_point = nobody_looks
         tool.roll()
         cluster.cloud.assert_settled()
-        once = ("onevm", "vm.recover", "vm.detach", "vm.backup", "vm.action")
+        once = ("onevm", "vm.recover", "vm.detach", "vm.backup")
         counts = [n for text, n in cluster.cloud.performed.items() if text.startswith(once)]
         assert set(counts) == {1}
         assert len(recovered(tool.report.notes)) == len(RECOVERABLE)
@@ -215,3 +215,76 @@ def test_a_request_is_not_repeated_after_its_user_has_made_another(zone: Command
     request.serial += 1
     assert zone.run("recover") == 0, zone.err
     assert (request.has_error, cloud.performed["vm.backup 0"]) == (True, 0)
+
+
+each_command = pytest.mark.parametrize(
+    "words", [("switchover",), ("replace", "z-a1", "--yes"), ("park", "z-a1", "--yes")]
+)
+
+
+@each_command
+@pytest.mark.parametrize("kind", ["increment", "poweroff"])
+def test_other_leader_changes_wait_too(zone: Commands, words, kind):
+    cloud = zone.cluster.cloud
+    cloud.begin(kind, 400.0)
+    begin_at(zone.cluster, "after pause", ["increment"], lasts_s=100.0)
+    assert zone.run(*words) == 0, zone.err
+    assert [request.is_served for request in cloud.requests] == [True, True]
+
+
+@each_command
+def test_only_the_operator_decides_to_interrupt(zone: Commands, words):
+    zone.cluster.cloud.begin("increment", 5000.0)
+    assert (zone.run(*words), zone.cluster.elections) == (4, [])
+    assert "--interrupt-operations" in zone.err
+    assert zone.run(*words, "--interrupt-operations") == 1
+    assert "`onevm backup --reset -d 102 0`" in " ".join(zone.err.split())
+
+
+@pytest.mark.parametrize("discard", [False, True])
+def test_a_rollback_waits_and_is_refused_rather_than_interrupt(discard):
+    tool = make_tool("cut-over")
+    cloud, tool.cluster.traffic = tool.cluster.cloud, False
+    tool.roll()
+    cloud.begin("increment", 900.0)
+    with pytest.raises(RefusedError, match=r"VM 0 \(increment\)"):
+        tool.rollback(discard=discard)
+    begin_at(tool.cluster, "after pause", ["increment"], lasts_s=100.0)
+    tool.rollback(discard=discard)
+    assert [request.is_served for request in cloud.requests] == [True, True]
+
+
+@pytest.mark.parametrize(("kind", "status"), [("poweroff", 1), ("increment", 4)])
+def test_a_cloud_that_is_never_idle_interrupts_only_harmless_ones(zone: Commands, kind, status):
+    cluster = zone.cluster
+    cloud, sleep = cluster.cloud, cluster.clock.sleep
+    cloud.begin(kind, 60.0)
+
+    def keep_busy(seconds: float) -> None:
+        sleep(seconds)
+        if cluster.leader and cloud.requests[-1].ends_at < cluster.clock.now() + 30.0:
+            cloud.begin(kind, 60.0)
+
+    cluster.clock.sleep = keep_busy
+    assert (zone.run("switchover"), bool(cluster.elections)) == (status, status == 1)
+
+
+def test_a_broken_leader_can_be_replaced_without_a_long_wait(zone: Commands):
+    def fail(*_, **__):
+        raise UnavailableError("the database does not answer")
+
+    cluster, begin = zone.cluster, zone.cluster.clock.now()
+    cluster.cloud.list_running = fail
+    assert (zone.run("switchover"), cluster.elections) == (4, [])
+    cluster.cloud.pause = fail
+    assert zone.run("switchover", "--interrupt-operations") == 0, zone.err
+    assert cluster.clock.now() - begin < 200.0
+
+
+@pytest.mark.parametrize("kind", ["migrate", "backup"])
+def test_a_repetition_that_fails_is_reported_as_failed(zone: Commands, kind):
+    zone.cluster.cloud.begin(kind, 100.0).fails = True
+    fail_over(zone.cluster)
+    assert zone.run("recover", "--json") == 0, zone.err
+    (note,) = recovered(json.loads(zone.out)["notes"])
+    assert ": failed, because its repetition failed" in note

@@ -83,6 +83,14 @@ def _shared(
             "held, cut or joined.",
         ),
     ] = None,
+    interrupt_operations: Annotated[
+        bool,
+        typer.Option(
+            "--interrupt-operations",
+            help="In an emergency: wait only 15 s for running operations. An interruption can "
+            "pause a guest or damage a disk.",
+        ),
+    ] = False,
     state: State = None,
     break_lock: Annotated[
         bool,
@@ -101,7 +109,18 @@ def _shared(
     json: Annotated[bool, typer.Option("--json", help="The result as JSON.")] = False,
 ) -> "_Invocation":
     accepted = tuple(accept_loss or ())
-    options = Options(config, version, state, break_lock, cut, accepted, clone, plan, until=until)
+    options = Options(
+        config,
+        version,
+        state,
+        break_lock,
+        cut,
+        accepted,
+        clone,
+        plan,
+        until=until,
+        interrupts_operations=interrupt_operations,
+    )
     return _Invocation(options, plain, verbose, yes, json)
 
 

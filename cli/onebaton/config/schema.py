@@ -506,8 +506,9 @@ class StagesConfig(Section):
     22:00-01:00 UTC"]. Default: any time."""
     interrupt_after_s: Seconds | None = None
     """Seconds to wait for operations that cannot be finished after a leader change (such as a
-    resize) before it aborts them. Default: wait 10 minutes, then exit with status 3 until
-    `onebaton continue`."""
+    resize) before any command aborts them, which can pause a guest or damage a disk. Default: wait
+    10 minutes; then a rollout exits with status 3 until `onebaton continue`, and other commands
+    with status 4."""
     hooks: HooksConfig = HooksConfig()
 
     @property

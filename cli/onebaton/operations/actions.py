@@ -8,6 +8,8 @@ from onebaton.operations.model import Disk, Place, VmOperation, Volume
 
 Outcome = Literal["completed", "repeated", "failed", "undecided"]
 LIBVIRT = ("virsh", "--connect", "qemu:///system")
+#: The remedy if no command is known to be safe.
+BY_HAND = 'follow "Ending an operation by hand" in docs/operations.md'
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +136,8 @@ def end_migration(vm: VmOperation, source: Place) -> Program:
     return Program("", (*words, str(vm.id), str(place.datastore)), vm.id, may_fail=True)
 
 
-def thaw(vm: VmOperation, command: Literal["domfsthaw", "resume"] = "domfsthaw") -> Program:
+def thaw(vm: VmOperation) -> Program:
     """It fails if the guest is not frozen, or has no agent."""
-    return Program(vm.place.host, ("timeout", "20", *LIBVIRT, command, vm.domain), may_fail=True)
+    return Program(
+        vm.place.host, ("timeout", "20", *LIBVIRT, "domfsthaw", vm.domain), may_fail=True
+    )

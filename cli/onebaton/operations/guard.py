@@ -1,9 +1,8 @@
-"""Before a leader change: waits for the operations that could not be finished afterwards."""
+"""Before a leader change: waits for the operations whose recovery is not proven safe."""
 
 import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
 
 from onebaton.errors import OnebatonError
 from onebaton.lists import name_some
@@ -18,6 +17,8 @@ from onebaton.rollout.steps.quiet import OperationGuard, PostponedError
 LAST_WAIT_S = 15.0
 #: After this time the leader ends a pause by itself, in case this run has died.
 PAUSE_LIMIT_S = 90.0
+#: After this time, harmless operations that began meanwhile are no longer waited for.
+BUSY_S = 300.0
 POLL_S = 0.25
 NAMED = 5
 
@@ -26,8 +27,8 @@ NAMED = 5
 class DowntimeGuard(OperationGuard):
     """The guard of one run.
 
-    An operation that could only be failed is waited for if it was running at the first look. Later
-    ones are not, or a cloud that always has one could never be upgraded.
+    A cloud that is never idle must be able to change its leader too. So of the operations that
+    begin after the first look, only those that can do harm are waited for without a limit.
     """
 
     operations: Operations
@@ -36,10 +37,14 @@ class DowntimeGuard(OperationGuard):
     deadline_factor: float
     #: The origin of each operation at the first look, by its key.
     _first: dict[str, Origin] | None = field(default=None, init=False)
+    _first_at: float = field(default=0.0, init=False)
+    #: The leader did not tell at the last look what is running.
+    is_blind: bool = field(default=False, init=False)
 
     def describe_awaited(self, world: World) -> str:
         leader = world.leader
-        return self._describe(leader, Cost.REPAIR, Cost.FAILURE) if leader is not None else ""
+        costs = (Cost.HARM, Cost.REPAIR, Cost.FAILURE)
+        return self._describe(leader, *costs) if leader is not None else ""
 
     def _describe(self, leader: Member, *costs: Cost) -> str:
         try:
@@ -47,9 +52,19 @@ class DowntimeGuard(OperationGuard):
             if self._first is None:
                 found = self.operations.survey(leader) if running else ()
                 self._first = {operation.key: operation.origin for operation in found}
+                self._first_at = self.clock.monotonic()
         except OnebatonError as error:
+            self.is_blind = True
             return f"not known ({error.message})"
-        return name_some([*filter(partial(_is_awaited, self._first), running)], NAMED)
+        self.is_blind = False
+        return name_some([*filter(self._is_awaited, running)], NAMED)
+
+    def _is_awaited(self, operation: Operation) -> bool:
+        if (origin := (self._first or {}).get(operation.key)) is not None:
+            # A stranded one never ends by itself.
+            return origin not in (Origin.FORMER, Origin.OLD)
+        cost, waited_s = cost_of(operation), self.clock.monotonic() - self._first_at
+        return cost is Cost.HARM or (cost is Cost.REPAIR and waited_s < BUSY_S)
 
     @contextlib.contextmanager
     def quiesce(self, world: World) -> Iterator[Callable[[], None]]:
@@ -64,7 +79,7 @@ class DowntimeGuard(OperationGuard):
             self._wait(leader, until)
 
         try:
-            self.operations.pause(leader, limit_s=PAUSE_LIMIT_S * self.deadline_factor)
+            self._pause(leader)
             look()
             yield look
         finally:
@@ -72,8 +87,17 @@ class DowntimeGuard(OperationGuard):
             with contextlib.suppress(OnebatonError):
                 self.operations.resume(leader)
 
+    def _pause(self, leader: Member) -> None:
+        """A broken leader has to be replaceable, if its operator decides so."""
+        try:
+            self.operations.pause(leader, limit_s=PAUSE_LIMIT_S * self.deadline_factor)
+        except OnebatonError as error:
+            if not self.may_interrupt:
+                raise
+            self.reporter.warn(f"the scheduler and OneFlow were not paused: {error.message}")
+
     def _wait(self, leader: Member, until: float) -> None:
-        while running := self._describe(leader, Cost.REPAIR):
+        while running := self._describe(leader, Cost.HARM, Cost.REPAIR):
             if self.clock.monotonic() < until:
                 self.reporter.progress(f"waiting for running operations: {running}")
                 self.clock.sleep(POLL_S)
@@ -83,10 +107,3 @@ class DowntimeGuard(OperationGuard):
             else:
                 self.postponed_for = running
                 raise PostponedError(f"the leader change would abort operations: {running}")
-
-
-def _is_awaited(first: dict[str, Origin], operation: Operation) -> bool:
-    origin = first.get(operation.key)
-    if origin in (Origin.FORMER, Origin.OLD):
-        return False  # It is stranded, and never ends by itself.
-    return origin is not None or cost_of(operation) is Cost.REPAIR

@@ -8,7 +8,7 @@ driver's error. Each statement does nothing if the row has changed since it was 
 from collections.abc import Mapping
 
 from onebaton.operations import actions
-from onebaton.operations.actions import Action, Call, Once, Verdict, Wait
+from onebaton.operations.actions import Action, Call, Verdict, Wait
 from onebaton.operations.model import CloneSource, ImageOperation, Inspection, Place
 
 #: STATE of an image.
@@ -16,36 +16,14 @@ _READY, _ERROR = 1, 5
 _LOCKED = {"LOCKED": 4, "LOCKED_USED": 9, "LOCKED_USED_PERS": 10}
 
 
-def can_finish(image: ImageOperation) -> bool:
-    return image.state == "DELETE"
-
-
-def can_fail(image: ImageOperation) -> bool:
-    """Whether it can at least be ended without harm to existing data."""
-    return image.is_new and image.saved_from is None
-
-
-def list_places(image: ImageOperation) -> tuple[Place, ...]:
-    return (Place(image.bridge, ""),) if can_finish(image) or can_fail(image) else ()
-
-
 def decide(image: ImageOperation, found: Mapping[Place, Inspection], now: float) -> Verdict | Wait:
-    if not found:
-        return leave(image, "onebaton cannot tell how far this operation got")
+    """For a new image, which nothing has used yet."""
     ((place, seen),) = found.items()
-    if seen.is_busy:
-        return Wait(f"the former leader's driver still works on {place.host or 'the leader'}")
     volume = image.volume
-    has_volume = volume is not None and volume.name in seen.volumes
-    if can_finish(image):
-        # Ceph's driver fails if the volume is gone already.
-        force = ("--force",) if volume is not None and not has_volume else ()
-        again = Once(("oneimage", "delete", *force, str(image.id)))
-        return Verdict("repeated", "it was being deleted", (again,))
     if image.source is not None:
         return Wait("its source is being released", (_release(image.source, image.id),))
     removal: tuple[Action, ...] = ()
-    if volume is not None and has_volume:
+    if volume is not None and volume.name in seen.volumes:
         removal = (actions.run_rbd(place.host, volume, "rm", volume.name, removes_data=True),)
     old = f"<STATE>{_LOCKED[image.state]}</STATE><PREV_STATE>"
     changes = {old: f"<STATE>{_ERROR}</STATE><PREV_STATE>"}
@@ -60,14 +38,15 @@ def decide(image: ImageOperation, found: Mapping[Place, Inspection], now: float)
     return Verdict("failed", "it may be incomplete", (*removal, *rest))
 
 
-def leave(image: ImageOperation, reason: str) -> Verdict:
-    command = (
-        "check its files in the datastore. To discard the image, run "
-        f"`oneimage delete --force {image.id}`"
-    )
+def advise(image: ImageOperation) -> str:
+    """An image that was complete before the operation may be the only copy of its data."""
+    if image.state == "DELETE":
+        return f"run `oneimage delete --force {image.id}`, and check that its data is gone"
+    if not image.is_new:
+        return f"keep the image, which has data, and {actions.BY_HAND}"
     if image.saved_from is not None:
-        command = f"run `onevm recover --failure {image.saved_from}`, and save the disk again"
-    return actions.undecided(reason, command)
+        return f"end the operation of VM {image.saved_from}, and save the disk again"
+    return f"run `oneimage delete --force {image.id}`, and create the image again"
 
 
 def _release(source: CloneSource, clone: int) -> Call:

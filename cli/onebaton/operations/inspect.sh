@@ -12,7 +12,11 @@ if [ -n "$domain" ]; then
   if grep -q -x -F -e "$domain" <<< "$(ask_libvirt list --all --name --uuid | tr ' ' '\n')"; then
     state=$(ask_libvirt domstate "$domain")
     printf 'domain\t%s\n' "${state%%$'\n'*}"
-    ask_libvirt domblklist "$domain" | awk 'NR > 2 && NF { print "target\t" $1 }'
+    ask_libvirt domblklist "$domain" | awk 'NR > 2 && NF' | while read -r target file; do
+      printf 'target\t%s\n' "$target"
+      [[ $file != /* ]] || printf 'source\t%s\t%s\n' "$target" "$(readlink -m "$file")"
+    done
+    ask_libvirt snapshot-list "$domain" --name | awk 'NF { print "snapshot\t" $0 }'
     ask_libvirt domjobinfo "$domain" | awk '/^Job type:/ && $3 != "None" { print "job\t" $3 }'
   else
     ask_libvirt version >/dev/null
@@ -21,6 +25,9 @@ fi
 if [ -n "$directory" ] && [ -d "$directory" ]; then
   echo directory
   find "$directory/" -mindepth 1 -maxdepth 1 -printf 'file\t%f\n'
+  for disk in "$directory"/disk.*; do
+    [[ ! $disk =~ /disk\.[0-9]+$ ]] || printf 'path\t%s\t%s\n' "${disk##*/}" "$(readlink -e "$disk")"
+  done
 fi
 while IFS=$'\t' read -r -a words; do
   [ "${#words[@]}" != 0 ] || continue

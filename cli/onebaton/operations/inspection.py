@@ -63,4 +63,7 @@ def parse_inspection(operation: Operation, output: str) -> Inspection:
         },
         workers=tuple(workers),
         is_busy=is_busy,
+        paths={name: "".join(path) for name, *path in rows.get("path", ())},
+        sources={target: "".join(path) for target, *path in rows.get("source", ())},
+        system_snapshots=frozenset(column("snapshot")),
     )

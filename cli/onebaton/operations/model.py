@@ -6,6 +6,15 @@ from enum import Enum
 
 #: The state of a VM that the monitoring found running after its start was interrupted.
 BOOTED = "BOOTED"
+#: States of a domain.
+RUNNING, PAUSED = "running", "paused"
+#: The snapshots from which Ceph's driver exports a full backup, in 6.10 and in 7.x.
+BACKUP_SNAPSHOTS = ("backup", "one_backup")
+_FROM_FRONT_END = ("PROLOG_RESUME", "PROLOG_UNDEPLOY")
+_TO_FRONT_END = ("EPILOG_STOP", "EPILOG_UNDEPLOY")
+_BETWEEN_HOSTS = ("PROLOG_MIGRATE", "PROLOG_MIGRATE_POWEROFF", "PROLOG_MIGRATE_SUSPEND")
+#: The states in which a VM's directory is moved.
+MOVES = (*_FROM_FRONT_END, *_TO_FRONT_END, *_BETWEEN_HOSTS)
 
 
 class Origin(Enum):
@@ -91,6 +100,9 @@ class VmOperation(Operation):
     :param networks: the drivers of its interfaces.
     :param awaits_images: it is cloning, and one of its images is still being created.
     :param freeze: how a backup freezes the guest: ``AGENT``, ``SUSPEND`` or ``NONE``.
+    :param is_incremental: its backups are.
+    :param system_snapshots: their names in libvirt.
+    :param error_digest: of its attribute ``ERROR``, which each failure of a driver changes.
     """
 
     kind: str = "VM"
@@ -107,6 +119,24 @@ class VmOperation(Operation):
     backup_datastore: int = -1
     backup_job: int = -1
     freeze: str = "NONE"
+    backup_driver: str = ""
+    is_incremental: bool = False
+    system_snapshots: tuple[str, ...] = ()
+    error_digest: int = 0
+
+    @property
+    def places(self) -> tuple[Place, ...]:
+        """The places to inspect; of an operation that moves the VM, its source comes first."""
+        place, previous = self.place, self.previous_place
+        if not self.is_kvm or not place.host:
+            return ()
+        if self.state in _TO_FRONT_END:
+            return place, Place("", place.directory)
+        if previous is not None and self.state in _FROM_FRONT_END:
+            return Place("", previous.directory), place
+        if previous is not None and self.state in (*_BETWEEN_HOSTS, "MIGRATE"):
+            return previous, place
+        return (place,)
 
     @property
     def domain(self) -> str:
@@ -137,6 +167,8 @@ class ImageOperation(Operation):
     :param bridge: a machine that reaches its ``volume``.
     :param cloned_from: the id of the image that it is cloned from.
     :param source: that image, as long as it lists this one.
+    :param driver: of its datastore.
+    :param has_path: its content comes from elsewhere.
     """
 
     kind: str = "image"
@@ -146,6 +178,8 @@ class ImageOperation(Operation):
     volume: Volume | None = None
     bridge: str = ""
     source: CloneSource | None = None
+    driver: str = ""
+    has_path: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,6 +219,9 @@ class Inspection:
     :param volumes: those that exist, each with its snapshots and whether they are protected.
     :param workers: processes of a former leader's drivers that work on this object.
     :param is_busy: so do those, or others whose object is unknown, or a job of libvirt.
+    :param paths: the file to which each ``disk.N`` leads; empty for a dangling link.
+    :param sources: the file that the domain uses for each target, unless that is on a network.
+    :param system_snapshots: those that libvirt knows.
     """
 
     domain: str = ""
@@ -193,6 +230,9 @@ class Inspection:
     volumes: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
     workers: tuple[int, ...] = ()
     is_busy: bool = False
+    paths: Mapping[str, str] = field(default_factory=dict)
+    sources: Mapping[str, str] = field(default_factory=dict)
+    system_snapshots: frozenset[str] = frozenset()
 
     def has(self, disk: Disk) -> bool:
         if disk.volume is not None:

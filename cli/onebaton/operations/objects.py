@@ -2,6 +2,7 @@
 
 import copy
 import json
+import zlib
 from collections.abc import Mapping
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
@@ -83,6 +84,11 @@ def parse_vm(vm: Element, base_paths: Mapping[int, str]) -> VmOperation:
         backup_datastore=number(vm, "BACKUPS/BACKUP_CONFIG/LAST_DATASTORE_ID"),
         backup_job=number(vm, "BACKUPS/BACKUP_CONFIG/BACKUP_JOB_ID"),
         freeze=(vm.findtext("BACKUPS/BACKUP_CONFIG/FS_FREEZE") or "NONE").upper(),
+        is_incremental=(vm.findtext("BACKUPS/BACKUP_CONFIG/MODE") or "FULL").upper() != "FULL",
+        system_snapshots=tuple(
+            snapshot.findtext("HYPERVISOR_ID", "") for snapshot in vm.iterfind("TEMPLATE/SNAPSHOT")
+        ),
+        error_digest=zlib.crc32(vm.findtext("USER_TEMPLATE/ERROR", "").encode()),
     )
 
 
@@ -148,6 +154,8 @@ def parse_image(
         began_at=number(image, "REGTIME"),
         is_dated=is_new,
         is_new=is_new,
+        driver=datastore.findtext("DS_MAD", ""),
+        has_path=bool(image.findtext("PATH")),
         saved_from=saved_from if saved_from >= 0 and state != "DELETE" else None,
         volume=volume,
         # As the drivers choose it.

@@ -14,6 +14,7 @@ class Decision:
     :param key: of the operation; ``subject`` describes it.
     :param follow_up: a request that has yet to be repeated for the VM ``id``.
     :param is_sending: that request may have been sent.
+    :param error_digest: the VM's before a repetition, as long as the result of that is unknown.
     """
 
     key: str
@@ -26,6 +27,7 @@ class Decision:
     command: str = ""
     follow_up: Call | None = None
     is_sending: bool = False
+    error_digest: int | None = None
 
     def __str__(self) -> str:
         remedy = f". To end it, {self.command}" if self.command else ""

@@ -19,10 +19,11 @@ from onebaton.errors import (
 from onebaton.lists import name_some
 from onebaton.model.world import World
 from onebaton.operations import rules
-from onebaton.operations.actions import Action, Call, Verdict, Wait, show_error
+from onebaton.operations.actions import BY_HAND, Action, Call, Verdict, Wait, show_error, undecided
 from onebaton.operations.model import BOOTED, Operation, Origin, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.record import Decision, RecoveryRecord
+from onebaton.operations.vm_rules import RULES
 from onebaton.parallel import map_limited
 from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, leader_of, require_leads
@@ -32,6 +33,8 @@ from onebaton.waiting import Pending
 #: How long the drivers of a former leader are waited for.
 TIMEOUT_S = 600.0
 POLL_S = 3.0
+#: How long the results of repetitions are waited for.
+REPETITION_S = 300.0
 #: How long ``oned`` may take to apply a result.
 CONCLUDE_S = 30.0
 #: A request that a killed run has not repeated within this time is no longer repeated.
@@ -48,12 +51,20 @@ _FAULTS = (StepFailedError, ZoneRefusal, UnavailableError, DeadlineError)
 class StrandedError(StepFailedError):
     """The zone serves, and some operations need their operator."""
 
-    def __init__(self, undecided: Sequence[Decision], again: str) -> None:
-        count = plural(len(undecided), "interrupted operation needs", "interrupted operations need")
+    def __init__(self, left: Sequence[Decision], again: str) -> None:
+        count = plural(len(left), "interrupted operation needs", "interrupted operations need")
         super().__init__(
-            f"{count} a decision: {name_some([decision.subject for decision in undecided], 3)}",
-            details=[*map(str, undecided)],
-            resolution=f"The zone serves. Run these commands on the leader, then: {again}",
+            f"{count} a decision: {name_some([decision.subject for decision in left], 3)}",
+            details=[*map(str, left)],
+            resolution=f"The zone serves. Follow each remedy on the leader, then: {again}",
+        )
+
+
+def _require_running(is_stopped: Callable[[], bool]) -> None:
+    if is_stopped():
+        raise InterruptedRunError(
+            "stopped while interrupted operations were recovered",
+            resolution="To resume: onebaton recover",
         )
 
 
@@ -88,12 +99,9 @@ class Recovery:
             stranded = [op for op in found if op.origin in origins and self._is_open(op)]
             pending = [d for d in self._decisions.values() if d.follow_up is not None]
             if not stranded and not pending:
+                self._watch_repetitions(is_stopped)
                 return self._finish(found)
-            if is_stopped():
-                raise InterruptedRunError(
-                    "stopped while interrupted operations were recovered",
-                    resolution="To resume: onebaton recover",
-                )
+            _require_running(is_stopped)
             ctx.require_lock()
             keys = {operation.key for operation in stranded}
             for decision in pending:
@@ -102,6 +110,36 @@ class Recovery:
             if waits := [*filter(None, map_limited(self._handle, stranded, at_once=AT_ONCE))]:
                 ctx.reporter.progress(f"recovering {name_some(waits, 2)} ({self._waited_s:.0f} s)")
             ctx.clock.sleep(POLL_S if waits else POLL_S / 10)
+
+    def _watch_repetitions(self, is_stopped: Callable[[], bool]) -> None:
+        until_s = self._waited_s + REPETITION_S * self._ctx.deadline_factor
+        while running := [
+            decision.subject
+            for decision in [*self._decisions.values()]
+            if not self._record_result(decision, is_late=self._waited_s >= until_s)
+        ]:
+            _require_running(is_stopped)
+            self._ctx.reporter.progress(f"waiting for the repetition of {name_some(running, 2)}")
+            self._ctx.clock.sleep(POLL_S)
+
+    def _record_result(self, decision: Decision, *, is_late: bool) -> bool:
+        """Returns ``False`` while a repetition is to be waited for."""
+        if decision.outcome != "repeated" or decision.error_digest is None:
+            return True
+        vm = self._operations.read_vm(self._leader, decision.id)
+        see = f"see `onevm show {vm.id}`"
+        if vm.state.endswith("_FAILURE") or vm.error_digest not in (0, decision.error_digest):
+            reason = f"its repetition failed, and it is {vm.state}: {see}"
+            decision = replace(decision, outcome="failed", reason=reason)
+            self._ctx.reporter.warn(str(decision))
+        # A repeated request adds one history record. More are from later requests.
+        elif vm.state in RULES and vm.serial <= decision.serial + 1:
+            if not is_late:
+                return False
+            reason = f"{decision.reason}. The repetition has not ended yet: {see}"
+            decision = replace(decision, reason=reason)
+        self._save(replace(decision, error_digest=None))
+        return True
 
     def _finish(self, found: Sequence[Operation]) -> list[Decision]:
         """Without stranded operations, nothing is left that a stale database could misjudge."""
@@ -157,7 +195,7 @@ class Recovery:
         answer = rules.decide(operation, found, waited_s=self._waited_s, now=now)
         if self._is_stale and isinstance(answer, Verdict) and rules.trusts_database(answer):
             doubt = "after a rollback or a restore, the request may have been served already"
-            return rules.leave(operation, f"{answer.reason}, and {doubt}")
+            return undecided(f"{answer.reason}, and {doubt}", BY_HAND)
         return answer
 
     def _has_moved_on(self, operation: Operation) -> bool:
@@ -173,6 +211,8 @@ class Recovery:
             *(operation.key, operation.id, operation.serial, str(operation), self._ctx.clock.now()),
             *(verdict.outcome, verdict.reason, verdict.command, verdict.follow_up),
         )
+        if verdict.outcome == "repeated" and isinstance(operation, VmOperation):
+            decision = replace(decision, error_digest=operation.error_digest)
         self._save(decision)
         self._perform(operation, verdict.actions)
         self._ctx.reporter.note(str(decision))
@@ -203,7 +243,10 @@ class Recovery:
         vm, request = self._operations.read_vm(self._leader, decision.id), decision.follow_up
         now, refusal = self._ctx.clock.now(), "the VM has been used since, or an hour has passed"
         is_unchanged = vm.state in _AT_REST and vm.serial == decision.serial
-        if request is not None and is_unchanged and now < decision.at + FOLLOW_UP_S:
+        # The VM's mode may have changed, or an earlier release may have recorded the request.
+        if request is not None and "backup" in request.method and vm.is_incremental:
+            refusal = f"its next backup needs `onevm backup --reset -d DATASTORE {vm.id}`"
+        elif request is not None and is_unchanged and now < decision.at + FOLLOW_UP_S:
             self._save(replace(decision, is_sending=True))
             try:
                 self._operations.perform(self._leader, vm, request)

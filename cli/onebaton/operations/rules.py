@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from enum import Enum
 
-from onebaton.operations import actions, image_rules, service_rules, vm_rules
+from onebaton.operations import actions, image_rules, remedies, service_rules, vm_rules
 from onebaton.operations.actions import Program, Verdict, Wait
 from onebaton.operations.model import (
     ImageOperation,
@@ -13,6 +13,10 @@ from onebaton.operations.model import (
     ServiceOperation,
     VmOperation,
 )
+from onebaton.operations.proven import classify, is_proven
+
+#: In these states a driver changes no data that is worth keeping, and pauses no guest.
+_HARMLESS = ("CLONING", "PROLOG", "BOOT", "BOOT_POWEROFF", "BOOT_UNDEPLOY", "SHUTDOWN_POWEROFF")
 
 
 class Cost(Enum):
@@ -24,54 +28,85 @@ class Cost(Enum):
     FAILURE = "failure"
     #: An operator has to look at it.
     REPAIR = "repair"
+    #: It may also damage data, leave it on the former leader, or leave a guest paused.
+    HARM = "harm"
 
 
 def cost_of(operation: Operation) -> Cost:
+    if is_proven(operation):
+        return Cost.FAILURE if isinstance(operation, ImageOperation) else Cost.DELAY
+    return Cost.REPAIR if _is_harmless(operation) else Cost.HARM
+
+
+def _is_harmless(operation: Operation) -> bool:
     match operation:
-        case VmOperation() if not vm_rules.can_finish(operation):
-            return Cost.REPAIR
-        case ImageOperation() if not image_rules.can_finish(operation):
-            return Cost.FAILURE if image_rules.can_fail(operation) else Cost.REPAIR
-    return Cost.DELAY
+        case VmOperation(state="SHUTDOWN" | "EPILOG", has_left_host=False):
+            return not any(disk.is_persistent and not disk.volume for disk in operation.disks)
+        case ImageOperation(driver="ceph", saved_from=None):
+            return operation.is_new or operation.state == "DELETE"
+    return operation.state in _HARMLESS
 
 
 def list_places(operation: Operation) -> tuple[Place, ...]:
     match operation:
         case VmOperation():
-            return vm_rules.list_places(operation)
+            return operation.places
         case ImageOperation():
-            return image_rules.list_places(operation)
+            return (Place(operation.bridge, ""),)
     return ()
 
 
 def decide(
     operation: Operation, found: Mapping[Place, Inspection], *, waited_s: float, now: float
 ) -> Verdict | Wait:
+    """Only the answer for a proven operation has actions."""
+    if busy := [place for place, seen in found.items() if seen.is_busy]:
+        reason = f"the former leader's driver still works on {busy[0].host or 'the leader'}"
+        if isinstance(operation, VmOperation) and is_proven(operation):
+            return Wait(reason, vm_rules.stop_backup(operation, found))
+        return Wait(reason)
+    if is_proven(operation):
+        match operation:
+            case VmOperation():
+                return vm_rules.RULES[operation.state](vm_rules.Case(operation, found, now))
+            case ImageOperation():
+                return image_rules.decide(operation, found, now)
+            case ServiceOperation():
+                return service_rules.decide(operation, waited_s, now)
+    return _advise(operation, found, waited_s)
+
+
+def _advise(
+    operation: Operation, found: Mapping[Place, Inspection], waited_s: float
+) -> Verdict | Wait:
+    reason = f"no recovery is proven safe for {classify(operation)}"
     match operation:
         case VmOperation():
-            return vm_rules.decide(operation, found, now)
+            reason += f"; {vm_rules.describe_domains(found)}" if found else ""
+            return actions.undecided(reason, remedies.advise(operation, found))
         case ImageOperation():
-            return image_rules.decide(operation, found, now)
+            return actions.undecided(reason, image_rules.advise(operation))
+        case ServiceOperation() if operation.is_growing or waited_s < service_rules.START_S:
+            return Wait("OneFlow may still deploy it")
         case ServiceOperation():
-            return service_rules.decide(operation, waited_s, now)
-    return leave(operation, "it waits for the backup of a VM that has none running")
+            return service_rules.leave(operation, "its deployment was not saved")
+    job = operation.id
+    return actions.undecided(
+        "it waits for the backup of a VM that has none running",
+        f"run `onebackupjob cancel {job}`. Reset that VM's incremental backups, if it has any, "
+        "before the job runs again",
+    )
 
 
 def leave(operation: Operation, reason: str) -> Verdict:
-    """Leave an operation to the operator."""
-    match operation:
-        case VmOperation():
-            return vm_rules.leave(operation, reason)
-        case ImageOperation():
-            return image_rules.leave(operation, reason)
-        case ServiceOperation():
-            return service_rules.leave(operation, reason)
-    job = operation.id
-    command = f"run `onebackupjob cancel {job}`, then `onebackupjob backup {job}`"
-    return actions.undecided(reason, command)
+    """Leave an operation whose progress is unknown, so that no command is known to be safe."""
+    if isinstance(operation, ServiceOperation):
+        return service_rules.leave(operation, reason)
+    remedy = f"run `onebaton recover` once that has changed, or {actions.BY_HAND}"
+    return actions.undecided(reason, remedy)
 
 
 def trusts_database(verdict: Verdict) -> bool:
-    """Whether it repeats a request or removes data, which is wrong if the request was served."""
+    """Whether it or its remedy may repeat a request or remove data, though that was served."""
     removes = any(isinstance(step, Program) and step.removes_data for step in verdict.actions)
-    return verdict.outcome == "repeated" or removes
+    return verdict.outcome in ("repeated", "undecided") or removes

@@ -11,7 +11,7 @@ from typing import Any
 from xml.sax.saxutils import escape
 
 from onebaton.operations import actions
-from onebaton.operations.actions import Call, Once, Verdict, Wait
+from onebaton.operations.actions import Call, Verdict, Wait
 from onebaton.operations.model import ServiceOperation
 
 #: The state of a service whose deployment was not saved. OneFlow does not resume it.
@@ -20,7 +20,7 @@ SCALING = "SCALING"
 #: The number of the state RUNNING, of a service and of a role.
 _RUNNING = 2
 #: In the other states OneFlow may be about to save the service.
-_STABLE = (PENDING, "RUNNING", "WARNING", "COOLDOWN", "HOLD")
+_STABLE = ("RUNNING", "WARNING", "COOLDOWN", "HOLD")
 #: For how long OneFlow may take to start on a new leader.
 START_S = 45.0
 #: The states of a service from the beginning of a scaling that has not failed.
@@ -71,12 +71,7 @@ def decide(service: ServiceOperation, waited_s: float, now: float) -> Verdict | 
         return Wait("OneFlow is changing it")
     if service.strays:
         return _adopt(service, now)
-    if service.state != PENDING:
-        return _shrink(service, now)
-    if waited_s < START_S:
-        return Wait("OneFlow is starting")
-    again = Once(("oneflow", "recover", str(service.id)))
-    return Verdict("repeated", "its deployment had not been saved", (again,))
+    return _shrink(service, now)
 
 
 def leave(service: ServiceOperation, reason: str) -> Verdict:

@@ -75,7 +75,12 @@ class Survey:
         images = (self._find("image.info", image) for image in objects.list_cloning_images(info))
         states = {image.findtext("STATE") for image in images if image is not None}
         vm_operation = objects.parse_vm(info, self._base_paths)
-        return replace(vm_operation, awaits_images=not states.isdisjoint(("4", "9", "10")))
+        backups = self._datastores.get(vm_operation.backup_datastore, Element("DATASTORE"))
+        return replace(
+            vm_operation,
+            awaits_images=not states.isdisjoint(("4", "9", "10")),
+            backup_driver=backups.findtext("DS_MAD", ""),
+        )
 
     def read_service_body(self, service: int) -> str:
         document = self._find("document.info", service)

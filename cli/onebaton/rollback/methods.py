@@ -93,9 +93,10 @@ class KeepWrites(Method):
             conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
             notes = conversion.prepare()
             _catch_up(ctx, conversion, source)
-            afterwards.enter_context(ctx.guard.quiesce(switch.world))
+            look_again = afterwards.enter_context(ctx.guard.quiesce(switch.world))
             leader = switch.new.find_leader()
             conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
+            look_again()
             switch.begin(self.kind)
             try:
                 _finish(switch, conversion, leader)
@@ -160,11 +161,12 @@ class DiscardWrites(Method):
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
         sides = switch.sides
-        with self.reversal.compare(sides) as comparison:
+        with self.reversal.compare(sides) as comparison, ExitStack() as afterwards:
             found = losses.compare(comparison, sides)
             if is_undecided(switch.world, switch.record):
                 losses.require_accepted(found, switch.ctx.accepted, self.again)
             comparison.align()
+            afterwards.enter_context(switch.ctx.guard.quiesce(switch.world))
             leader = switch.new.find_leader()
             switch.begin(self.kind)
             source = switch.stop_new(leader)

@@ -34,6 +34,7 @@ from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
+from onebaton.usecases.operation_wait import OperationWait
 from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
 
@@ -136,11 +137,19 @@ class Change:
                 runner = Runner(
                     ctx, events, partial(observer, context), decide, stop, resume, self.numbers
                 )
-                reached = staged(runner).reached if staged else lambda _world, _plan: Clearance.GO
+                reached = staged(runner).reached if staged else self._make_wait(runner)
                 if probed == "nothing":
                     runner.run(reached)
                 else:
                     self._run_and_recover(runner, reached, is_staged=staged is not None)
+
+    def _make_wait(self, runner: Runner) -> Callable[[World, Plan], Clearance]:
+        options, guard = self.context.options, runner.ctx.guard
+        if not isinstance(guard, DowntimeGuard):
+            return lambda _world, _plan: Clearance.GO
+        allowed_s = self.context.config.stages.interrupt_after_s
+        allowed_s = 0 if options.interrupts_operations else allowed_s
+        return OperationWait(runner, guard, allowed_s, options, self.command).reached
 
     def _run_and_recover(
         self, runner: Runner, reached: Callable[[World, Plan], Clearance], *, is_staged: bool
@@ -374,7 +383,9 @@ def name_run(context: Context, command: str) -> str:
 def warn_of_operations(context: Context, world: World, plan: Plan) -> None:
     hands_over = any(isinstance(step, HandOver) for step in plan.steps)
     if hands_over and (running := operations(context.api, world)):
-        context.reporter.warn(f"the leader change interrupts running operations: {running}")
+        context.reporter.warn(
+            f"the leader change waits for or interrupts running operations: {running}"
+        )
 
 
 def require_no_clone(context: Context, what: str) -> None:

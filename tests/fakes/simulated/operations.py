@@ -34,14 +34,16 @@ if TYPE_CHECKING:
 
 HERE, THERE = Place("kvm1", "/vm", 101, "ceph"), Place("kvm2", "/vm", 101, "ceph")
 VOLUME = Volume("one/disk")
-#: The state of each kind of operation. No rule ends the last one.
+#: The state of each kind of operation. No rule ends those of ``UNPROVEN``.
 STATES = {
     **{"prolog": "PROLOG", "boot": "BOOT", "epilog": "EPILOG", "migrate": "MIGRATE"},
-    **{"terminate-hard": "SHUTDOWN", "poweroff": "SHUTDOWN_POWEROFF", "backup": "BACKUP"},
+    **{"terminate-hard": "SHUTDOWN", "poweroff-hard": "SHUTDOWN_POWEROFF", "backup": "BACKUP"},
     **{"disk-attach": "HOTPLUG", "disk-detach": "HOTPLUG", "snapshot": "DISK_SNAPSHOT"},
     **{"image": "LOCKED", "scale": "RUNNING", "resize": "DISK_RESIZE"},
+    **{"poweroff": "SHUTDOWN_POWEROFF", "increment": "BACKUP"},
 }
-RECOVERABLE = tuple(kind for kind in STATES if kind != "resize")
+UNPROVEN = ("resize", "poweroff", "increment")
+RECOVERABLE = tuple(kind for kind in STATES if kind not in UNPROVEN)
 #: Their driver's work is of no use without its answer, and may be done again.
 _REPEATABLE = ("prolog", "backup", "image")
 
@@ -53,6 +55,7 @@ class Request:
     :ivar owner: the leader and term whose driver has it; ``None`` once the object is at rest.
     :ivar outlives: the driver's command on the host reaches its end without that leader.
     :ivar is_served: the database says so.
+    :ivar fails: its driver ends with an error.
     """
 
     id: int
@@ -68,6 +71,7 @@ class Request:
     has_volume: bool = False
     has_error: bool = False
     is_working: bool = True
+    fails: bool = False
 
 
 @dataclass
@@ -105,6 +109,8 @@ class SimulatedOperations:
         for request in (r for r in self.requests if r.is_working):
             if request.owner != tenure and not request.outlives:
                 request.is_working = False
+            elif now >= request.ends_at and request.fails:
+                request.owner, request.has_error, request.is_working = None, True, False
             elif now >= request.ends_at:
                 is_new = not request.has_effect or request.kind in _REPEATABLE
                 insist(is_new, f"{request} took effect twice")
@@ -123,7 +129,7 @@ class SimulatedOperations:
     def end_by_hand(self) -> None:
         """The operator follows the advice for what no rule ends."""
         for request in self.list_stranded():
-            if request.kind == "resize" and not request.is_working:
+            if request.kind in UNPROVEN and not request.is_working:
                 request.owner, request.is_served = None, request.has_effect
                 request.has_error = not request.has_effect
 
@@ -151,20 +157,34 @@ class SimulatedOperations:
         state = STATES[kind] if request.owner else "RUNNING"
         if kind == "image":
             return ImageOperation(
-                **common, state=state, origin=origin, is_new=True, volume=VOLUME, bridge="kvm1"
+                **common,
+                state=state,
+                origin=origin,
+                is_new=True,
+                volume=VOLUME,
+                bridge="kvm1",
+                driver="ceph",
             )
         if kind == "scale":
             body = json.dumps({"roles": [{"name": "web", "cardinality": 0, "nodes": []}]})
             strays = (StrayVm(request.id, "web"),)
             return ServiceOperation(**common, state=state, origin=origin, body=body, strays=strays)
         disk = Disk(
-            id=0, target="sda", driver="ceph", volume=VOLUME, is_changing=True, snapshot="0"
+            id=0,
+            target="sda",
+            datastore=100,
+            driver="ceph",
+            volume=VOLUME,
+            is_changing=True,
+            snapshot="0",
         )
         return VmOperation(
             **common,
             **{"state": state, "origin": origin, "serial": request.serial},
             **{"place": HERE, "previous_place": THERE, "action": kind, "previous_action": kind},
             **{"disks": (disk,), "networks": ("fw",), "backup_datastore": 102},
+            **{"backup_driver": "rsync", "is_incremental": kind == "increment"},
+            error_digest=int(request.has_error),
         )
 
     def list_running(self, leader):
@@ -201,7 +221,7 @@ class SimulatedOperations:
         kind, is_done = request.kind, request.has_effect
         runs = {
             **{"prolog": False, "epilog": False, "image": False, "boot": is_done},
-            **{"terminate-hard": not is_done, "poweroff": not is_done},
+            **{"terminate-hard": not is_done, "poweroff-hard": not is_done},
             "migrate": is_done == (place == HERE),
         }.get(kind, True)
         is_plugged = is_done == (kind == "disk-attach")
@@ -221,6 +241,7 @@ class SimulatedOperations:
         words = action.method if isinstance(action, Call) else " ".join(action.words[:3])
         with self.cluster.change(f"{words or 'mark'} for {request.kind} {request.id}"):
             self._reach(leader)
+            insist(request.kind not in UNPROVEN, f"{action} for the unproven {request}")
             is_harmless = action == Once() or words == "vm.update"
             insist(is_harmless or not request.is_working, f"{action} while {request} is at work")
             self.performed[f"{words} {request.id}"] += 1
@@ -236,9 +257,9 @@ class SimulatedOperations:
     def _call(self, request: Request, method: str, arguments: tuple) -> None:
         if method in ("vm.update", "image.update"):
             request.has_error = True
-        elif method in ("vm.action", "vm.detach", "vm.backup"):
+        elif method in ("vm.detach", "vm.backup"):
             insist(request.owner is None and not request.is_served, f"{request} is asked twice")
-            request.serial += method != "vm.action"
+            request.serial += 1
             self._start(request)
         elif method != "image.unlock":
             insist(request.owner is not None, f"{method} for {request}, which has ended")

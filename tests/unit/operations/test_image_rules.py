@@ -1,6 +1,7 @@
 """The statements that end an image's operation, run on a real database."""
 
 import sqlite3
+from dataclasses import replace
 
 import pytest
 
@@ -13,10 +14,11 @@ BODY = (
     "<CLONING_OPS>{}</CLONING_OPS><CLONES>{}</CLONES>"
 )
 VOLUME = Volume("one/one-9")
+NEW = ImageOperation(id=9, name="copy", state="LOCKED", is_new=True, driver="ceph")
 
 
 def decide(seen: Inspection | None = None, **fields):
-    image = ImageOperation(**{"id": 9, "name": "copy", "state": "LOCKED", "is_new": True, **fields})
+    image = replace(NEW, **fields)
     found = dict.fromkeys(rules.list_places(image), seen or Inspection())
     return rules.decide(image, found, waited_s=0.0, now=0.0)
 
@@ -57,13 +59,19 @@ def test_a_failed_clone_no_longer_names_its_source():
     assert apply(failure, 9, body.format(4, 0, 0, "", 0)) == body.format(5, 0, 0, "", -1)
 
 
-@pytest.mark.parametrize(("volumes", "is_forced"), [({VOLUME.name: {}}, False), ({}, True)])
-def test_a_deletion_is_forced_only_if_the_volume_is_gone(volumes, is_forced):
-    verdict = decide(Inspection(volumes=volumes), state="DELETE", is_new=False, volume=VOLUME)
-    assert ("--force" in verdict.actions[0].words) is is_forced
-
-
-@pytest.mark.parametrize("fields", [{"is_new": False}, {"saved_from": 3}])
-def test_an_image_with_data_is_never_touched(fields):
+@pytest.mark.parametrize(
+    ("fields", "cost", "may_be_deleted"),
+    [
+        ({"is_new": False}, rules.Cost.HARM, False),
+        ({"saved_from": 3}, rules.Cost.HARM, False),
+        ({"driver": "fs"}, rules.Cost.HARM, True),
+        ({"driver": "fs", "state": "DELETE", "is_new": False}, rules.Cost.HARM, True),
+        ({"state": "DELETE", "is_new": False}, rules.Cost.REPAIR, True),
+        ({"has_path": True}, rules.Cost.REPAIR, True),
+    ],
+)
+def test_other_images_are_waited_for_and_never_touched(fields, cost, may_be_deleted):
     verdict = decide(**fields)
     assert (verdict.outcome, verdict.actions) == ("undecided", ())
+    assert ("oneimage delete" in verdict.command) is may_be_deleted
+    assert rules.cost_of(replace(NEW, **fields)) is cost

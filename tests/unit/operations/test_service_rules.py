@@ -5,7 +5,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from onebaton.operations.actions import Once, Wait
+from onebaton.operations import rules
+from onebaton.operations.actions import Wait
 from onebaton.operations.model import ServiceOperation, StrayVm
 from onebaton.operations.service_rules import START_S, decide, find_shrinking
 
@@ -41,10 +42,11 @@ def test_a_service_that_oneflow_is_changing_is_not_written(busy):
     assert isinstance(decide(busy, 1000.0, 0.0), Wait)
 
 
-def test_a_pending_service_is_deployed_once_oneflow_has_started():
+def test_a_pending_service_is_named_once_oneflow_has_started():
     pending = service("PENDING", strays=())
-    assert isinstance(decide(pending, 0.0, 0.0), Wait)
-    assert decide(pending, START_S, 0.0).actions == (Once(("oneflow", "recover", "3")),)
+    assert isinstance(rules.decide(pending, {}, waited_s=0.0, now=0.0), Wait)
+    verdict = rules.decide(pending, {}, waited_s=START_S, now=0.0)
+    assert (verdict.actions, verdict.command) == ((), "run `oneflow recover 3`")
 
 
 SHRINKING = ("Role web scaling down from 2 to 1 nodes", "New state: SCALING", "New state: RUNNING")

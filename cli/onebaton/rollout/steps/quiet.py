@@ -18,7 +18,7 @@ class OperationGuard:
     :ivar postponed_for: the operations for which that was last postponed.
     """
 
-    may_interrupt = True
+    may_interrupt = False
     postponed_for = ""
 
     def describe_awaited(self, world: World) -> str:
