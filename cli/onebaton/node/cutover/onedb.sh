@@ -47,6 +47,7 @@ out=$(mktemp)
 trap 'rm -f "$out" "$out.peak" "$out.rb"' EXIT
 (umask 022; set -C; cat > "$out.rb") <<'RUBY'
 source onedb.rb
+source floating_leases.rb
 RUBY
 begin=$(date +%s%N)
 set -m

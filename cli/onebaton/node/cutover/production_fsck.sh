@@ -2,6 +2,7 @@
 # Run the installed release's `onedb fsck --dry` on an old server, and print what onedb.sh prints.
 # It only reads. Releases before 6.10 have no such option; the status is then 255.
 source ../database/sqlite.sh
+source floating_leases.sh
 
 as_oneadmin() { runuser -u oneadmin -- env HOME=/var/lib/one "$@" </dev/null; }
 cd /
@@ -24,7 +25,9 @@ if uses_sqlite; then
   sqlite copy <<< "$scratch/one.db"
   options=(--sqlite "$scratch/one.db")
 fi
+write_fsck_correction "$scratch/leases.rb"
 status=0
-as_oneadmin nice -n 19 onedb fsck --dry -v ${options[@]+"${options[@]}"} &> "$scratch/out" || status=$?
+as_oneadmin "RUBYOPT=-r$scratch/leases.rb" nice -n 19 \
+  onedb fsck --dry -v ${options[@]+"${options[@]}"} &> "$scratch/out" || status=$?
 printf '%s\n0\n\n' "$status"
 cat "$scratch/out"

@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+
+# write_fsck_correction FILE: for `RUBYOPT=-rFILE onedb fsck`, which runs as oneadmin.
+write_fsck_correction() {
+  (umask 022; set -C; cat > "$1") <<'RUBY'
+source floating_leases.rb
+RUBY
+}
