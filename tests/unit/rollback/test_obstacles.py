@@ -1,12 +1,14 @@
 """What an older release cannot hold or run is named."""
 
 import pytest
-from tests.fakes.rows import row
+from tests.fakes.rows import Rows, row
 
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.downgrade.obstacles import Obstacles
 
 TO_6_10 = Obstacles(Chain("6.10.0", "7.4.0", "6.10.0"), {"tm/local", "auth/saml"})
+QINQ = "<VN_MAD>802.1Q</VN_MAD><TEMPLATE><CVLANS>5-7</CVLANS></TEMPLATE>"
+TRUNK = "<VN_MAD>bridge</VN_MAD><TEMPLATE><VLAN_TAGGED_ID>5-7</VLAN_TAGGED_ID></TEMPLATE>"
 #: The kind, the table, the path, a value that uses the feature, and one that does not.
 CASES = [
     ("vtpm", "vm_pool", "TEMPLATE/TPM/MODEL", "tpm-crb", ""),
@@ -33,6 +35,9 @@ CASES = [
     ("router-role", "document_pool", "TEMPLATE/BODY", '{"type": "vr"}', '{"name": "vr"}'),
     ("oneform", "document_pool", "TYPE", "104", "400"),
     ("oneks", "document_pool", "TYPE", "121", "400"),
+    ("restic-s3", "datastore_pool", "TEMPLATE/RESTIC_BACKEND", "s3", "SFTP"),
+    ("vlan-filter", "network_pool", "", QINQ, QINQ.replace("802.1Q", "ovswitch")),
+    ("vlan-filter", "network_pool", "", TRUNK, TRUNK.replace("5-7", "")),
     ("missing-driver", "datastore_pool", "TM_MAD", "local", "ssh"),
     ("missing-driver", "user_pool", "AUTH_DRIVER", "saml", "ldap"),
 ]
@@ -48,20 +53,47 @@ def make(table: str, path: str, value: str, **columns: object):
 @pytest.mark.parametrize(("kind", "table", "path", "used", "unused"), CASES)
 def test_a_feature_is_named_only_if_it_is_used(kind, table, path, used, unused):
     using = make(table, path, used)
-    assert [(one.id, one.subjects) for one in TO_6_10.find(using)] == [(kind, (str(using),))]
+    assert [(one.id, one.subjects) for one in TO_6_10.find(using, Rows())] == [
+        (kind, (str(using),))
+    ]
     assert any(marker in using.text("body") for marker in TO_6_10.markers[table])
-    assert not [*TO_6_10.find(make(table, path, unused))]
+    assert not [*TO_6_10.find(make(table, path, unused), Rows())]
 
 
 def test_every_feature_has_a_case():
-    assert {feature.id for feature in TO_6_10.chain.features} <= {case[0] for case in CASES}
+    tested = {"ceph-qcow2-chain", *(case[0] for case in CASES)}
+    assert {feature.id for feature in TO_6_10.chain.features} <= tested
 
 
 def test_a_terminated_vm_is_no_obstacle():
-    assert not [*TO_6_10.find(make(*CASES[0][1:4], state=6))]
+    assert not [*TO_6_10.find(make(*CASES[0][1:4], state=6), Rows())]
 
 
 @pytest.mark.parametrize(("old_version", "count"), [("7.0.0", 1), ("7.0.1", 0)])
 def test_the_old_patch_release_counts(old_version, count):
     obstacles = Obstacles(Chain("7.0.0", "7.4.0", old_version), ())
-    assert len([*obstacles.find(make(*CASES[0][1:4]))]) == count
+    assert len([*obstacles.find(make(*CASES[0][1:4]), Rows())]) == count
+
+
+@pytest.mark.parametrize(
+    ("old_version", "backup", "kind", "blocks"),
+    [
+        ("6.10.1", 3, "raw", True),
+        ("7.0.0", 3, "raw", True),
+        ("7.0.0", 3, "rbd", False),
+        ("7.0.0", -1, "raw", False),
+        ("7.0.1", 3, "raw", False),
+    ],
+)
+def test_a_ceph_chain_must_have_the_old_releases_format(old_version, backup, kind, blocks):
+    chain = f"<MODE>INCREMENT</MODE><INCREMENTAL_BACKUP_ID>{backup}</INCREMENTAL_BACKUP_ID>"
+    vm = make("vm_pool", "BACKUPS/BACKUP_CONFIG", chain)
+    images = Rows(row("image_pool", f"<FORMAT>{kind}</FORMAT>", 3))
+    found = Obstacles(Chain("6.10.0", "7.4.0", old_version), ()).find(vm, images)
+    assert [one.id for one in found] == ["ceph-qcow2-chain"] * blocks
+
+
+def test_an_attribute_that_the_old_release_ignored_before_the_cut_may_stay():
+    network = row("network_pool", QINQ)
+    assert not [*TO_6_10.find(network, Rows(), network)]
+    assert [*TO_6_10.find(network, Rows(), row("network_pool", ""))]

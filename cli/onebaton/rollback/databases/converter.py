@@ -36,7 +36,8 @@ class Converter:
                 keys = find_differing(self.old.reader, new.reader, table, scope.get(name, ()))
                 found += self._convert_rows(new, table, keys | (annotated.get(name) or set()))
             elif name in self.obstacles.markers:
-                found += [one for row in new.search(name, "") for one in self.obstacles.find(row)]
+                for row in new.search(name, ""):
+                    found += self.obstacles.find(row, new)
         return found
 
     def _update_annotations(self, new: Snapshot) -> Scope:
@@ -59,7 +60,8 @@ class Converter:
             changed = {}
             for pair in pairs:
                 try:
-                    yield from self.obstacles.find(pair.new) if pair.new is not None else ()
+                    if pair.new is not None:
+                        yield from self.obstacles.find(pair.new, new, pair.old)
                     row = self.obstacles.chain.convert(pair, new, self._annotations)
                 except ValueError as error:
                     yield _unconvertible(pair, error)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from onebaton.lists import grouped
 from onebaton.model.finding import Finding
 from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.step import Feature, Setting
+from onebaton.rollback.downgrade.step import Feature, NewDatabase, Setting
 from onebaton.rollback.rows import Row, select
 from onebaton.zone.api import DONE
 
@@ -41,12 +41,14 @@ class Obstacles:
         markers = grouped((t, m) for one in features for t in one.tables for m in one.markers)
         return markers | {table: [""] for table in _DRIVERS}
 
-    def find(self, row: Row) -> Iterator[Finding]:
-        """Raises ValueError if the row is damaged."""
+    def find(self, row: Row, database: NewDatabase, old: Row | None = None) -> Iterator[Finding]:
+        """``old`` is the same row in the old database. Raises ValueError if a row is damaged."""
         if row.table == "vm_pool" and row.text("state") == str(DONE):
             return
         for feature in self.chain.features:
-            if row.table in feature.tables and select(row.xml, feature.xpath):
+            if row.table not in feature.tables or not _is_used(feature, row, database):
+                continue
+            if not (feature.is_ignored and old is not None and _is_used(feature, old, database)):
                 yield self.describe(str(row), feature)
         for path, directory in _DRIVERS.get(row.table, {}).items():
             named = {f"{directory}/{element.text}" for element in row.xml.iterfind(path)}
@@ -63,3 +65,12 @@ class Obstacles:
         evidence = f"that needs {feature.since}, and the old servers run {self.chain.old_version}"
         what = f"{subject} {feature.what}"
         return Finding(feature.id, what, evidence, feature.remedy, subjects=(subject,))
+
+
+def _is_used(feature: Feature, row: Row, database: NewDatabase) -> bool:
+    found = select(row.xml, feature.xpath)
+    if feature.referred is None:
+        return bool(found)
+    table, xpath = feature.referred
+    others = (database.read(table, int(element.text or "")) for element in found)
+    return any(other is not None and select(other.xml, xpath) for other in others)

@@ -45,6 +45,9 @@ class Feature:
 
     :param xpath: selects something in the body of a row that uses it.
     :param markers: every such body contains one of them; they narrow the search in a large table.
+    :param referred: a table and an XPath. Then ``xpath`` selects ids in that table, and the feature
+        is used only if this XPath selects something in such a row.
+    :param is_ignored: older releases ignore it, so an object that had it at the cut may keep it.
     """
 
     id: str
@@ -54,6 +57,8 @@ class Feature:
     xpath: str
     remedy: str
     markers: tuple[str, ...] = ("",)
+    referred: tuple[str, str] | None = None
+    is_ignored: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -136,6 +136,27 @@ STEP = Downgrade(
             "Take a full backup of its VM, and delete this one (`oneimage delete`).",
             markers=("<INCREMENT>",),
         ),
+        Feature(
+            *("ceph-qcow2-chain", "7.0.1", "has a chain of Ceph backups in qcow2", ("vm_pool",)),
+            "self::*[TEMPLATE/DISK[TYPE = 'RBD' or DISK_TYPE = 'RBD']]"
+            "/BACKUPS/BACKUP_CONFIG[MODE = 'INCREMENT']/INCREMENTAL_BACKUP_ID[. >= 0]",
+            "Set MODE = FULL in its BACKUP_CONFIG (`onevm updateconf`), which ends the chain. "
+            "Set INCREMENT again only after the rollback.",
+            markers=("[INCREMENT]",),
+            referred=("image_pool", "self::*[not(FORMAT = 'rbd')]"),
+        ),
+        Feature(
+            *("vlan-filter", "6.10.2", "has CVLANS on 802.1Q", ("network_pool",)),
+            "self::*[VN_MAD = '802.1Q']/TEMPLATE[normalize-space(CVLANS)]",
+            "Detach its NICs, and remove CVLANS (`onevnet update`).",
+            is_ignored=True,
+        ),
+        Feature(
+            *("vlan-filter", "6.10.2", "has VLAN_TAGGED_ID on a Linux bridge", ("network_pool",)),
+            "self::*[VN_MAD = 'bridge']/TEMPLATE[normalize-space(VLAN_TAGGED_ID)]",
+            "Detach its NICs, and remove VLAN_TAGGED_ID (`onevnet update`).",
+            is_ignored=True,
+        ),
     ),
     settings=(
         Setting(

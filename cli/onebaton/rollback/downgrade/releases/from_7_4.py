@@ -38,6 +38,12 @@ STEP = Downgrade(
             "and delete the partial ones.",
             markers=("<DISK_IDS>",),
         ),
+        Feature(
+            *("restic-s3", "7.4.0", "has RESTIC_BACKEND = S3", ("datastore_pool",)),
+            "TEMPLATE[re:test(RESTIC_BACKEND, '^s3$', 'i')]",
+            "Back its VMs up to another datastore (`onevm backup --reset`), and restore the "
+            "backups that you still need. Then delete its backups and the datastore.",
+        ),
     ),
     settings=(
         Setting(
