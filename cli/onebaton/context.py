@@ -22,6 +22,7 @@ from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.federation import Peer
+from onebaton.model.finding import Finding
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
@@ -368,6 +369,13 @@ class Context(contextlib.ExitStack):
         return find_references(
             self.ssh, hosts, database=config.database.name, vips=vips, paths=paths
         )
+
+    def find_edits(
+        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
+    ) -> tuple[Finding, ...]:
+        from onebaton.rollback.edits.search import EditSearch
+
+        return tuple(EditSearch(self.frontends.configuration).find(new, old, since))
 
     def take_inventory(self, hosts: Sequence[SshTarget]) -> "Inventory":
         from onebaton.adoption.inventory import take

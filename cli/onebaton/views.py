@@ -266,3 +266,5 @@ class RollbackView:
     to_version: str
     keeps_writes: bool
     obstacles: tuple[ObstacleRow, ...]
+    warnings: tuple[ObstacleRow, ...] = ()
+    not_proved: tuple[ObstacleRow, ...] = ()

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.guard import Findings
+from onebaton.cloud.guard import Findings, Generations
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey
@@ -18,6 +18,7 @@ class FakeCloud:
 
     :ivar before: what a comparison of new nodes finds.
     :ivar after: what a verification finds.
+    :ivar on_old: what a check of the old servers finds, or raises.
     :ivar compared: names of the nodes of each comparison.
     :ivar verified: the baseline of each verification, and whether it was strict.
     :ivar meanwhile: is given the world of each call.
@@ -33,6 +34,10 @@ class FakeCloud:
     meanwhile: Callable[[World], None] = lambda _world: None
     found: CloudSurvey | OnebatonError | KeyboardInterrupt = field(default_factory=CloudSurvey)
     surveyed: list[tuple[str, bool]] = field(default_factory=list)
+    on_old: Callable[[Generations], Findings] = lambda _generations: Findings()
+
+    def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
+        return self.on_old(generations)
 
     def survey(self, leader: Member, *, log_in: bool) -> CloudSurvey:
         self.surveyed.append((leader.host.name, log_in))

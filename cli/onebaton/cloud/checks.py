@@ -9,6 +9,8 @@ from onebaton.model.finding import Finding
 
 #: How many failures a message lists.
 NAMED = 20
+#: The part that marks a datastore on the machine's own disk. Hidden files are never parts.
+NOT_SHARED = ".not-shared"
 #: By kind of item: what is wrong, and the remedy.
 _MESSAGES = {
     "hypervisor": (
@@ -70,6 +72,7 @@ _MESSAGES = {
         "Check opennebula-fireedge.service and /var/log/one/fireedge.error there.",
     ),
     "canary": ("the canary VM from {name} failed", "Check its log in /var/log/one on the leader."),
+    "checks": ("{node} cannot be checked", "Check its ssh, its database and its mounts."),
     "": ("{node} lacks {name}", "Name it in inventory.carried."),
 }
 
@@ -97,6 +100,19 @@ def make_failure(item: str, node: str, evidence: str, parts: Iterable[str] = (""
 
 def passed(results: Results) -> frozenset[Key]:
     return frozenset(key for key, result in results.items() if result.status == "ok")
+
+
+def without_local_files(results: Results, leader: Results) -> Results:
+    """Files on the leader's own disk follow it, so no other node needs them.
+
+    Of the leader's own results, those of missing files remain.
+    """
+    local = {item for item, part in leader if part == NOT_SHARED}
+    return {
+        key: result
+        for key, result in results.items()
+        if key[0] not in local or (results is leader and result.status == "fail")
+    }
 
 
 def find_failures(

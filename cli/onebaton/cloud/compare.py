@@ -8,21 +8,31 @@ from itertools import compress, filterfalse
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
-from onebaton.cloud.checks import Result, Results, confirmed, find_failures, make_failure, passed
-from onebaton.cloud.guard import Cloud, Findings
+from onebaton.cloud.checks import (
+    Result,
+    Results,
+    confirmed,
+    find_failures,
+    make_failure,
+    passed,
+    without_local_files,
+)
+from onebaton.cloud.guard import Cloud, Findings, Generations
 from onebaton.cloud.monitors import read_monitors
+from onebaton.cloud.old_servers import OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import is_accepted
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError
+from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.lists import name_some
-from onebaton.model.finding import Finding
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural
+from onebaton.ports import Clock
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone
@@ -131,6 +141,21 @@ class SshCloud(Cloud):
         checked += [plural(len(hosts), "host is monitored", "hosts are monitored")] if hosts else []
         return self._classify(failures, checked=(*checked, *canary.checked))
 
+    def check_old_servers(self, generations: Generations, clock: Clock) -> Findings:
+        monitors, problem = [], "no new server leads"
+        if generations.endpoint is not None:
+            try:
+                monitors, problem = read_monitors(self.api, generations.endpoint), ""
+            except OnebatonError as error:
+                problem = error.message
+        servers = OldServers(self.probe, generations, monitors, self._is_required)
+        found = servers.check(partial(clock.sleep, PAUSE_S))
+        if not problem:
+            return found
+        what, remedy = "the storage drivers were not run", "Run `onebaton verify` afterwards."
+        unknown = Finding("datastore-drivers", what, problem, remedy, Verdict.UNKNOWN)
+        return replace(found, tolerated=(*found.tolerated, unknown))
+
     def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         return survey_cloud(self.probe, self.api, leader, log_in=log_in)
 
@@ -191,7 +216,9 @@ class SshCloud(Cloud):
             reverse_logins = probe.check_reverse_logins(host, own, services[host])
             return {**logins[host], **reverse_logins, **probe.check_local(host, targets, servers)}
 
-        return Seen(targets, on_all(hosts, rest), services)
+        found = on_all(hosts, rest)
+        results = {host: without_local_files(found[host], found[leader]) for host in hosts}
+        return Seen(targets, results, services)
 
     def _record(self, seen: Seen, leader: SshTarget, new: Services) -> Baseline:
         # A service of OpenNebula that the new image lacks was left out of image.packages.

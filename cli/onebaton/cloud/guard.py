@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.checks import NAMED, CloudError, list_failures, list_remedies
+from onebaton.cloud.checks import NAMED, CloudError, Key, list_failures, list_remedies
 from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model.facts import PremigrationStage
@@ -21,6 +21,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
+from onebaton.ports import Clock
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.situation import DesiredState, Situation, stage_of
 from onebaton.rollout.stages import Itinerary
@@ -37,11 +38,33 @@ FRESH_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """The checks' failures, short labels of what was checked, and warnings of future failures."""
+    """The checks' failures, short labels of what was checked, and warnings of future failures.
+
+    :param tolerated: failures that do not block, and checks that could not run.
+    """
 
     failures: tuple[Finding, ...] = ()
     checked: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    tolerated: tuple[Finding, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Generations:
+    """What is compared before a rollback.
+
+    :param new: the new leader, or another new node with a readable database.
+    :param old: the old servers, their leader first.
+    :param servers: their addresses or names, as their zone lists them.
+    :param passed: the old leader's checks that passed before the cut.
+    :param endpoint: the new leader's API, if there is a leader.
+    """
+
+    new: SshTarget
+    old: Sequence[SshTarget]
+    servers: frozenset[str]
+    passed: frozenset[Key]
+    endpoint: str | None
 
 
 class Cloud(Protocol):
@@ -59,6 +82,9 @@ class Cloud(Protocol):
 
         :param strict: everything has to work; otherwise only what the baseline has.
         """
+
+    def check_old_servers(self, generations: Generations, clock: Clock) -> Findings:
+        """Find what works on a new node but not on the stopped old servers."""
 
     def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         """List the drivers in use; with ``log_in``, also the software of the hypervisors."""

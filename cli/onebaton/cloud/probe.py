@@ -12,6 +12,7 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.cloud.monitors import Monitor, run_monitors
+from onebaton.cloud.storage import Directory, parse_directories
 from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
 from onebaton.model.node import SshTarget
@@ -53,6 +54,7 @@ class Targets:
     :param datastores: the directory of each, by its id.
     :param images: the names of the files that each datastore on the front-end must have.
     :param hooks: the command of each hook that runs on the leader, by its name.
+    :param datastore_ids: also of those without a directory on the front-end.
     """
 
     hypervisors: Mapping[str, str]
@@ -63,6 +65,7 @@ class Targets:
     images: Mapping[str, frozenset[str]]
     hooks: Mapping[str, str]
     monitors: Sequence[Monitor] = ()
+    datastore_ids: tuple[str, ...] = ()
 
 
 def parse_targets(output: str) -> Targets:
@@ -90,6 +93,7 @@ def parse_targets(output: str) -> Targets:
         datastores=paths,
         images={number: frozenset(names) for number, names in images.items()},
         hooks={name: command for name, command in rows["hook"] if command},
+        datastore_ids=tuple(row[0] for row in rows["datastore"]),
     )
 
 
@@ -191,6 +195,16 @@ class Probe:
             results |= {key: Result("fail") for key in keys if key not in results}
         return {**results, **run_monitors(self.ssh, host, targets.monitors)}
 
+    def read_directories(self, host: SshTarget, targets: Targets) -> Mapping[str, Directory]:
+        output = self._run(
+            host,
+            shell.script("cloud/storage.sh"),
+            "listing the datastores",
+            stdin="".join(f"{number}\t{path}\n" for number, path in targets.datastores.items()),
+            timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
+        )
+        return parse_or_raise(host.name, lambda: parse_directories(output))
+
     def check_logins(self, host: SshTarget, targets: Targets, services: Services) -> Results:
         """Log in to all hypervisors and bridges; publish a managed node's host keys."""
         remote = self._publishing(host)
@@ -211,14 +225,24 @@ class Probe:
         return results
 
     def check_reverse_logins(
-        self, host: SshTarget, hypervisors: Sequence[str], services: Services
+        self,
+        host: SshTarget,
+        hypervisors: Sequence[str],
+        services: Services,
+        *,
+        leader_name: str = "",
     ) -> Results:
-        """Have hypervisors log in to the machine by the name that its ``oned`` gives them."""
+        """Have hypervisors log in to the machine by the name that its ``oned`` gives them.
+
+        :param leader_name: the one that the leader gives them, if the machine is a foreign one.
+        """
         if not hypervisors:
             return {}
-        name, _ = self._identity(host)
+        name, _ = self.read_identity(host)
         # A name that all servers share leads to the leader: a follower is tried at its address.
-        is_shared = bool(host.identity) and name not in (host.address, host.name)
+        is_shared = name not in (host.address, host.name) and (
+            bool(host.identity) or name == leader_name
+        )
         is_vip = name in {vip.address for vip in self.config.zone.vips}
         place = host.address if is_shared or is_vip else name
         remote = shell.script(
@@ -244,7 +268,7 @@ class Probe:
         last_line = (done.stdout + done.stderr).strip().rpartition("\n")[2]
         return results | {(f"way-back:{LOCALHOST}", ""): _result(done.status == 0, last_line)}
 
-    def _identity(self, host: SshTarget) -> tuple[str, list[str]]:
+    def read_identity(self, host: SshTarget) -> tuple[str, list[str]]:
         """The name that the machine's ``oned`` gives or will give to its drivers, and its keys."""
         output = self._run(host, shell.script("cloud/identity.sh"), "reading its host name")
         first, *keys = output.splitlines()
@@ -257,7 +281,7 @@ class Probe:
         """The script that makes a node's host keys known; empty for a foreign machine."""
         if not host.identity:
             return ""
-        name, keys = self._identity(host)
+        name, keys = self.read_identity(host)
         names, mark = ",".join(dict.fromkeys((host.address, name))), f"onebaton@{host.address}"
         lines = "\n".join(f"{names} {key} {mark}" for key in keys)
         return shell.script("cloud/publish_keys.sh", lines=lines, mark=mark)

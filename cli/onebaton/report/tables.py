@@ -298,6 +298,11 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
 
 
 def _rollback(view: RollbackView) -> Parts:
+    for row in view.not_proved:
+        yield f"not proved: {row.what}: {row.evidence}"
+    for row in view.warnings:
+        yield Line(f"warning: {row.what}: {row.evidence}", "yellow")
+        yield f"→ {row.remedy}"
     for row in view.obstacles:
         yield f"{row.what}: {row.evidence}"
         yield f"→ {row.remedy}"

@@ -1,6 +1,6 @@
 """How a rollback gets from a serving new generation to old databases that may be started."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import ClassVar
@@ -84,6 +84,8 @@ class KeepWrites(Method):
     kind = RollbackMethod.KEEP
     result = "every write since the cut kept"
     reversal: Reversal
+    #: Refuses if the old servers lack something. Users may have added it during the proofs.
+    require_cloud: Callable[[World, CutoverRecord], object]
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
@@ -92,6 +94,7 @@ class KeepWrites(Method):
         with ExitStack() as afterwards:
             conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
             notes = conversion.prepare()
+            self.require_cloud(switch.world, switch.record)
             _catch_up(ctx, conversion, source)
             look_again = afterwards.enter_context(ctx.guard.quiesce(switch.world))
             leader = switch.new.find_leader()

@@ -7,6 +7,7 @@ from onebaton.context import Confirm, Context
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
+from onebaton.model.finding import Finding
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
@@ -22,6 +23,7 @@ from onebaton.rollback.plan import choose_rollback, plan_return, plan_rollback, 
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.rollback.undo import ReturnToNew, is_to_be_undone
 from onebaton.rollout.plan import Plan
+from onebaton.usecases import old_servers
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
@@ -63,6 +65,7 @@ def roll_back(
             "the reviewed rollback keeps all writes, but this one would discard them",
             resolution="See `onebaton rollback --check`.",
         )
+    warnings = _check_old_servers(context, world, record, method)
     stopped, started = ", ".join(step.stop), ", ".join(server.name for server in step.servers)
     confirm(f"stop {stopped or 'no node'} and bring {started} back{_EFFECTS[method.kind]}", "")
     with begin_change(context, command) as change:
@@ -70,11 +73,31 @@ def roll_back(
         _require_reversible(context, world, record)
         if reviewed is not None:
             reviewed.take(change.run)
-        return _carry_out(change, record, method)
+        return _carry_out(change, record, method, warnings)
 
 
-def _carry_out(change: Change, record: CutoverRecord, method: Method) -> ReportView:
-    context, notes = change.context, list[str]()
+def _check_old_servers(
+    context: Context, world: World, record: CutoverRecord, method: Method
+) -> Sequence[str]:
+    """Refuses if the cloud would not work on them. Shows the warnings, and returns them."""
+    # A run that resumes may be in the downtime, and the first one has shown them.
+    if record.state is CutoverState.ROLLING_BACK:
+        return ()
+    found: list[Finding] = []
+    if method.kind is RollbackMethod.KEEP:
+        found += old_servers.merge_servers(old_servers.require_cloud(context, world, record))
+        found += old_servers.find_references(context, world, record)
+    found += old_servers.find_edits(context, world, record)
+    warnings = [f"{one.what}: {one.evidence.rstrip('.')}. {one.remedy}" for one in found]
+    for warning in warnings:
+        context.reporter.warn(warning)
+    return warnings
+
+
+def _carry_out(
+    change: Change, record: CutoverRecord, method: Method, warnings: Sequence[str]
+) -> ReportView:
+    context, notes = change.context, [*warnings]
 
     def decide(world: World) -> Plan:
         # The last step forgets the cut-over: after it nothing is left to do.
@@ -129,8 +152,10 @@ def _choose_method(
     else:
         reasons = _explain_discarding(context, world, record)
         kind = RollbackMethod.DISCARD if reasons else RollbackMethod.KEEP
-    if kind is not RollbackMethod.DISCARD:
-        return KeepWrites(context.reversal) if kind is RollbackMethod.KEEP else Method()
+    if kind is RollbackMethod.KEEP:
+        return KeepWrites(context.reversal, partial(old_servers.require_cloud, context))
+    if kind is RollbackMethod.RESTART:
+        return Method()
     again = context.options.command_line(command)
     if is_undecided(world, record):
         sides = find_sides(world, record)

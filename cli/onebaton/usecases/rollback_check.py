@@ -8,17 +8,28 @@ from onebaton.errors import OnebatonError, RefusedError, Status
 from onebaton.lists import name_some
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import Unknown
-from onebaton.model.finding import BlockedError, Finding
+from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.model.world import World
 from onebaton.rollback import refusals
 from onebaton.rollback.plan import require_possible
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
+from onebaton.usecases import old_servers
 from onebaton.usecases.observation import observe
 from onebaton.views import ObstacleRow, RollbackView
 
 #: How often ``status --watch`` searches the database.
 REFRESH_S = 60.0
 NAMED = 5
+_BEFORE = "the rollback checks that before its downtime", "If it fails there, no server is stopped."
+_AFTER = "that shows only when they run", "Run `onebaton verify` after the rollback."
+#: What ``--check`` cannot prove, because it writes no database and starts nothing.
+_NEVER_PROVED = (
+    ObstacleRow("space", "the copies of the database and of local files fit", *_BEFORE),
+    ObstacleRow("round-trip", "the migrator reproduces the new database", *_BEFORE),
+    ObstacleRow("fsck", "the old onedb fsck finds no new error", *_BEFORE),
+    ObstacleRow("unreadable", "the old oned reads every changed object", *_BEFORE),
+    ObstacleRow("services", "the old servers' services, monitoring and hooks work", *_AFTER),
+)
 
 
 def find_obstacles(
@@ -45,9 +56,23 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
         resume = context.options.command_line("rollback")
         raise RefusedError("a rollback is in progress", resolution=f"To resume it: {resume}")
     context.role.require_reversible(record, find_sides(world, record).old)
-    found = find_obstacles(context, world, record, is_thorough=True)
-    rows = tuple(ObstacleRow(one.id, one.what, one.evidence, one.remedy) for one in found)
-    view = RollbackView(world.zone.name, record.old_release, not rows, rows)
+    obstacles = find_obstacles(context, world, record, is_thorough=True)
+    cloud = old_servers.check_cloud(context, world, record)
+    if any(one.id == "missing-driver" for one in obstacles):
+        # Such a driver's monitor fails too, and that failure's remedy would mislead.
+        cloud = [one for one in cloud if not one.id.startswith("datastore-driver:")]
+    found = (
+        *obstacles,
+        *old_servers.merge_servers(cloud),
+        *old_servers.find_references(context, world, record),
+        *old_servers.find_edits(context, world, record),
+    )
+    rows, warnings, unknown = (
+        tuple(ObstacleRow(f.id, f.what, f.evidence, f.remedy) for f in found if f.verdict is kind)
+        for kind in (Verdict.BLOCKER, Verdict.WARNING, Verdict.UNKNOWN)
+    )
+    not_proved = (*_NEVER_PROVED, *unknown)
+    view = RollbackView(world.zone.name, record.old_release, not rows, rows, warnings, not_proved)
     return view, Status.REFUSED if rows else Status.OK
 
 

@@ -1,12 +1,14 @@
 """Which results of the checks are failures, and what is checked at all."""
 
 from onebaton.cloud.checks import (
+    NOT_SHARED,
     Result,
     confirmed,
     find_failures,
     list_failures,
     make_failure,
     passed,
+    without_local_files,
 )
 from onebaton.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
 from onebaton.model.finding import Finding
@@ -57,6 +59,13 @@ def test_a_file_must_be_missing_in_both_rounds():
     assert confirmed(lacking("deleted"), lacking("deleted-later")) == []
     (failure,) = confirmed(lacking("a", "b"), lacking("b", "c"))
     assert failure.evidence == "it lacks the file b and 1 more"
+
+
+def test_only_the_leader_needs_the_files_on_its_own_disk():
+    own, lost, shared = ("datastore:1", "a"), ("datastore:1", "b"), ("datastore:2", "c")
+    leader = {own: OK, lost: DOWN, shared: OK, ("datastore:1", NOT_SHARED): Result("absent")}
+    assert without_local_files(leader, leader) == {lost: DOWN, shared: OK}
+    assert without_local_files(dict.fromkeys((own, lost, shared), DOWN), leader) == {shared: DOWN}
 
 
 def test_many_failures_make_a_short_message():

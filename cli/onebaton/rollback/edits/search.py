@@ -1,0 +1,88 @@
+"""Finds the operator's edits on the new nodes that the old servers lack. Contents are not shown."""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from onebaton import shell
+from onebaton.errors import OnebatonError
+from onebaton.model.finding import Finding, Verdict
+from onebaton.model.node import SshTarget
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.archives import TIMEOUT_S
+from onebaton.node.config.carried import read_paths
+from onebaton.node.config.configuration import BASIS, Files, read_edited, read_files
+from onebaton.node.config.inherit import NodeChanges
+from onebaton.node.config.inherited import RECORD
+from onebaton.parallel import on_each
+from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
+
+#: The changes in these are found by their digests.
+_CONFIGURATION = ("etc/one/", "var/lib/one/remotes/")
+
+
+@dataclass(frozen=True, slots=True)
+class EditSearch:
+    nodes: NodeChanges
+
+    def find(
+        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
+    ) -> Iterator[Finding]:
+        """A warning for each file, and an unknown finding for each machine that cannot be read."""
+        edits: list[tuple[str, Edit]] = []
+        for host, found in on_each(new, partial(self._read_edits, since=since)).items():
+            if isinstance(found, OnebatonError):
+                yield _unread(host, found)
+            else:
+                edits += [(host.name, edit) for edit in found]
+        names, addresses = {edit.name for _, edit in edits}, [host.address for host in new]
+        lacking: dict[str, list[tuple[str, str]]] = {}
+        for host, files in on_each(old, partial(self._read, names=names)).items():
+            if isinstance(files, OnebatonError):
+                yield _unread(host, files)
+                continue
+            for node, edit in edits:
+                if is_lacking(edit, files.get(edit.name), addresses):
+                    lacking.setdefault(f"/{edit.name}", []).append((node, host.name))
+        for path, pairs in sorted(lacking.items()):
+            nodes, servers = (", ".join(sorted({*side})) for side in zip(*pairs, strict=True))
+            yield Finding(
+                "edited-file",
+                f"{path} was edited on {nodes}",
+                f"it differs on {servers}, and a rollback does not copy it",
+                "Make the same change on the old servers, if their release needs it.",
+                Verdict.WARNING,
+                (path,),
+            )
+
+    def _read_edits(self, host: SshTarget, since: float) -> list[Edit]:
+        touched, archive = self._list_touched(host, since), self.nodes.read_changes(host)
+        others = {name for name in touched - {RECORD} if not name.startswith(_CONFIGURATION)}
+        files = self._read(host, {RECORD, *BASIS.values(), *others})
+        # A node that was replaced since the cut has inherited the edits too.
+        record = files[RECORD].text if RECORD in files.keys() - touched else ""
+        bases = {name: files[name] for name in BASIS.values() if name in files}
+        own = parse_or_raise(host.name, lambda: [*list_edits(read_edited(archive), record, bases)])
+        return own + [Edit(name, None, files[name]) for name in others & files.keys()]
+
+    def _list_touched(self, host: SshTarget, since: float) -> set[str]:
+        config = self.nodes.config
+        paths = (f"/{RECORD}", f"/{HOSTS}", *config.fates.baked, *config.fates.carried)
+        done = self.nodes.ssh.run(
+            host,
+            shell.script("rollback/edits/touched.sh", since=since, database=config.database.name),
+            stdin="".join(f"{path}\n" for path in paths),
+            timeout_s=TIMEOUT_S,
+            what="listing edited files",
+        )
+        return {path.removeprefix("/") for path in done.stdout.splitlines()}
+
+    def _read(self, host: SshTarget, names: Collection[str]) -> Files:
+        paths = {f"/{name}" for name in names}
+        read = partial(read_paths, self.nodes.ssh, [host], sorted(paths), paths.__contains__)
+        return parse_or_raise(host.name, lambda: read_files(read())) if paths else {}
+
+
+def _unread(host: SshTarget, error: OnebatonError) -> Finding:
+    what = f"the configuration files of {host.name} were not compared"
+    return Finding("edits", what, error.message, "Compare them yourself.", Verdict.UNKNOWN)
