@@ -68,6 +68,7 @@ from onebaton.state.lock import Lock, held
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore
 from onebaton.zone.api import OneZone, session_of
+from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
 from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, Settler
 
@@ -219,6 +220,10 @@ class Context(contextlib.ExitStack):
         return ServerNames(
             config.ssh, config.zone.vips[0].address, declared, names_note(self.store)
         )
+
+    @cached_property
+    def divergence(self) -> DivergenceCheck:
+        return DivergenceCheck(self.frontends.raft)
 
     @cached_property
     def settler(self) -> Settler:

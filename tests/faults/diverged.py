@@ -12,8 +12,8 @@ from tests.e2e.running import run, wait_until
 REFUSED = 4
 
 
-def diverged(lab: Lab) -> dict[str, str]:
-    """Addresses by name of the zone's servers that passed over a record."""
+def find_marked(lab: Lab) -> dict[str, str]:
+    """Addresses by name of the zone's servers with an unapplied mark in their logs."""
     found = {}
     for name, endpoint in lab.servers().items():
         address = endpoint.removeprefix("http://").partition(":")[0]
@@ -27,16 +27,18 @@ def diverged(lab: Lab) -> dict[str, str]:
 
 
 def heal_diverged(lab: Lab) -> None:
-    """Do what a refusal says of each of them.
+    """Do what a refusal says of each of them. A mark with equal data causes no refusal.
 
-    :raises AssertionError: if one is not named, or is still there afterwards.
+    :raises AssertionError: if one that was named still has its mark afterwards.
     """
-    there = diverged(lab)
-    for name, address in there.items():
+    named = set()
+    for name, address in find_marked(lab).items():
         told = run(lab.command("plan"))
-        told.show(f"{name} passed over a record")
+        told.show(f"{name} has an unapplied mark")
+        if f"the data of {name} diverged from the zone's" not in told.err:
+            continue
         assert told.status == REFUSED, told.err
-        assert f"the data of {name} diverged from the zone's" in told.err
+        named.add(name)
         if f"onebaton park {name}" not in told.err:
             lab.sh(address, "systemctl stop opennebula")
             continue
@@ -51,5 +53,5 @@ def heal_diverged(lab: Lab) -> None:
             wait_whole(lab)
         lab.onebaton("park", name)
         lab.onebaton("unpark", name)
-    if there:
-        assert not diverged(lab)
+    if named:
+        assert named.isdisjoint(find_marked(lab))

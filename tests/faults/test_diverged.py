@@ -1,15 +1,20 @@
 """A server of the zone holds other data than the zone: with a trace in its log, and without."""
+# ruff: noqa: S608 - statements of the tests' own
 
 import time
 
 import pytest
-from tests.faults.diverged import diverged, heal_diverged
+from tests.faults.diverged import find_marked, heal_diverged
 from tests.faults.trial import FAILED, REFUSED, Trial
 
 pytestmark = [pytest.mark.faults]
 
 #: Long enough for records to be applied after the one in question.
 WRITTEN_S = 4.0
+MARK = (
+    "SET @i = (SELECT MAX(log_index) - 20 FROM logdb); "
+    "UPDATE logdb SET applied = '0', timestamp = 0 WHERE log_index = @i"
+)
 
 
 def change_alone(zone: Trial, address: str, sql: str) -> None:
@@ -21,21 +26,26 @@ def change_alone(zone: Trial, address: str, sql: str) -> None:
     zone.back(address)
 
 
+def test_marks_with_equal_data_stop_no_roll_and_are_not_inherited(zone: Trial):
+    with zone.writes() as writes:
+        time.sleep(WRITTEN_S)
+        for address in zone.lab.addresses(zone.generation):
+            zone.lab.sh(address, f'mariadb opennebula -e "{MARK}"')
+        assert len(find_marked(zone.lab)) == zone.lab.size
+        zone.lab.onebaton("rollout")
+    assert not find_marked(zone.lab)
+    zone.require_end(writes)
+
+
 def test_a_server_that_passed_over_a_record(zone: Trial):
     """As the facts of ``test_traps.py`` leave it: named, not copied from, and seeded anew."""
     changed = zone.follower()
     containers = zone.lab.containers()
     with zone.writes() as writes:
         time.sleep(WRITTEN_S)
-    change_alone(
-        zone,
-        changed,
-        "SET @i = (SELECT MAX(log_index) - 20 FROM logdb); "
-        "UPDATE logdb SET applied = '0', timestamp = 0 WHERE log_index = @i; "
-        "UPDATE document_pool SET name = 'unconfirmed' ORDER BY oid DESC LIMIT 1",
-    )
-    assert list(diverged(zone.lab).values()) == [changed]
-    zone.rollout_fails(REFUSED, "diverged from the zone's", "onebaton unpark")
+    change_alone(zone, changed, f"{MARK}; DELETE FROM document_pool ORDER BY oid DESC LIMIT 1")
+    assert list(find_marked(zone.lab).values()) == [changed]
+    zone.rollout_fails(REFUSED, "diverged from the zone's", "document_pool", "onebaton unpark")
     assert zone.lab.containers() == containers
     heal_diverged(zone.lab)
     zone.require_unchanged(writes, containers)

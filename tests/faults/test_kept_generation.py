@@ -78,8 +78,8 @@ def test_a_follower_whose_last_batch_fails_is_seeded_from_the_new_leader(kept: T
         ),
         pytest.param(
             sql(
-                "UPDATE logdb SET applied = 0 WHERE log_index = 5",
-                "UPDATE logdb SET applied = 1 WHERE log_index = 5",
+                "UPDATE logdb SET applied = 0 WHERE log_index >= 5",
+                "UPDATE logdb SET applied = 1 WHERE timestamp > 0",
             ),
             "lacks records that it had",
             id="records lost",

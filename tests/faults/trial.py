@@ -20,7 +20,7 @@ from tests.e2e.conftest import NEW, OLD, of_release, wait_whole
 from tests.e2e.lab import FOLLOWER, LEADER, Lab
 from tests.e2e.running import PATIENCE_S, Outcome, Running, run, wait_until
 from tests.e2e.traffic import Traffic
-from tests.faults.diverged import diverged, heal_diverged
+from tests.faults.diverged import find_marked, heal_diverged
 from tests.faults.faults import LeadersSeen
 
 OK, FAILED, PENDING, REFUSED, UNAVAILABLE, DEADLINE = 0, 1, 3, 4, 69, 75
@@ -182,7 +182,7 @@ class Trial:
         except (AssertionError, OSError, xmlrpc.client.Error):
             return False
         self.generation = letters.pop()
-        return not diverged(self.lab)
+        return not find_marked(self.lab)
 
     def want_another_image(self) -> None:
         """Leave that image of the new release in the catalogue that the zone does not run on.

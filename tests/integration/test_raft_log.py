@@ -13,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
+from onebaton import shell
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.federation.nodes import SshFederatedNodes
 from onebaton.model.facts import LogPosition
@@ -84,6 +85,14 @@ def _write(database: LocalDatabase, indexes: range, term: int = 1) -> None:
         _put(database, index, term, _document(index), applied=True, run=True)
 
 
+def _mark_unapplied(database: LocalDatabase, *indexes: int) -> None:
+    """What oned does to applied records that it receives again."""
+    where = f"log_index IN ({', '.join(map(str, indexes))})"
+    database.change(
+        f"UPDATE logdb SET applied = 0, timestamp = 0 WHERE {where}", what="marking", timeout_s=10
+    )
+
+
 def _copy(source: LocalDatabase, target: LocalDatabase) -> None:
     """Dump and restore, as a seed does."""
     dump = subprocess.run(
@@ -108,7 +117,8 @@ def _documents(database: LocalDatabase) -> list[int]:
     return [int(row[0]) for row in rows]
 
 
-def test_the_position_is_found_without_reading_the_whole_log(pair):
+@pytest.mark.parametrize("mark", [None, 70])
+def test_the_position_is_found_without_reading_the_whole_log(pair, mark):
     """Every observation asks every server for it, and a real log has 250,000 records."""
     source, _ = pair
     source.change(
@@ -117,7 +127,9 @@ def test_the_position_is_found_without_reading_the_whole_log(pair):
         what="filling the log",
         timeout_s=10,
     )
-    assert raft_log.position(source) == LogPosition(5000, 4997, 1)
+    if mark:
+        _mark_unapplied(source, 7, mark)
+    assert raft_log.position(source) == LogPosition(5000, 4997, 1, mark)
     _, *reads = source.rows(
         f"FLUSH STATUS; {raft_log.POSITION_SQL}; SHOW SESSION STATUS LIKE 'Handler_read%'",
         what="counting the rows read",
@@ -371,3 +383,59 @@ def test_a_restored_master_takes_the_records_of_a_slave_at_their_indexes(pair):
     assert raft_log.position(master) == LogPosition(11, 11, 2)
     with pytest.raises(RefusedError, match="another record 5"):
         nodes.replay(None, later)
+
+
+def test_the_log_is_shipped_past_an_unapplied_mark(pair):
+    source, target = pair
+    _copy(source, target)
+    _write(source, range(1, 5))
+    _mark_unapplied(source, 2)
+    assert (ship(source, target), _documents(target)) == (4, [1, 2, 3, 4])
+    assert raft_log.position(target) == LogPosition(4, 4, 1)
+
+
+def test_shipping_does_not_go_back_to_a_mark_that_outlived_the_purge(pair):
+    source, target = pair
+    _write(source, range(1, 6))
+    _mark_unapplied(source, 2)
+    source.change(
+        "DELETE FROM logdb WHERE applied = 1 AND log_index < 5", what="purging", timeout_s=10
+    )
+    _copy(source, target)
+    _write(source, range(6, 7))
+    assert (ship(source, target), _documents(target)) == (1, [1, 2, 3, 4, 5, 6])
+
+
+def test_a_seed_loses_the_marks_and_keeps_its_pending_records(pair):
+    source, target = pair
+    _write(source, range(1, 5))
+    _mark_unapplied(source, 1, 3)
+    _put(source, 5, 1, _document(5), applied=False, run=False)
+    _copy(source, target)
+    assert raft_log.position(target) == LogPosition(5, 4, 1, passed_over=3)
+    target.change(raft_log.CLEAR_MARKS_SQL, what="clearing", timeout_s=10)
+    assert raft_log.position(target) == LogPosition(5, 4, 1)
+
+
+def test_the_log_of_a_backup_includes_a_marked_record(pair):
+    source, target = pair
+    _copy(source, target)
+    _write(source, range(1, 4))
+    _mark_unapplied(source, 2)
+    clients = "".join(
+        f'{name}() {{ command {name} --socket={source.socket} "$@"; }}\n'
+        for name in ("mariadb", "mariadb-dump")
+    )
+    script = shell.script("node/raft/dump_log.sh", database=source.name, first=0, last=3)
+    dump = subprocess.check_output(["bash", "-euc", clients + script], timeout=60)
+    source.change("DELETE FROM logdb", what="emptying", timeout_s=10)
+    source.rows(dump, what="restoring", timeout_s=30)
+    assert (ship(source, target), _documents(target)) == (3, [1, 2, 3])
+
+
+def test_a_marked_federated_record_counts_as_applied(pair):
+    master, _ = pair
+    nodes = SshFederatedNodes(SimpleNamespace(own=lambda _host: master), None)
+    _put(master, 1, 1, _document(1), applied=False, run=True, fed_index=1)
+    _write(master, range(2, 3))
+    assert (nodes.last_applied(None).index, nodes.has_unapplied(None)) == (1, False)

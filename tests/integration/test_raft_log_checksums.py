@@ -5,12 +5,13 @@ import shutil
 import threading
 import time
 from collections.abc import Iterator
-from itertools import count
+from itertools import count, takewhile
 from pathlib import Path
 
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
+from onebaton.model.facts import differing_tables
 from onebaton.node.database.mariadb import Session, SqlError, whole_timeout_s
 from onebaton.node.raft import raft_log
 
@@ -160,6 +161,33 @@ def test_a_moment_of_equal_index_is_found_while_both_are_written(pair, behind):
         assert one.last_applied == other.last_applied > 0
         assert ours == theirs
         assert ours["document_pool"]
+
+
+@pytest.mark.parametrize("lacks_write", [False, True])
+def test_the_tables_of_a_follower_with_an_unapplied_mark_are_compared_under_writes(
+    pair, lacks_write
+):
+    leader, follower = pair
+    _do(leader, _document(1), _log(leader, 1, applied=True))
+    _do(follower, *([] if lacks_write else [_document(1)]), _log(follower, 1, applied=False))
+    stop = threading.Event()
+
+    def write(indexes: range) -> None:
+        for index in takewhile(lambda _: not stop.is_set(), indexes):
+            mark = f"UPDATE logdb SET applied = 1 WHERE log_index = {index}"
+            for database in pair:
+                _do(database, _log(database, index, applied=False), _document(index), mark)
+
+    write(range(2, 3))
+    writer = threading.Thread(target=write, args=(range(3, 100_000),))
+    writer.start()
+    try:
+        (here, ours), (there, theirs) = raft_log.read_checksum_pair(follower, leader)
+    finally:
+        stop.set()
+        writer.join()
+    assert (here.last_applied, here.passed_over) == (there.last_applied, 1)
+    assert differing_tables(ours, theirs) == (["document_pool"] if lacks_write else [])
 
 
 def test_positions_that_never_meet_come_back_without_sums(pair, monkeypatch):

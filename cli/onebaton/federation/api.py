@@ -19,6 +19,12 @@ from onebaton.zone.api import PAGE, OneZone
 
 #: Other records have the largest 64-bit number there, which SQLite stores as a real number.
 FEDERATED = f"fed_index BETWEEN 0 AND {2**62}"
+#: Not a record's own mark, which is wrong if the server received the record twice.
+#: "+ 0" keeps the database on the index of the few federated records.
+APPLIED = (
+    "log_index + 0 BETWEEN 0 AND (SELECT MAX(log_index) FROM logdb "
+    f"WHERE applied = '1' AND log_index BETWEEN 0 AND {2**62})"
+)
 NO_CHANGE = raft_log.encode(b"UPDATE zone_pool SET oid = oid WHERE oid = -1")
 #: The argument of ``update`` calls that merges a template into the existing one.
 MERGE = 1
@@ -43,7 +49,7 @@ class OneFederation:
     def last_record(self, endpoint: str) -> int:
         rows = self._query(
             endpoint,
-            f"SELECT fed_index FROM logdb WHERE {FEDERATED} AND applied = '1' "
+            f"SELECT fed_index FROM logdb WHERE {FEDERATED} AND {APPLIED} "
             "ORDER BY fed_index DESC LIMIT 1",
         )
         return int(rows[0][0]) if rows else NO_RECORD
@@ -57,7 +63,7 @@ class OneFederation:
         return int(count) - 1 if int(count) and int(first) == index else None
 
     def records_from(self, endpoint: str, index: int) -> Sequence[FederatedRecord]:
-        select = f"SELECT fed_index, sqlcmd FROM logdb WHERE {FEDERATED} AND applied = '1' AND"
+        select = f"SELECT fed_index, sqlcmd FROM logdb WHERE {FEDERATED} AND {APPLIED} AND"
         rows = self._pages(endpoint, select, "fed_index", index)
         return [FederatedRecord(int(number), sqlcmd) for number, sqlcmd in rows]
 

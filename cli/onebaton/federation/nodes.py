@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
-from onebaton.federation.api import FEDERATED, NO_CHANGE, read_peer
+from onebaton.federation.api import APPLIED, FEDERATED, NO_CHANGE, read_peer
 from onebaton.model.federation import NO_RECORD, FederatedRecord, Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
@@ -40,7 +40,7 @@ class SshFederatedNodes:
 
     def last_applied(self, host: SshTarget) -> FederatedRecord:
         rows = self.nodes.own(host).rows(
-            f"SELECT fed_index, sqlcmd FROM logdb WHERE {FEDERATED} AND applied = 1 "
+            f"SELECT fed_index, sqlcmd FROM logdb WHERE {FEDERATED} AND {APPLIED} "
             "ORDER BY fed_index DESC LIMIT 1",
             what=_READING,
         )
@@ -48,7 +48,7 @@ class SshFederatedNodes:
         return FederatedRecord(int(index), str(sqlcmd))
 
     def has_unapplied(self, host: SshTarget) -> bool:
-        statement = f"SELECT applied FROM logdb WHERE {FEDERATED} ORDER BY fed_index DESC LIMIT 1"
+        statement = f"SELECT {APPLIED} FROM logdb WHERE {FEDERATED} ORDER BY fed_index DESC LIMIT 1"
         return self.nodes.own(host).rows(statement, what=_READING) == [("0",)]
 
     def replay(self, host: SshTarget, records: Sequence[FederatedRecord]) -> None:

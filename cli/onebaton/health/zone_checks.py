@@ -145,7 +145,7 @@ def strays(case: DoctorInputs) -> Iterator[Finding]:
 
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
 def log(case: DoctorInputs) -> Iterator[Finding]:
-    """No server skipped a record of the log."""
+    """A server with an unapplied mark in its log has the same tables as another."""
     yield from from_gate(gates.no_skipped_records(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
     yield from case.others_unknown(applied, "its logdb could not be read")

@@ -33,17 +33,21 @@ class LogPosition:
     """A database's position in Raft's log.
 
     :param last_index: highest record stored; ``EMPTY_LOG_INDEX`` if there is none.
-    :param last_applied: highest record below which everything is applied. Shipping begins
+    :param last_applied: highest record that is applied. Shipping begins
         after it, never after ``last_index`` (docs/opennebula.md, "Joining").
     :param term: of the record at ``last_index``.
-    :param passed_over: lowest record that was not applied although a later one was. Only a deposed
-        leader has one: it lacks what the zone agreed on instead (docs/opennebula.md, "Joining").
+    :param passed_over: highest record before ``last_applied`` that is marked as unapplied. Only the
+        tables tell whether the database lacks that write (``zone/divergence.py``).
     """
 
     last_index: int
     last_applied: int
     term: int
     passed_over: int | None = None
+
+
+def differing_tables(ours: Mapping[str, int | None], theirs: Mapping[str, int | None]) -> list[str]:
+    return sorted(t for t in ours.keys() | theirs.keys() if ours.get(t) != theirs.get(t))
 
 
 class PremigrationStage(Enum):

@@ -22,6 +22,23 @@ class Health(Enum):
 
 
 @dataclass(frozen=True, slots=True)
+class Comparison:
+    """A server's tables against those of ``other``, at one log index.
+
+    :param tables: those that differ.
+    :param problem: why they could not be compared.
+    """
+
+    other: str = ""
+    tables: tuple[str, ...] = ()
+    problem: str = ""
+
+    @property
+    def is_equal(self) -> bool:
+        return not self.tables and not self.problem
+
+
+@dataclass(frozen=True, slots=True)
 class Member:
     """A server of the zone, as observed once.
 
@@ -29,6 +46,7 @@ class Member:
     :param lag: records behind the leader; ``None`` if unknown.
     :param node: the node at its address; ``None`` for a machine that onebaton did not create.
     :param facts: ``None`` if ssh did not answer.
+    :param comparison: made only if its log has an unapplied mark.
     """
 
     server: Server
@@ -38,6 +56,13 @@ class Member:
     node: Node | None = None
     facts: FrontEndFacts | None = None
     problem: str | None = None
+    comparison: Comparison | None = None
+
+    @property
+    def passed_over(self) -> int | None:
+        """A log record whose write it may lack; ``None`` once its tables were found equal."""
+        position = self.facts.database if self.facts is not None else None
+        return position.passed_over if position is not None else None
 
     @property
     def is_leader(self) -> bool:

@@ -103,9 +103,13 @@ class NewGeneration:
         logs = {host: log for host, log in answers.items() if isinstance(log, LogPosition)}
         if len(logs) < majority(len(self.servers)):
             return None
-        newest = max(logs, key=lambda host: (logs[host].last_applied, host == preferred))
+        # A server with an unapplied mark may lack a write. Clients have seen the leader's data.
+        trusted = {h for h, log in logs.items() if h == preferred or log.passed_over is None}
+        newest = max(logs, key=lambda h: (logs[h].last_applied, h in trusted, h == preferred))
+        if len(logs) == len(self.servers):
+            return newest
         is_all_applied = all(log.last_index <= logs[newest].last_applied for log in logs.values())
-        return newest if is_all_applied or len(logs) == len(self.servers) else None
+        return newest if is_all_applied and newest in trusted else None
 
     def restart(self) -> None:
         ctx, facts = self.ctx, on_each([*self.members.values()], self.ctx.frontends.facts)

@@ -14,6 +14,7 @@ from onebaton.rollback.methods import Method
 from onebaton.rollback.sides import new_machines
 from onebaton.rollback.step import RollBack
 from onebaton.rollback.undo import ReturnToNew
+from onebaton.rollout.gates import diverged_finding
 from onebaton.rollout.plan import Plan, Transition
 
 
@@ -53,6 +54,14 @@ def require_possible(world: World) -> CutoverRecord:
     found = [*_changed_old_servers(world, last_cutover), *_unstoppable(world, last_cutover)]
     refuse_if_any(world.zone.name, found, again="onebaton rollback")
     return last_cutover
+
+
+def require_sound_leader(world: World) -> None:
+    """The writes since the cut are taken from the leader, so it must not be known to lack one."""
+    leader = world.leader
+    if leader is not None and leader.comparison is not None and leader.comparison.tables:
+        found = diverged_finding(leader, leader.comparison, "The writes are then taken from there.")
+        refuse_if_any(world.zone.name, [found], again="onebaton rollback")
 
 
 def choose_rollback(world: World) -> RollBack:

@@ -35,6 +35,7 @@ def find_sides(world: World, record: CutoverRecord) -> Sides:
     ranks = sorted(
         (
             name != leader,
+            facts.database.passed_over is not None,
             -facts.database.last_applied,
             name != record.node,
             name,

@@ -15,7 +15,7 @@ from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.image import UNKNOWN_SCHEMA
 from onebaton.model.node import Node, NodeState, machine_of
-from onebaton.model.world import Health, Member
+from onebaton.model.world import Comparison, Health, Member
 from onebaton.model.zone import version_key
 from onebaton.plural import plural
 from onebaton.rollout.situation import (
@@ -23,7 +23,6 @@ from onebaton.rollout.situation import (
     is_machine_gone,
     is_stopped_and_masked,
     parked,
-    passed_over,
 )
 
 Gate = Callable[[Situation], Iterator[Finding]]
@@ -288,8 +287,7 @@ def members_healthy(situation: Situation) -> Iterator[Finding]:
 
 def no_skipped_records(situation: Situation) -> Iterator[Finding]:
     for member in situation.world.members:
-        record = passed_over(member)
-        if record is None:
+        if member.passed_over is None:
             continue
         if situation.is_replaced(member) or parked(member) or member is situation.interrupted:
             continue
@@ -297,23 +295,39 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
         # lead again.
         if situation.new and member in situation.old and not member.is_leader:
             continue
-        name = member.host.name
-        remedy = f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
-        if situation.target_of(member) is not None and situation.old:
-            remedy = "Stop opennebula.service on it and run the same command again to reseed it."
-        if member.is_leader:
-            remedy = (
-                "It is the leader, so all clients see its data. Restart opennebula.service on it, "
-                f"and wait until another server leads (`onebaton status`). {remedy}"
+        if member.comparison is not None and member.comparison.tables:
+            yield diverged_finding(member, member.comparison, _reseed_remedy(situation, member))
+        elif member.health is Health.HEALTHY:  # otherwise its health is the finding
+            problem = member.comparison.problem if member.comparison else "the mark is new"
+            yield Finding(
+                "not-compared",
+                f"the data of {member.server.name} could not be compared with the zone's",
+                f"record {member.passed_over} of its logdb is marked as unapplied, which is "
+                f"harmless only if its tables are equal; {problem}",
+                "Run the same command again when all servers have caught up (`onebaton status`).",
             )
-        yield Finding(
-            "diverged",
-            f"the data of {member.server.name} diverged from the zone's",
-            f"record {record} of its logdb is not applied, later ones are: it led once, kept a "
-            "write that no other server confirmed, and lacks the one that replaced it. An "
-            "overloaded follower can show the same sign with intact data",
-            remedy,
+
+
+def diverged_finding(member: Member, comparison: Comparison, remedy: str) -> Finding:
+    if member.is_leader:
+        remedy = (
+            "It is the leader, so all clients see its data. Restart opennebula.service on it, "
+            f"and wait until another server leads (`onebaton status`). {remedy}"
         )
+    return Finding(
+        "diverged",
+        f"the data of {member.server.name} diverged from the zone's",
+        f"record {member.passed_over} of its logdb is not applied, and these tables differ from "
+        f"those of {comparison.other} at the same log index: {', '.join(comparison.tables)}",
+        remedy,
+    )
+
+
+def _reseed_remedy(situation: Situation, member: Member) -> str:
+    if situation.target_of(member) is not None and situation.old:
+        return "Stop opennebula.service on it and run the same command again to reseed it."
+    name = member.host.name
+    return f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
 
 
 def same_term(situation: Situation) -> Iterator[Finding]:

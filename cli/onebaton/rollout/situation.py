@@ -172,12 +172,6 @@ def parked(member: Member) -> bool:
     return member.facts is not None and member.facts.parked_at is not None
 
 
-def passed_over(member: Member) -> int | None:
-    """The log record that it skipped, if any: its data then differ from the zone's."""
-    position = member.facts.database if member.facts is not None else None
-    return position.passed_over if position is not None else None
-
-
 def choose_source(world: World) -> Member:
     if world.solo is not None:
         raise RefusedError(
@@ -185,7 +179,7 @@ def choose_source(world: World) -> Member:
             resolution="Use `onedb backup` there until `onebaton rollout` has replaced it.",
         )
     healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
-    able = [m for m in healthy if passed_over(m) is None]
+    able = [m for m in healthy if m.passed_over is None]
     if not able:
         raise RefusedError(
             "no server can be copied from",
@@ -499,7 +493,9 @@ class Situation:
     def copy_source_for(self, member: Member | None) -> Member | None:
         """Another member to copy from: old ones first, which are known to work; the leader last."""
         in_sync = (m for m in (*self.old, *self.new) if self.caught_up(m) and m.facts is not None)
-        others = (m for m in in_sync if m is not member and passed_over(m) is None)
+        # Not by the mark: a plan made without a leader counts on a comparison that is yet to come.
+        sound = (m for m in in_sync if m.comparison is None or m.comparison.is_equal)
+        others = (m for m in sound if m is not member)
         return min(others, key=lambda m: m.is_leader, default=None)
 
     @cached_property
@@ -518,7 +514,7 @@ class Situation:
     def is_in_log_window(self, position: LogPosition | None) -> bool:
         """Whether the leader still has every record that a database lacks, with room to spare.
 
-        Never true for a database that skipped a record: the log cannot repair that.
+        Never true for a database that may have skipped a record: the log cannot repair that.
         """
         leader = self.leader
         if position is None or leader is None or leader.raft is None:

@@ -1,6 +1,7 @@
 """Observes the zone of a context."""
 
 import contextlib
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -23,7 +24,7 @@ RATE_INTERVAL_S = 0.5
 def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = False) -> World:
     """An observation to draw conclusions from: it is repeated while it is inconclusive."""
     once = partial(observe_once, context, with_rate=with_rate, for_rollback=for_rollback)
-    return context.settler.settle(once, _is_urgent)
+    return _conclude(context, once)
 
 
 def observe_once(context: Context, *, with_rate: bool = False, for_rollback: bool = False) -> World:
@@ -54,7 +55,12 @@ def observe_zone_or_nodes(context: Context) -> World:
             return observe_once(context, with_rate=True)
         return observe_nodes(context.platform, context.frontends)
 
-    return context.settler.settle(once, _is_urgent)
+    return _conclude(context, once)
+
+
+def _conclude(context: Context, once: Callable[[], World]) -> World:
+    settled = partial(context.settler.settle, once, _is_urgent)
+    return context.divergence.observe(settled, _is_urgent)
 
 
 def _is_urgent(world: World) -> bool:

@@ -19,7 +19,13 @@ from onebaton.rollback.methods import (
     Method,
     is_undecided,
 )
-from onebaton.rollback.plan import choose_rollback, plan_return, plan_rollback, require_possible
+from onebaton.rollback.plan import (
+    choose_rollback,
+    plan_return,
+    plan_rollback,
+    require_possible,
+    require_sound_leader,
+)
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.rollback.undo import ReturnToNew, is_to_be_undone
 from onebaton.rollout.plan import Plan
@@ -60,6 +66,8 @@ def roll_back(
     record, step = require_possible(world), choose_rollback(world)
     _require_reversible(context, world, record)
     method = _choose_method(context, world, record, command, discard=discard)
+    if method.kind is RollbackMethod.KEEP:
+        require_sound_leader(world)
     if reviewed is not None and method.kind is RollbackMethod.DISCARD:
         raise RefusedError(
             "the reviewed rollback keeps all writes, but this one would discard them",

@@ -96,5 +96,6 @@ def _verify_earlier_hand_over(context: Context, situation: Switchover) -> None:
     old, leader = situation.old_leader, situation.leader
     if old is None or old.facts is None or leader is None or parked(old):
         return
-    if is_stopped_and_masked(old) and situation.is_in_log_window(old.facts.database):
+    position = old.facts.database and replace(old.facts.database, passed_over=None)
+    if is_stopped_and_masked(old) and situation.is_in_log_window(position):
         HandOver(old.server, leader.host.name).verify(make_step_context(context), situation.world)

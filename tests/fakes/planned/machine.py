@@ -80,5 +80,4 @@ class Machine:
 def _position(index: int | None, passed_over: int | None = None) -> LogPosition | None:
     if index is None:
         return None
-    applied = index if passed_over is None else passed_over - 1
-    return LogPosition(index, applied, 1, passed_over)
+    return LogPosition(index, index, 1, passed_over)

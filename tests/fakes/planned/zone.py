@@ -29,7 +29,7 @@ from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.node import Node, NodeSpec, NodeState
-from onebaton.model.world import Health, Member, World
+from onebaton.model.world import Comparison, Health, Member, World
 from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
 from onebaton.rollback.step import RollBack
 from onebaton.rollout.bootstrap import BootstrapFirstServer
@@ -168,6 +168,7 @@ class Lab:
             None if self.leader is None else lag,
             node,
             facts,
+            comparison=Comparison("another", ("vm_pool",)) if machine.passed_over else None,
         )
 
     # What goes on by itself

@@ -59,6 +59,7 @@ class FakeDatabase:
     :param log: term and change by index, in order.
     :param applied: index up to which all records are applied.
     :param is_logless: its server runs without Raft, and logs only federated records.
+    :param passed_over: a record before ``applied`` that is marked as unapplied.
     """
 
     schema: Schema
@@ -66,16 +67,21 @@ class FakeDatabase:
     applied: int = EMPTY_LOG_INDEX
     tables: dict[str, dict[str, str]] = field(default_factory=dict)
     is_logless: bool = False
+    passed_over: int | None = None
 
     def __deepcopy__(self, _memo: dict[int, object]) -> "FakeDatabase":
         """Records and rows never change, only what holds them."""
         tables = {name: dict(rows) for name, rows in self.tables.items()}
-        return FakeDatabase(self.schema, dict(self.log), self.applied, tables, self.is_logless)
+        return FakeDatabase(
+            self.schema, dict(self.log), self.applied, tables, self.is_logless, self.passed_over
+        )
 
     @property
     def position(self) -> LogPosition:
         last = self.last_index
-        return LogPosition(last, self.applied, self.log[last][0] if self.log else 0)
+        return LogPosition(
+            last, self.applied, self.log[last][0] if self.log else 0, self.passed_over
+        )
 
     @property
     def last_index(self) -> int:
@@ -387,6 +393,7 @@ class FakeFrontEnds:
         for target in targets:
             machine = self.machines[target.name]
             machine.database, machine.seed = deepcopy(database), SeedState.LOADED
+            machine.database.passed_over = None
             machine.database.is_logless = machine.enabled = False
 
     def _check_seed(self, source: SshTarget, targets: Sequence[SshTarget]) -> FakeDatabase:

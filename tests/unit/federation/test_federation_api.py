@@ -64,6 +64,12 @@ def test_only_applied_federated_records_count_as_the_last(zone, api):
     assert [api.count_after(AT, index) for index in range(2, 7)] == [None, 1, None, 0, None]
 
 
+def test_a_record_before_an_applied_one_counts_despite_its_mark(zone, api):
+    zone.log(3, applied=False)
+    zone.log(4, federated=False)
+    assert (api.last_record(AT), [one.index for one in api.records_from(AT, 0)]) == (3, [3])
+
+
 def test_digests_cover_every_row_of_a_large_table(zone, api):
     for oid in range(2 * PAGE):
         zone.execute("INSERT INTO user_pool VALUES (?, '<USER/>')", (oid,))

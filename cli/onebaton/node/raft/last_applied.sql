@@ -1,4 +1,4 @@
--- Index and term of the record up to which all are applied; term 0 if there is none.
+-- Index and term of the newest applied record; term 0 if there is none.
 SELECT last_applied INTO @applied FROM (
 source position.sql
 ) AS log_position;

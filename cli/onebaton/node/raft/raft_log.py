@@ -43,6 +43,7 @@ BATCH_RECORDS = 2000
 FAULTY_STATEMENT = "21,22,23,42"
 
 POSITION_SQL = sql("node/raft/position.sql")
+CLEAR_MARKS_SQL = sql("node/raft/clear_marks.sql")
 
 
 @dataclass(frozen=True, slots=True)
@@ -269,7 +270,7 @@ def _record_at(records: Sequence[Record], line: int | None) -> str:
 # belong together during writes (CHECKSUM TABLE uses it too; tried with MariaDB 10.11). But
 # oned runs a record's SQL before it marks the record as applied, and a snapshot may fall between.
 # So equal sums prove equal tables, while different sums prove a difference only in a *settled*
-# snapshot: one in which every record is marked.
+# snapshot: one in which the last record is marked.
 
 #: Tables that are not replicated, and why they differ between nodes.
 LOCAL_TABLES = {

@@ -6,7 +6,8 @@ SET @until = SYSDATE(6) + INTERVAL :timeout_ms * 1000 MICROSECOND;
 DELIMITER $$
 REPEAT DO SLEEP(0.002);
     START TRANSACTION WITH CONSISTENT SNAPSHOT;
-    SELECT COUNT(*) INTO @found FROM logdb WHERE log_index = :index AND applied = 1;
+    SELECT MAX(log_index) >= :index INTO @found FROM logdb
+    WHERE applied = 1 AND log_index < 18446744073709551615;
 UNTIL @found OR SYSDATE(6) > @until END REPEAT $$
 DELIMITER ;
 source position.sql

@@ -4,6 +4,7 @@
 : "${packer:?}"  # zstd or gzip
 : "${database:?}" "${charset:?}" "${collation:?}" "${size_mib:?}"
 : "${origin:?}" "${position:?}"  # the source's name in JSON; SQL for the position in Raft's log
+: "${clear_marks:?}"             # SQL
 source ../database/sql.sh
 source ../service/unit.sh
 source parts.sh
@@ -75,6 +76,8 @@ if [ "$via" = file ]; then
   [ -n "$like" ] || fail_seed not-a-dump "it is not a dump of an OpenNebula database"
   sql -e "ALTER DATABASE $database CHARACTER SET $like"
 fi
+# An unapplied mark casts doubt on the source, which was checked. A copy must not inherit it.
+sql "$database" -e "$clear_marks"
 read -r last applied term _ < <(sql "$database" -e "$position")
 printf '{"source": %s, "seeded_at": "%s", "last_index": %s, "last_applied": %s, "term": %s}\n' \
   "$origin" "$(date -u +%FT%TZ)" "$last" "$applied" "$term" > "$note.new"

@@ -16,7 +16,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import read_error
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.database.mariadb import redact
-from onebaton.node.raft.raft_log import POSITION_SQL
+from onebaton.node.raft.raft_log import CLEAR_MARKS_SQL, POSITION_SQL
 from onebaton.parallel import on_all
 from onebaton.process import Pipe, ProgramError
 
@@ -109,6 +109,7 @@ def load_script(
         size_mib=facts.size >> 20,
         origin=json.dumps(source),
         position=POSITION_SQL,
+        clear_marks=CLEAR_MARKS_SQL,
     )
 
 

@@ -4,7 +4,7 @@
 """
 
 import uuid
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
 from onebaton.errors import (
@@ -14,7 +14,7 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model.facts import FrontEndFacts, LogPosition
+from onebaton.model.facts import FrontEndFacts, LogPosition, differing_tables
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import GRPC_PORT, RaftState, Server
@@ -391,10 +391,6 @@ def require_parity_after_catch_up(
                 details=[f"tables: {', '.join(differing)}"],
                 resolution=resolution,
             )
-
-
-def differing_tables(ours: Mapping[str, int | None], theirs: Mapping[str, int | None]) -> list[str]:
-    return sorted(t for t in ours.keys() | theirs.keys() if ours.get(t) != theirs.get(t))
 
 
 #: The log is copied in rounds until one has no more records than this; Raft replicates the rest.

@@ -93,7 +93,7 @@ class Seed(Step):
                 # A copy that was pre-migrated is discarded, and the stand-by on it stopped.
                 oned_active=facts.oned_active and facts.premigrated is None,
                 premigrated=None,
-                database=source.database,
+                database=source.database and replace(source.database, passed_over=None),
                 schema=source.schema,
                 secret_digest=source.secret_digest,
             )
