@@ -1,7 +1,11 @@
 """Whose work a process on a host is."""
 
+import os
+import subprocess
+
 import pytest
 
+from onebaton import shell
 from onebaton.operations.inspection import has_script, parse_inspection
 from onebaton.operations.model import Disk, ImageOperation, VmOperation, Volume
 
@@ -45,3 +49,35 @@ def test_a_script_on_a_front_end_is_recognised_by_its_object():
     copy, monitor = (f"9 bash /var/lib/one/remotes/datastore/fs/{n} 7" for n in ("cp", "monitor"))
     assert [has_script(VM, [line]) for line in (transfer, copy)] == [True, False]
     assert [has_script(image, [line]) for line in (transfer, copy, monitor)] == [False, True, False]
+
+
+VIRSH = r"""#!/bin/sh
+case $3 in
+list) echo one-7 ;;
+domstate) printf 'paused\n\n' ;;
+domblklist) printf ' Target Source\n---\n vda   %s\n sda   one/one-5\n\n' "$PWD/disk.0" ;;
+snapshot-list) printf 'snap-0\n\n' ;;
+esac
+"""
+
+
+def test_the_script_shows_links_sources_and_system_snapshots(tmp_path):
+    (tmp_path / "virsh").write_text(VIRSH)
+    (tmp_path / "virsh").chmod(0o755)
+    (tmp_path / "disk.0.snap").mkdir()
+    (overlay := tmp_path / "disk.0.snap/1").touch()
+    (tmp_path / "disk.0").symlink_to("disk.0.snap/1")
+    (tmp_path / "disk.1").symlink_to("disk.1.snap/2")
+    script = shell.script(
+        "operations/inspect.sh", domain="one-7", directory=str(tmp_path), volumes=""
+    )
+    path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    output = subprocess.check_output(["bash", "-c", script], cwd=tmp_path, env=path, text=True)
+    found = parse_inspection(VmOperation(id=7, name="web", state="BACKUP"), output)
+    assert (found.domain, found.targets, found.system_snapshots) == (
+        "paused",
+        {"vda", "sda"},
+        {"snap-0"},
+    )
+    assert found.paths == {"disk.0": str(overlay), "disk.1": ""}
+    assert found.sources == {"vda": str(overlay)}
