@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired
-from tests.fakes.simulated.commands import Commands, commands, simulate
+from tests.fakes.simulated.commands import Commands, commands, die, simulate
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.federation import OTHER, OTHER_ZONES
 from tests.fakes.simulated.hosts import SimulatedHosts
@@ -20,6 +20,7 @@ from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool, running_zone
 from tests.fakes.store import notes_in
 from tests.simulation.interface import read_interface
+from tests.simulation.podman_hosts import run_module, use_podman_hosts
 from tests.simulation.test_plans import rehearse
 
 from onebaton import main
@@ -71,12 +72,16 @@ def test_roll(release: Path, zone: Commands):
     keep(zone, release / "roll-interrupted.json")
 
 
-def test_cut_over(release: Path, zone: Commands):
+def cut_over(zone: Commands) -> None:
     zone.add_image(NEXT)
     zone.edit("version: 6.10.5", "version: 7.4.0")
     rehearse(zone)
     zone.planned("--accept-loss", "document_pool")
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+
+
+def test_cut_over(release: Path, zone: Commands):
+    cut_over(zone)
     notes_in(zone.store).cutover.save(zone.cluster.cutover_note.load())
     keep(zone, release / "cut-over-done.json")
 
@@ -130,3 +135,65 @@ def test_federation(release: Path, zone: Commands, monkeypatch):
     zone.planned()
     zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
     keep(zone, release / "slave-roll-interrupted.json")
+
+
+def test_podman_hosts(release: Path, zone: Commands):
+    use_podman_hosts(zone)
+    zone.planned()
+    zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
+    keep(zone, release / "podman-hosts-roll-interrupted.json")
+    (release / "podman-hosts.yaml").write_text(zone.config.read_text())
+
+
+def test_terraform_state_with_podman_hosts(release: Path, tmp_path: Path):
+    done = run_module(tmp_path, "apply", "-auto-approve")
+    assert done.returncode == 0, done.stderr
+    (release / "podman-hosts.tfstate").write_text((tmp_path / "terraform.tfstate").read_text())
+
+
+def interrupt_recovery(zone: Commands) -> None:
+    """A roll aborts two operations, and is killed just before it requests the backup again."""
+
+    def look(point: str) -> None:
+        if point.startswith("before cut_off_leader"):
+            for kind in ("prolog", "backup"):
+                zone.cluster.cloud.begin(kind, 8.0, outlives=False)
+        elif point.startswith("before vm.backup"):
+            die()
+
+    zone.planned()
+    zone.cluster.at_point = look
+    zone.killed("rollout")
+
+
+def test_operations(release: Path, zone: Commands):
+    interrupt_recovery(zone)
+    assert "recovery.json" in zone.store.content
+    keep(zone, release / "recovery-interrupted.json")
+
+
+#: Where a rollback is killed, by the name of its recording.
+ROLLBACK_KILLS = {
+    "rollback-exchanging.json": "after activate z-a1",
+    "rollback-starting.json": "after start z-a2",
+}
+
+
+@pytest.mark.parametrize("name", ROLLBACK_KILLS)
+def test_interrupted_rollback(release: Path, zone: Commands, name: str):
+    cut_over(zone)
+    zone.killed("rollback", "--yes", at=ROLLBACK_KILLS[name])
+    notes_in(zone.store).cutover.save(zone.cluster.cutover_note.load())
+    keep(zone, release / name)
+
+
+def roll_back_by_plan(zone: Commands) -> None:
+    cut_over(zone)
+    zone.edit("version: 7.4.0", "version: 6.10.0")
+    zone.planned()
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+
+
+def test_finished_rollback(release: Path, zone: Commands):
+    roll_back_by_plan(zone)
+    keep(zone, release / "rollback-done.json")

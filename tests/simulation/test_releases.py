@@ -5,23 +5,40 @@
 
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.cutover import (
+    assert_served_by_the_new,
+    assert_served_by_the_old,
+    goal_of,
+)
 from tests.fakes.simulated.tool import assert_rolled, running_zone
 from tests.fakes.store import MemoryStore, notes_in
 from tests.simulation.interface import REQUIRED, read_interface
-from tests.simulation.record_release import add_hypervisors, federate
+from tests.simulation.podman_hosts import NODE, use_podman_hosts
+from tests.simulation.record_release import (
+    ROLLBACK_KILLS,
+    add_hypervisors,
+    cut_over,
+    federate,
+    interrupt_recovery,
+    roll_back_by_plan,
+)
 
 from onebaton import main
 from onebaton.cloud.baseline import baselines
 from onebaton.config.load import load
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.image.catalogue import Catalogue
-from onebaton.model.cutover import CutoverPhase
+from onebaton.model.cutover import CutoverPhase, RollbackMethod
+from onebaton.model.node import NodeSpec
 from onebaton.model.zone import SOLO_ID
+from onebaton.platform.podman_inventory import list_recorded
+from onebaton.platform.terraform import parse_state
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact
@@ -169,3 +186,59 @@ def test_its_interrupted_roll_of_a_slave_is_resumed(release: str, zone: Commands
     assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
     assert zone.run("rollout") == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
+
+
+@each_release_with("podman-hosts-roll-interrupted.json")
+def test_its_interrupted_roll_on_podman_hosts_is_resumed(release: str, zone: Commands):
+    use_podman_hosts(zone)
+    zone.config.write_text((RELEASES / release / "podman-hosts.yaml").read_text())
+    zone.killed("rollout", at="after add_server z-b2")
+    put_back(release, "podman-hosts-roll-interrupted.json", zone.store, zone.plan)
+    assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
+    assert zone.run("rollout") == 0, zone.err
+    assert_rolled(zone.cluster, desired(3))
+
+
+@each_release_with("podman-hosts.tfstate")
+def test_its_node_on_a_podman_host_is_found_in_terraforms_state(release: str):
+    resources = parse_state((RELEASES / release / "podman-hosts.tfstate").read_text())
+    (found,) = list_recorded(resources, "lab")
+    assert (found.host, found.node.spec) == ("host1", NodeSpec("lab-a1", **NODE))
+
+
+@each_release_with("recovery-interrupted.json")
+def test_the_request_in_its_record_of_operations_is_sent_once(release: str, zone: Commands):
+    interrupt_recovery(zone)
+    put_back(release, "recovery-interrupted.json", zone.store, zone.plan)
+    assert zone.run("rollout") == 0, zone.err
+    cloud = zone.cluster.cloud
+    cloud.assert_settled()
+    assert [request.is_served for request in cloud.requests] == [True, True]
+    assert [n for text, n in cloud.performed.items() if text.startswith("vm.backup")] == [1]
+
+
+@each_release_with("rollback-starting.json")
+@pytest.mark.parametrize("name", ROLLBACK_KILLS)
+def test_its_interrupted_rollback_is_resumed(release: str, name: str, zone: Commands):
+    cut_over(zone)
+    zone.killed("rollback", "--yes", at=ROLLBACK_KILLS[name])
+    put_back(release, name, zone.store, zone.plan)
+    record = notes_in(zone.store).cutover.load()
+    assert record.rollback.method is RollbackMethod.KEEP
+    # These two depend on how long this cluster took to get to its cut.
+    own = zone.cluster.cutover_note.load()
+    zone.cluster.cutover_note.save(replace(record, cut_index=own.cut_index, began_at=own.began_at))
+    assert zone.run("rollback", "--yes") == 0, zone.err
+    assert_served_by_the_old(zone.cluster)
+
+
+@each_release_with("rollback-done.json")
+def test_its_finished_rollback_is_read_and_the_next_cut_over_succeeds(release: str, zone: Commands):
+    roll_back_by_plan(zone)
+    put_back(release, "rollback-done.json", zone.store, zone.plan)
+    planned = [step.step_id for step in plan_file.read(zone.plan).artefact.steps]
+    report = load_report(zone.store, max(journal.runs(zone.store)))
+    assert planned == [step.step_id for step in report.steps] == ["reinstate:0,1,2"]
+    zone.edit("version: 6.10.0", "version: 7.4.0")
+    assert zone.run("rollout", "--accept-loss", "document_pool") == 0, zone.err
+    assert_served_by_the_new(zone.cluster, goal_of())
