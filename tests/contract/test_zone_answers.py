@@ -54,6 +54,9 @@ def _load(release: str) -> list[Recorded]:
 
 
 def _typed(kind: str, value: _Param) -> _Param:
+    if isinstance(value, str) and value.startswith("SERVER="):
+        # The leader connects to a server that is added.
+        return re.sub(r"\d+\.\d+\.\d+\.\d+:", "127.0.0.9:", value).replace(":2633", ":1")
     return bool(value) if kind == "boolean" else value
 
 

@@ -280,10 +280,10 @@ class TestRecordedTraps:
     def test_a_new_server_is_listed_with_grpc_where_the_zone_speaks_it(self, endpoints_of_7):
         release, (leader, *_), session = endpoints_of_7
         api = OneZone(Secret(session))
-        number = api.add_server(leader, "grpc", "http://10.0.0.9:2633/RPC2")
+        number = api.add_server(leader, "grpc", "http://127.0.0.9:1/RPC2")
         listed = {server.id: server.grpc for server in api.zone(leader).servers}
         api.delete_server(leader, number)
-        assert listed[number] == ("10.0.0.9:2634" if release == "7.4.0" else "")
+        assert listed[number] == ("127.0.0.9:2634" if release == "7.4.0" else "")
 
     def test_operations_in_flight_are_named_and_read_by_the_page(self, api):
         asked: list[tuple[str, list[int]]] = []

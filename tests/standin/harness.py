@@ -23,6 +23,7 @@ from typing import Any, cast
 from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
+from tests import NETWORK
 from tests.e2e.running import PATIENCE_S
 
 HERE = Path(__file__).resolve().parent
@@ -286,7 +287,8 @@ class Server:
             "ONE_XMLRPC": self.endpoint,
             "ONE_RELEASE_FILE": str(self.folder / "release"),
             "MYSQL_UNIX_PORT": str(self.database.socket),
-            "PYTHONPATH": str(HERE),
+            "PYTHONPATH": f"{HERE}:{os.environ['TEST_NETWORK_SITE']}",
+            **NETWORK.guard.environment,
             "PYTHONPYCACHEPREFIX": str(HERE.parents[1] / ".cache" / "pycache"),
         }
 

@@ -100,8 +100,10 @@ def test_a_swallowed_error_fails_a_program_of_the_tests():
     assert REPORT in done.stderr
 
 
-def test_a_onebaton_process_reports_to_its_test():
-    done = run(sys.executable, "-c", f"import onebaton{ATTEMPT}test_attempt()")
+@pytest.mark.parametrize("package", ["onebaton", "onecore"])
+def test_the_product_and_the_stand_in_report_to_their_test(package):
+    path = f"{HERE.with_name('standin')}:{os.environ['PYTHONPATH']}"
+    done = run(sys.executable, "-c", f"import {package}{ATTEMPT}test_attempt()", PYTHONPATH=path)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
     assert REPORT in NETWORK.take_report()
 

@@ -1,4 +1,4 @@
-"""Guards the onebaton processes that a test starts. Python finds this file through PYTHONPATH.
+"""Guards onebaton and the stand-in where a test starts them. Found through PYTHONPATH.
 
 Other programs, such as pip, may use their mirrors. The guard is loaded with the first socket, so it
 does not distort the start-up time.
@@ -18,7 +18,9 @@ def load_guard():
 
 
 def _audit(event, arguments):
-    if event.startswith("socket.") and "onebaton" in sys.modules and "tests" not in sys.modules:
+    if not event.startswith("socket.") or "tests" in sys.modules:
+        return
+    if "onebaton" in sys.modules or "onecore" in sys.modules:
         load_guard().audit(event, arguments)
 
 
