@@ -76,6 +76,10 @@ def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
     return packed.getvalue()
 
 
+def identify(archive: bytes) -> str:
+    return hashlib.sha256(archive).hexdigest()[:16]
+
+
 def write_carried(
     ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig, origins: Iterable[str] = ()
 ) -> None:
@@ -85,7 +89,7 @@ def write_carried(
         directories = [f"/{member.name}" for member in tar if member.isdir()]
     script = shell.script(
         "node/config/unpack_carried.sh",
-        digest=hashlib.sha256(archive).hexdigest()[:16],
+        digest=identify(archive),
         emptied="\n".join(filter(is_link_directory, directories)),
         units="\n".join(units),
         origins="\n".join(origins),

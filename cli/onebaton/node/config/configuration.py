@@ -34,7 +34,7 @@ _DIRECTORY = "/etc/one"
 #: Files in the grammar of ``oned.conf``.
 _ONED_CONF = "etc/one/oned.conf"
 STATEMENT_FILES = (_ONED_CONF, "etc/one/monitord.conf")
-#: The file that :func:`onebaton.node.config.oned_conf.merge` begins with (``packaged_conf.sh``).
+#: Where inherited changes wait until a node is configured (``present_conf.sh``).
 BASIS = {_ONED_CONF: "etc/one/oned.conf.onebaton-dist"}
 #: The settings, by file, in which a front-end's own address gives way to the virtual IP.
 MOVED_SETTINGS = {

@@ -11,25 +11,19 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
-from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import configuration, inherited, onecfg
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
+from onebaton.node.config.edits import NodeEdits, has_edits_of
 from onebaton.parallel import on_all
 
 ONECFG_TIMEOUT_S = 300.0
 
 
 @dataclass(frozen=True)
-class NodeChanges(NodeAdapter):
+class NodeChanges(NodeEdits):
     #: What this run has warned of already.
     warned: set[ConfigChange] = field(default_factory=set, kw_only=True)
-
-    def read_changes(self, host: SshTarget) -> bytes:
-        script = self._script("node/config/changed_configuration.sh")
-        return read_archive(
-            self.ssh, host, script, f"reading the configuration files of {host.name}"
-        )
 
     def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         edited = self._parse(host.name, self.read_changes(host))
@@ -102,6 +96,15 @@ class NodeChanges(NodeAdapter):
             target.name, lambda: inherited.plan_update(record, files, removed, fresh)
         )
         if update.paths:
+            own = {inherited.RECORD, configuration.TIME_ZONE, *configuration.BASIS.values()}
+            replaced = self.read_named([target], {*update.files, *update.removed} - own)
+            edits = {
+                name: file
+                for name, file in replaced.items()
+                if not inherited.is_inherited(record, name, file)
+                if not has_edits_of(name, fresh.get(name), file, update.files.get(name))
+            }
+            self.save_overwritten(target, edits)
             script = shell.script(
                 "node/config/write_configuration.sh",
                 removed="\n".join(update.removed),

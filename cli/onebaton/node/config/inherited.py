@@ -45,6 +45,11 @@ def plan_update(record: str, files: Files, removed: Sequence[str], fresh: Files)
     return Update({**written, RECORD: own}, tuple(sorted(results.keys() - written)))
 
 
+def is_inherited(record: str, name: str, file: File) -> bool:
+    """Whether a file is as onebaton has written it on the node with this record."""
+    return bool(json.loads(record or "{}").get(name) == _digest(file))
+
+
 def _digest(file: File) -> str:
     attributes = f"{file.mode} {file.owner} {file.group} {file.link}\n".encode()
     return hashlib.sha256(attributes + file.content).hexdigest()

@@ -22,7 +22,7 @@ _NAME = r"([A-Za-z0-9_]+)[ \t]*=[ \t]*"
 _QUOTED = r'"((?:\\"|[^"])*)"'
 _BARE = r'([^=#\s,\[\]"][^=#\s,\[\]]*)'
 
-#: Statements of ``oned.conf`` that onebaton sets; all others stay as they are in the package.
+#: Statements of ``oned.conf`` that onebaton sets; all others stay as they are.
 MANAGED = (
     "DB",
     "FEDERATION",
@@ -151,7 +151,7 @@ def settings(text: str, *, file: str) -> dict[str, str]:
 
 
 def merge(packaged: str, managed: str) -> str:
-    """A packaged ``oned.conf`` with the managed statements in it.
+    """An ``oned.conf`` with the managed statements in it.
 
     Each replaces all statements of its name, at the place of the first, or is added at the end.
     Attributes that onebaton does not own are kept.
@@ -179,6 +179,17 @@ def merge(packaged: str, managed: str) -> str:
         if written.get(setting) != value:
             merged = set_attribute(merged, *_split(setting), value, file="oned.conf")
     return merged
+
+
+def list_reset(present: str, managed: str) -> list[str]:
+    """The settings, with their present values, that were edited although onebaton owns them."""
+    now, wanted = (settings(text, file="oned.conf") for text in (present, managed))
+    # These change with a server's role, or are secret.
+    silent = {"FEDERATION/SERVER_ID", "RAFT/ELECTION_TIMEOUT_MS", "DB/PASSWD", *DEFAULTS}
+    differing = (
+        key for key in wanted if key not in silent and now.get(key, wanted[key]) != wanted[key]
+    )
+    return [f"{key} = {now[key]}" for key in differing]
 
 
 def _unowned(statements: Sequence[Statement]) -> dict[str, str]:

@@ -14,7 +14,9 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.config import carried, oned_conf
+from onebaton.node.config.configuration import File, read_files
 from onebaton.node.config.declared import apply_declared
+from onebaton.node.config.edits import has_edits_of
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
@@ -36,22 +38,28 @@ class NodeSetup(NodeChanges):
         servers: Sequence[Server] = (),
     ) -> None:
         config, run = self.config, partial(self.ssh.run, host)
-        found = run(shell.script("node/config/packaged_conf.sh"), what="reading oned.conf").stdout
-        packaged, monitord, known = (
+        found = run(shell.script("node/config/present_conf.sh"), what="reading oned.conf").stdout
+        present, former, basis, monitord, known = (
             base64.b64decode(line).decode("utf-8", "surrogateescape")
-            for line in found.splitlines()[:3]
+            for line in found.splitlines()[:5]
         )
+        oned = self._with_inherited(host, present, former, basis)
         if config.clone is not None:
             install_simulator(self.ssh, host)
             vip = config.zone.vips[0].address
-            packaged, monitord = with_simulated_drivers(packaged, monitord, vip)
+            oned, monitord = with_simulated_drivers(oned, monitord, vip)
         password = self.password or Secret(known or token_hex(20))
         managed = oned_conf.render_managed(
             config, password=password, server_id=server_id, election_timeout_ms=election_timeout_ms
         )
+        if known and (reset := oned_conf.list_reset(present, managed)):
+            self.reporter.warn(
+                f"oned.conf on {host.name} gets the values of cluster.yaml in place of "
+                + ", ".join(reset)
+            )
         monitored_at = config.zone.monitored_at
         contents = [
-            oned_conf.with_hostname(oned_conf.merge(packaged, managed), host.address, config),
+            oned_conf.with_hostname(oned_conf.merge(oned, managed), host.address, config),
             oned_conf.set_attribute(
                 monitord, "NETWORK", "MONITOR_ADDRESS", monitored_at, file="monitord.conf"
             ),
@@ -68,6 +76,27 @@ class NodeSetup(NodeChanges):
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
+
+    def _with_inherited(self, host: SshTarget, present: str, former: str, basis: str) -> str:
+        """The node's ``oned.conf``, with the changes that it has inherited since it was written."""
+        if former == basis:
+            return present
+        if former == present:
+            return basis
+        merged = oned_conf.carry_over(former, basis, present, file="oned.conf")
+        if not merged.conflicts:
+            return merged.text
+        # The inherited value wins, because all servers need the same.
+        self.save_overwritten(host, {"etc/one/oned.conf": File(b"").with_text(present)})
+        return oned_conf.carry_over(former, present, basis, file="oned.conf").text
+
+    def _save_carried_edits(self, target: SshTarget, archive: bytes) -> None:
+        coming = read_files(archive)
+        script = shell.script("node/config/changed_carried.sh", digest=carried.identify(archive))
+        names = self._run(target, script, "looking for edited files", stdin="\n".join(coming))
+        changed = self.read_named([target], names.splitlines())
+        edits = {n: f for n, f in changed.items() if not has_edits_of(n, None, f, coming.get(n))}
+        self.save_overwritten(target, edits)
 
     def apply_inventory(
         self,
@@ -90,6 +119,7 @@ class NodeSetup(NodeChanges):
     ) -> None:
         # The files come first: a mount may need its credentials.
         if archive:
+            self._save_carried_edits(target, archive)
             carried.write_carried(self.ssh, target, archive, self.config.fates, origins)
         apply_declared(self.ssh, target, self.config.fates.declared)
         if units := self.config.fates.baked_names("unit"):

@@ -25,5 +25,6 @@ read -r oned; read -r monitord; read -r password; read -r known; read -r cluster
 put /var/lib/onebaton/db-password root:root 0600 <<< "$password"
 put /etc/one/monitord.conf root:oneadmin 0640 <<< "$monitord"
 put /var/lib/onebaton/known-servers.next root:root 0644 <<< "$known"
-put /var/lib/onebaton/cluster root:root 0644 <<< "$cluster"
 put /etc/one/oned.conf root:oneadmin 0640 <<< "$oned"
+put /var/lib/onebaton/cluster root:root 0644 <<< "$cluster"
+rm -f /etc/one/oned.conf.onebaton-dist.former

@@ -5,10 +5,19 @@
 source ../service/unit.sh
 
 cd / || exit
+# See present_conf.sh.
+basis=etc/one/oned.conf.onebaton-dist
+if [ ! -e $basis.former ]; then
+  former=etc/one/oned.conf
+  if [ -e $basis ] && [ -e var/lib/onebaton/cluster ]; then former=$basis; fi
+  cp -p $former $basis.new
+  mv -f $basis.new $basis.former
+fi
 if [ "$needs_restart" = yes ] && oned_runs; then instance > $outdated; fi
 while read -r file; do
   [ -z "$file" ] || rm -f "/$file"
 done <<< "$removed"
+[ -e $basis ] || cp -p $basis.former $basis
 before=$(readlink -f /etc/localtime)
 tar -x -p --no-overwrite-dir -f -
 # Newer systems have no legacy names, such as US/Eastern, without the package tzdata-legacy.

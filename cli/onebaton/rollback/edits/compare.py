@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
-from onebaton.node.config import oned_conf
 from onebaton.node.config.configuration import (
     BASIS,
     FOR_MIGRATORS,
@@ -16,6 +15,7 @@ from onebaton.node.config.configuration import (
     File,
     Files,
 )
+from onebaton.node.config.edits import has_edits_of
 from onebaton.node.config.inherited import plan_update
 
 HOSTS = "etc/hosts"
@@ -67,19 +67,10 @@ def is_lacking(edit: Edit, old: File | None, nodes: Collection[str] = ()) -> boo
     if before is None:
         return True
     if edit.name in STATEMENT_FILES:
-        return _lacks_settings(edit.name, before, after, old)
+        return not has_edits_of(edit.name, before, after, old)
     was, now, there = (Counter(file.text.splitlines()) for file in (before, after, old))
     changed = (now - was) + (was - now)
     return not changed or any(now[line] != there[line] for line in changed)
-
-
-def _lacks_settings(name: str, *files: File) -> bool:
-    try:
-        before, after, old = (oned_conf.without(file.text, "HOSTNAME") for file in files)
-        carried = oned_conf.carry_over(before, after, old, file=name)
-    except oned_conf.ConfigSyntaxError:
-        return True
-    return bool(carried.conflicts) or carried.text != old
 
 
 def _list_hosts(file: File) -> set[tuple[str, str]]:

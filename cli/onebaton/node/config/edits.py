@@ -1,0 +1,158 @@
+"""Saves an operator's edits before their file is overwritten, or their node is destroyed.
+
+The files may hold passwords. They pass through memory, and only root can read the saved ones.
+"""
+
+import hashlib
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from onebaton import shell
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError
+from onebaton.lists import name_some
+from onebaton.model.losses import offer_losses
+from onebaton.model.node import SshTarget
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.archives import TIMEOUT_S, read_archive
+from onebaton.node.adapter import NodeAdapter
+from onebaton.node.config import carried, configuration, inherited, oned_conf
+from onebaton.node.config.configuration import BASIS, File, Files, pack_files, read_files
+from onebaton.parallel import on_all, on_each
+
+#: On a server: a directory for each set of saved files.
+SAVED = "var/lib/onebaton/edits"
+#: onebaton writes other contents on each server.
+_PER_SERVER = ("etc/one/prometheus/prometheus.yml",)
+NAMED = 10
+
+
+def has_edits_of(name: str, original: File | None, edited: File, other: File | None) -> bool:
+    """Whether ``other`` has all that was changed between ``original`` and ``edited``."""
+    if any(file is not None and file.content == edited.content for file in (original, other)):
+        return True
+    if original is None:
+        return False
+    texts = [file.text for file in (original, edited, other or original)]
+    if name not in configuration.STATEMENT_FILES:
+        return configuration.merge_lines(*texts) == texts[-1]
+    try:
+        texts = [oned_conf.without(text, "HOSTNAME") for text in texts]
+        merged = oned_conf.carry_over(*texts, file=name)
+    except oned_conf.ConfigSyntaxError:
+        return False
+    return not merged.conflicts and merged.text == texts[-1]
+
+
+@dataclass(frozen=True)
+class NodeEdits(NodeAdapter):
+    def read_changes(self, host: SshTarget) -> bytes:
+        script = self._script("node/config/changed_configuration.sh")
+        return read_archive(
+            self.ssh, host, script, f"reading the configuration files of {host.name}"
+        )
+
+    def save_edits(
+        self,
+        nodes: Sequence[SshTarget],
+        keepers: Sequence[SshTarget],
+        *,
+        added: Collection[str],
+        accepted: Collection[str],
+    ) -> Sequence[str]:
+        find = partial(self._find_unique, leader=keepers[:1], added=added, accepted=accepted)
+        messages = []
+        for node, (edits, earlier) in on_all(nodes, find).items():
+            if not edits and not earlier:
+                continue
+            directory, files = _place(node, edits)
+            answers = on_each(keepers, partial(self._write, {**earlier, **files}))
+            errors = [a.message for a in answers.values() if isinstance(a, OnebatonError)]
+            if len(errors) == len(keepers):
+                paths = [f"/{name}" for name in (*edits, *earlier)]
+                raise RefusedError(
+                    f"{node.name} is not destroyed: no other server can store its edits of "
+                    f"{name_some(paths, NAMED)}",
+                    details=errors,
+                    resolution=f"Save these files, then add: {offer_losses(paths)}",
+                )
+            if edits:
+                holders = ", ".join(host.name for host, error in answers.items() if error is None)
+                messages.append(
+                    f"{node.name} had edits that {keepers[0].name} lacks, in {_name(edits)}. They "
+                    f"are not in effect, and are saved in /{directory} on {holders}"
+                )
+        return messages
+
+    def save_overwritten(self, host: SshTarget, edits: Files) -> None:
+        if edits:
+            directory, files = _place(host, edits)
+            self._write(files, host)
+            self.reporter.warn(
+                f"edits on {host.name} are replaced, in {_name(edits)}. The edited files are saved "
+                f"there in /{directory}"
+            )
+
+    def read_named(self, hosts: Sequence[SshTarget], names: Iterable[str]) -> dict[str, File]:
+        """The files at or below these paths, which have no leading slash."""
+        paths = [f"/{name}" for name in names]
+        return read_files(carried.read_paths(self.ssh, hosts if paths else (), paths, bool))
+
+    def _find_unique(
+        self,
+        node: SshTarget,
+        leader: Sequence[SshTarget],
+        added: Collection[str],
+        accepted: Collection[str],
+    ) -> tuple[Files, Files]:
+        """Its edits that the leader lacks, and the files that were saved on it earlier."""
+        wanted = [path[1:] for path in added if not is_accepted(path, accepted)]
+        try:
+            archive = self.read_changes(node)
+            files = self.read_named([node], [inherited.RECORD, *BASIS.values(), SAVED, *wanted])
+        except StepFailedError as error:
+            if not (unread := configuration.unread(error)).blocks(accepted):
+                return {}, {}
+            raise RefusedError(
+                f"{node.name} is not destroyed: its edited files cannot be read",
+                details=[error.message],
+                resolution=f"Save what you need from it, then add: {offer_losses([unread.path])}",
+            ) from error
+        edited = parse_or_raise(node.name, lambda: configuration.read_edited(archive))
+        record = files.pop(inherited.RECORD, File(b"")).text
+        originals = {
+            **edited.originals,
+            **{n: files.pop(b) for n, b in BASIS.items() if b in files},
+        }
+        unchanged = {*configuration.FOR_MIGRATORS} - edited.digests.keys()
+        own = {
+            name: file
+            for name, file in {**files, **edited.present}.items()
+            if name not in (*_PER_SERVER, *unchanged) and not is_accepted(f"/{name}", accepted)
+            if not inherited.is_inherited(record, name, file)
+            if not has_edits_of(name, originals.get(name), file, None)
+        }
+        earlier = {name: own.pop(name) for name in [*own] if name.startswith(f"{SAVED}/")}
+        theirs = self.read_named(leader, own)
+        return {
+            name: file
+            for name, file in own.items()
+            if not has_edits_of(name, originals.get(name), file, theirs.get(name))
+        }, earlier
+
+    def _write(self, files: Files, host: SshTarget) -> None:
+        script = shell.script("node/config/save_edits.sh", directory=f"/{SAVED}")
+        what = "saving edited files"
+        self.ssh.run(host, script, stdin=pack_files(files), timeout_s=TIMEOUT_S, what=what)
+
+
+def _place(origin: SshTarget, edits: Files) -> tuple[str, Files]:
+    """The same files get the same directory, so a repeated run adds none."""
+    digest = hashlib.sha256(pack_files(dict(sorted(edits.items())))).hexdigest()
+    directory = f"{SAVED}/{origin.name}-{digest[:8]}"
+    return directory, {f"{directory}/{name}": file for name, file in edits.items()}
+
+
+def _name(edits: Files) -> str:
+    return name_some([f"/{name}" for name in sorted(edits)], NAMED)
