@@ -99,7 +99,7 @@ def test_a_roll_across_two_hosts_loses_nothing(lab: HostedLab):
     for host in lab.hosts:
         assert len({*run_script(host, "podman images --quiet").split()}) == 1
         left = "podman volume ls --quiet; ls /etc/onebaton/nodes /etc/systemd/system | grep hosted"
-        assert len(run_script(host, left).split()) == 3 * len(list_nodes(host))
+        assert len(run_script(host, left).split()) == 5 * len(list_nodes(host))
 
 
 @pytest.mark.parametrize("host", [BRIDGED, PLAIN])
@@ -137,9 +137,11 @@ def test_a_node_has_limits_and_rotates_its_logs(lab: HostedLab):
     (shown,) = json.loads(run_script(PLAIN, f"podman container inspect {node}"))
     assert shown["HostConfig"]["Memory"] == 768 << 20
     assert not {"CAP_SYS_ADMIN", "CAP_SYS_PTRACE"} & {*shown["EffectiveCaps"]}
-    assert [m["Destination"] for m in shown["Mounts"] if m["Type"] == "volume"] == [
-        "/var/lib/mysql"
-    ]
+    assert {m["Destination"] for m in shown["Mounts"] if m["Type"] == "volume"} == {
+        "/var/lib/mysql",
+        "/var/lib/one",
+        "/var/log/one",
+    }
     run_script(node, "systemctl is-active logrotate.timer && systemctl start logrotate.service")
 
 
@@ -185,6 +187,22 @@ def test_a_node_starts_after_its_mount_and_a_masked_server_stays_down(lab: Hoste
     wait_for_boot(node)
     assert lab.raft(address) is None
     run_script(node, "systemctl unmask opennebula.service; systemctl start opennebula.service")
+    wait_whole(lab)
+
+
+@pytest.mark.long
+def test_the_disks_and_logs_of_a_removed_container_outlast_its_replacement(lab: HostedLab):
+    node, _ = find_node(lab, PLAIN)
+    vm = "/var/lib/one/datastores/0/12"
+    run_script(node, f"mkdir -p {vm}; echo disk > {vm}/disk.0; echo log > /var/log/one/12.log")
+    volumes = run_script(PLAIN, "podman volume ls --quiet | grep -v database | xargs").strip()
+    run_script(PLAIN, f"systemctl stop onebaton-node-{node}; podman container prune --force")
+    wait_until("a leader", lab.leader)
+    lab.onebaton("replace", node, "--yes")
+    places = f"$(podman volume inspect --format '{{{{.Mountpoint}}}}' {volumes})"
+    kept = run_script(PLAIN, f"find {places} -name disk.0 -o -name 12.log | xargs cat | sort")
+    assert kept == "disk\nlog\n"
+    run_script(PLAIN, f"podman volume rm {volumes}")
     wait_whole(lab)
 
 

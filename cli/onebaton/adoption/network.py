@@ -99,7 +99,7 @@ def _mounts(scan: Scan) -> Iterator[Item]:
         is_system = debian.is_system_mount(target) or not target.startswith("/")
         if target in seen or kind in ("swap", "autofs", "nsfs") or (is_system and not is_remote):
             continue
-        if target.startswith(f"{RUNTIME}/"):
+        if target.startswith(f"{RUNTIME}/") or "/onebaton-files-" in source:
             continue
         if target == "/" or (target in debian.SYSTEM_PARTITIONS and not is_remote):
             continue

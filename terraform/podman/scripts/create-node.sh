@@ -63,6 +63,9 @@ fi
 
 if [ -n "${HOST:-}" ]; then
     set -- "--volume=onebaton-database-$INSTANCE:/var/lib/mysql"
+    for volume in "files-$INSTANCE:/var/lib/one" "logs-$INSTANCE:/var/log/one"; do
+        case $OPTIONS in *":${volume#*:}:"*) ;; *) set -- "$@" "--volume=onebaton-$volume" ;; esac
+    done
     # podman wants the sources to exist now; the unit mounts them at each start.
     mkdir -p "$RUNTIME"
     touch "$RUNTIME/net"

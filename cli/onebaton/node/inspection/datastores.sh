@@ -55,14 +55,18 @@ is_bridged_here() {
 
 own_kinds=(ext2 ext3 ext4 xfs btrfs zfs overlay)
 # Whether a path, or its nearest existing parent, is on the machine's own disk. File systems of other
-# kinds are shared storage, and so is a container's volume: a directory of its host.
+# kinds are shared storage, and so is a container's volume: a directory of its host. A node's own
+# volume is not.
 is_own_disk() {
   local path=$1 kind target root
   while [ ! -e "${path:-/}" ]; do path=${path%/*}; done
   read -r kind target root < <(findmnt -r -n -o FSTYPE,TARGET,FSROOT -T "$path/." | tail -n 1) || return
   [[ " ${own_kinds[*]} " == *" $kind "* ]] || return 1
-  [[ $target == / || $root == / ]] || ! systemd-detect-virt --container --quiet
+  [[ $target == / || $root == / || $root == */onebaton-files-*/_data ]] || ! systemd-detect-virt --container --quiet
 }
+
+# Whether the files of a directory have to follow the leader.
+is_local_directory() { [[ $staying != *$'\n'$1$'\n'* ]] && is_own_disk "$1"; }
 
 # find_local DIRECTORY EXPRESSION...: `find` among the files that new nodes would lack. Hidden files
 # are the drivers' marks, such as .monitor.
@@ -77,7 +81,7 @@ find_local() {
 local_datastores() {
   local directory
   for directory in "$datastores"/* ${placed[@]+"${placed[@]}"}; do
-    if [[ -d $directory && $staying != *$'\n'$directory$'\n'* ]] && is_own_disk "$directory" &&
+    if [ -d "$directory" ] && is_local_directory "$directory" &&
       [ -n "$(find_local "$directory" -type f -print -quit)" ]; then
       echo "$directory"
     fi
