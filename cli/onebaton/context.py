@@ -21,13 +21,17 @@ from onebaton.federation.ports import FederatedNodes, FederationApi
 from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
+from onebaton.localfiles.adapter import SshDisks
+from onebaton.localfiles.mover import Mover, owners_note
+from onebaton.localfiles.ports import Disks
+from onebaton.localfiles.removal import RemovalGuard
 from onebaton.model.federation import Peer
 from onebaton.model.finding import Finding
 from onebaton.model.losses import AcceptedLosses
-from onebaton.model.node import SshTarget
+from onebaton.model.node import Node, NodeState, SshTarget, machine_of
 from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
-from onebaton.model.zone import xmlrpc_endpoint
+from onebaton.model.zone import RaftState, xmlrpc_endpoint
 from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.cutover.auto_restart import SshAutoRestart
@@ -328,6 +332,11 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def platform(self) -> Platform:
+        platform = self._open_platform()
+        platform.guard_removals(self._clear_for_removal)
+        return platform
+
+    def _open_platform(self) -> Platform:
         return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh, self)
 
     @cached_property
@@ -450,6 +459,51 @@ class Context(contextlib.ExitStack):
 
         is_clone = self.config.clone is not None
         return adapter.SshReversal(machines.Machines(self._new_nodes, self.reporter, is_clone))
+
+    # What only one machine has
+
+    @cached_property
+    def disks(self) -> Disks:
+        return SshDisks(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
+    def mover(self) -> Mover:
+        is_clone = self.config.clone is not None
+        return Mover(self.disks, self.reporter, owners_note(self.store), is_clone)
+
+    @cached_property
+    def removal(self) -> RemovalGuard:
+        return RemovalGuard(
+            self.mover,
+            lambda: self.frontends.configuration,
+            self._find_servers,
+            self._list_added,
+            self.accepted.items,
+        )
+
+    def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
+        self.removal.clear(nodes)
+
+    def _find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:
+        """The leader's machine and those of all servers; without a leader, the running nodes."""
+        nodes, solo = self.platform.nodes(), self.config.zone.solo_address
+        for endpoint in (self.vip_endpoint, *([self.endpoint(solo)] if solo else [])):
+            with contextlib.suppress(OnebatonError):
+                status = self.api.raft_status(endpoint)
+                if status.state is RaftState.SOLO and solo:
+                    return SshTarget(solo, solo), [SshTarget(solo, solo)]
+                if status.state is RaftState.LEADER:
+                    hosts = {s.id: machine_of(s, nodes) for s in self.api.zone(endpoint).servers}
+                    return hosts.get(status.server_id), [*hosts.values()]
+        return None, [node.host for node in nodes if node.state is NodeState.RUNNING]
+
+    def _list_added(self, hosts: Sequence[SshTarget]) -> list[str]:
+        from onebaton.adoption.inventory import list_edited_paths
+
+        inventory = self.take_inventory(hosts)
+        for name, why in inventory.unread.items():
+            self.mover.warn(f"only OpenNebula's own files on {name} were checked for edits: {why}")
+        return list_edited_paths(inventory, self.config)
 
     # The operator's own systems
 

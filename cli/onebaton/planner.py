@@ -207,12 +207,10 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
         yield "the master cannot be rolled back once a slave has a record of its new servers"
     if situation.desired.role != "standalone" and situation.world.is_solo_without_vip:
         yield "the rollout stops after adding the virtual IP: the other zones have to move there"
-    single = situation.single
-    if single is not None and single.facts is not None and single.facts.local_datastores:
-        place = "shared storage" if situation.desired.size > 1 else "the new node"
+    if holders := [m.host.name for m in situation.old if m.facts and m.facts.local_datastores]:
         yield (
-            f"the images on the disk of {single.host.name} are copied to {place} after the seed; "
-            "only their last changes are copied in the downtime"
+            f"the images on the disk of {', '.join(holders)} are copied to the next leader before "
+            "the cut; only their last changes are copied in the downtime"
         )
     if situation.desired.size > 1:
         yield (

@@ -105,6 +105,9 @@ class Platform(Protocol):
     def recorded(self) -> StateIdentity | None:
         """The version of Terraform's state; ``None`` before the first node."""
 
+    def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
+        """Before it destroys or replaces nodes, :meth:`apply` calls ``guard``, which may refuse."""
+
     def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
         """Make the cluster's nodes exactly ``desired``.
 
@@ -412,7 +415,7 @@ class FrontEndConfiguration(Protocol):
         election_timeout_ms: int,
         servers: Sequence[Server] = (),
     ) -> None:
-        """Write ``oned.conf`` (server id, VIP hooks, timeouts, database access).
+        """Set server id, VIP hooks, timeouts and database access in ``oned.conf``; the rest stays.
 
         :param servers: the zone's servers, which ``oned`` reads at its next start.
         """
@@ -427,6 +430,20 @@ class FrontEndConfiguration(Protocol):
 
         :param accepted: files, or directories, whose changes may be lost.
         :raises RefusedError: if a change of another file does not fit the targets' image.
+        """
+
+    def save_edits(
+        self,
+        nodes: Sequence[SshTarget],
+        keepers: Sequence[SshTarget],
+        *,
+        added: Collection[str],
+        accepted: Collection[str],
+    ) -> Sequence[str]:
+        """Store the nodes' edits that the first keeper lacks on all keepers; returns warnings.
+
+        :param added: edited paths besides OpenNebula's configuration.
+        :raises RefusedError: if they cannot be read or stored, and their loss is not accepted.
         """
 
     def apply_inventory(
@@ -612,23 +629,6 @@ class SingleFrontEnd(Protocol):
 
     def move_monitoring(self, old: SshTarget) -> tuple[str, ...]:
         """Make its hypervisors report to the zone's address; returns those on which that failed."""
-
-    def copy_images(
-        self,
-        source: SshTarget,
-        node: SshTarget,
-        *,
-        is_shared: bool,
-        is_last: bool,
-        progress: Callable[[str], None],
-        timeout_s: float,
-    ) -> None:
-        """Make the node's datastores equal to those on the source's own disk, if it has any.
-
-        :param is_shared: they must not be on the node's own disk.
-        :param is_last: the source is stopped, so no file may vanish; slow checks are left out.
-        :raises RefusedError: if one is unreadable, does not fit, or would replace other files.
-        """
 
 
 class AutoRestart(Protocol):

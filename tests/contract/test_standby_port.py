@@ -63,9 +63,6 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "keep_hypervisor": lambda port, host: port.keep_hypervisor(host, ("host:0",)),
     "track_changes": lambda port, host: port.track_changes(host, is_on=False),
     "move_monitoring": lambda port, host: port.move_monitoring(host),
-    "copy_images": lambda port, host: port.copy_images(
-        host, host, is_shared=False, is_last=False, progress=print, timeout_s=TIMEOUT_S
-    ),
     "open_decision": lambda port, host: port.open_decision(host),
     "arm_auto_restart": lambda port, host: port.arm_auto_restart(
         host, host, host_keys="", after_s=600

@@ -48,6 +48,7 @@ class FakePlatform:
         self.images = dict(images)
         self.trial_answers: dict[str, tuple[int, str]] = {}
         self.before_change: Callable[[str, NodeSpec], None] = lambda _what, _spec: None
+        self._guard: Callable[[Sequence[Node]], None] = lambda _nodes: None
         self.placement: Callable[[Sequence[NodeSpec]], Placement] = lambda _desired: Placement()
         self.on_route: Callable[[str, str, bool], bool] = lambda *_: False
         self._on_change = on_change
@@ -89,8 +90,17 @@ class FakePlatform:
     def recorded(self) -> StateIdentity | None:
         return StateIdentity("fake", self.written) if self.written else None
 
+    def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
+        def ask(nodes: Sequence[Node]) -> None:
+            guard(nodes)
+
+        # A copy of a simulated cluster would copy a bound method's object, but not a function's.
+        self._guard = ask
+
     def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
         create, leave = self._difference(desired, recreate)
+        if leave:
+            self._guard(leave)
         self.written += bool(create or leave)
         for node in leave:
             self.before_change("destroy", node.spec)

@@ -79,7 +79,7 @@ class FrontEnd:
     def storage(self) -> tuple[list[str], list[str]]:
         """The directories that new nodes would lack, and the objects bound to the machine."""
         output = self.run(
-            "node/inspection/local_datastores.sh", 'echo "${bound[*]-}"', database="opennebula"
+            "localfiles/find_own.sh", 'local_datastores; echo "${bound[*]-}"', database="opennebula"
         )
         *directories, bound = output.splitlines()
         return directories, bound.split()

@@ -147,7 +147,7 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
         last = call(lab, new, "template.allocate", f"<T><NAME>last</NAME><A>{TEXT}</A></T>")
         call(lab, new, "vm.action", "terminate", 0)
         lab.frontends.service.stop(new, mask=True, timeout_s=60)
-        converting.follow(new, is_last=True, timeout_s=60)
+        converting.follow(new, timeout_s=60)
         assert read_old(lab) == before
         converting.activate(new)
 

@@ -100,7 +100,8 @@ def test_a_release_without_migrators_is_refused_before_anything_changes() -> Non
 
 def test_images_that_change_too_fast_stop_it_before_the_downtime() -> None:
     cluster = SOLO_TO_THREE.build()
-    cluster.standby.faults.images_s = 20.0
+    images, cluster.disks.size_kib = cluster.machines[SOLO].images, 2 << 20
+    cluster.at_point = lambda _what: images.update(disk=images["disk"] + ".")
     with pytest.raises(RefusedError, match="change too fast"):
         Tool(cluster, SOLO_TO_THREE.goal).roll()
     SOLO_TO_THREE.assert_served_by_the_old(cluster)
@@ -108,8 +109,8 @@ def test_images_that_change_too_fast_stop_it_before_the_downtime() -> None:
 
 def test_a_last_copy_that_exceeds_the_downtime_rolls_the_cut_back() -> None:
     cluster = SOLO_TO_THREE.build()
-    faults = cluster.standby.faults
-    let_happen(cluster, f"before freeze {SOLO}", lambda: setattr(faults, "images_s", 61.0))
+    images, cluster.disks.copy_s = cluster.machines[SOLO].images, 61.0
+    let_happen(cluster, f"before freeze {SOLO}", lambda: images.update(late="uploaded"))
     with pytest.raises(StepFailedError, match="was rolled back"):
         Tool(cluster, SOLO_TO_THREE.goal).roll()
     SOLO_TO_THREE.assert_served_by_the_old(cluster)

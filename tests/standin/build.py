@@ -130,6 +130,7 @@ def packages(version: str) -> list[Package]:
         "opennebula",
         full,
         f"opennebula-common (= {full}), opennebula-tools (= {full}), python3, python3-mysqldb, "
+        "rsync, "
         "sudo, iproute2, iputils-arping, mariadb-client",
         "OpenNebula's server (stand-in)",
         (

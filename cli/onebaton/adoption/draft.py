@@ -98,11 +98,12 @@ def describe(
 
 def _notes(found: ForeignZone) -> Iterator[str]:
     facts = found.facts
-    if facts is not None and facts.local_datastores and len(found.zone.servers) == 1:
-        yield (
-            f"the images on the disk of {found.host.name} will be copied: for more than one "
-            f"server, declare shared storage at {facts.local_places} (docs/single.md)"
-        )
+    for name, own in found.all_facts.items():
+        if own.local_datastores:
+            yield (
+                f"the files in {own.local_places} on the disk of {name} will be copied to the next "
+                "leader. Only shared storage keeps them if a node is lost (docs/local-files.md)"
+            )
     if facts is not None and facts.bound_objects:
         yield (
             f"{found.host.name} is a hypervisor too, and stays one with its VMs. The rollout gives "

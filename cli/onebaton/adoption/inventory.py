@@ -102,6 +102,16 @@ def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
     return "declared" if _is_given_elsewhere(item, config) else None
 
 
+def list_edited_paths(inventory: Inventory, config: ClusterConfig) -> list[str]:
+    """Files that an operator may have written, and has not decided to drop."""
+    return [
+        item.id
+        for item in inventory.items
+        if item.id.startswith("/") and (item.fate != "dropped" or item.doubt)
+        if fate_of(item, config) not in ("dropped", "declared")
+    ]
+
+
 def belongs_to_host(item: Item) -> bool:
     """Whether an item is part of podman, which a front-end needs only to host nodes."""
     packages = (name for name in (item.id, item.package) if name.startswith("package:"))

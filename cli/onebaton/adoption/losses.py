@@ -52,6 +52,3 @@ def _machine_losses(found: ForeignZone) -> Iterator[str]:
             yield f"the virtual IPv6 address of {name}: only IPv4 is moved"
     for name, why in found.inventory.unread.items():
         yield f"what was added to {name}, which could not be inventoried: {why}"
-    for name, facts in found.all_facts.items() if len(found.zone.servers) > 1 else ():
-        if facts.local_datastores:
-            yield f"files on the disk of {name}: move {facts.local_places} to shared storage"

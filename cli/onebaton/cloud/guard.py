@@ -13,7 +13,6 @@ from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import NAMED, CloudError, Key, list_failures, list_remedies
-from onebaton.cutover.single import ImageCopy
 from onebaton.errors import InterruptedRunError, RefusedError
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
@@ -147,7 +146,7 @@ class CloudGuard:
                 hosts.append(node.host)
         return [host for host in hosts if self._compared.get(host, -math.inf) <= since]
 
-    def _update(self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]) -> None:
+    def _update(self, world: World, nodes: Sequence[SshTarget]) -> None:
         """The operator may have changed the old servers, or cluster.yaml, since the seed."""
         ctx, leader = self.ctx, leader_of(world).host
         ctx.reporter.progress(f"copying secrets, files and configuration from {leader.name}")
@@ -156,9 +155,6 @@ class CloudGuard:
         ctx.frontends.configuration.inherit_configuration(
             leader, nodes, accepted=ctx.accepted.items
         )
-        single = Situation(desired, world).single
-        if single is not None and single.facts is not None and single.facts.local_datastores:
-            ImageCopy(ctx, single.host, nodes[-1], is_shared=desired.size > 1).copy()
 
     def _require_like_leader(
         self, desired: DesiredState, world: World, nodes: Sequence[SshTarget]
@@ -170,7 +166,7 @@ class CloudGuard:
                 facts = world.node_facts.get(host.name)
                 if facts is not None and stage_of(facts) is PremigrationStage.HELD:
                     stand_bys.enter_context(ctx.standby.suspended(host, outside=outside))
-            self._update(desired, world, nodes)
+            self._update(world, nodes)
             baseline, findings = self.cloud.compare(ctx, world, nodes)
         self._warn(findings.warnings)
         names = ", ".join(node.name for node in nodes)

@@ -17,7 +17,7 @@ check_datastore() {
     result "$item" "" absent "oneadmin cannot list $2"
     return
   fi
-  if [[ $staying != *$'\n'$2$'\n'* ]] && is_own_disk "$2"; then result "$item" .not-shared absent; fi
+  if is_local_directory "$2"; then result "$item" .not-shared absent; fi
   # A front-end that is a hypervisor too keeps the disks of its VMs.
   names=$(grep -v -x -F -e "${resident_vms// /$'\n'}" <<< "$names" || true)
   [ -z "$names" ] || sed "s/.*/$item\t&\tok\t/" <<< "$names"

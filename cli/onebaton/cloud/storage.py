@@ -39,10 +39,11 @@ def compare_directories(
 ) -> dict[str, Result]:
     """What fails on the old server, by the part of the datastore's item.
 
-    A rollback copies the files on the new leader's own disk, and those that a single front-end
-    keeps on its own.
+    A rollback copies the files on the new leader's own disk, and those of datastores that the old
+    leader had on its own.
     """
-    is_copied = new.is_own or (is_single and old.is_own and not (is_added and new.is_attached))
+    was_local = old.is_own and (is_single or bool(old.files & new.files))
+    is_copied = new.is_own or (was_local and not (is_added and new.is_attached))
     if is_copied or not new.inode or not (is_added or new.files):
         return {}
     if not old.inode:

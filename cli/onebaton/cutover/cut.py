@@ -59,6 +59,7 @@ class Cut:
     def begin(self) -> None:
         self.method.prepare()
         with self.method.with_migrators_started(), self.ctx.guard.quiesce(self.world) as look_again:
+            self.method.files.require_little_left()
             require_leads(self.ctx, self.old.leader)
             self.old.arm_auto_restart(self.new.host, after_s=self.downtime.limit_s)
             try:

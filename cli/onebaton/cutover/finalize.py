@@ -19,7 +19,6 @@ from onebaton.model.world import Health, World
 from onebaton.model.zone import Server
 from onebaton.parallel import on_each
 from onebaton.plural import plural
-from onebaton.rollout.gates import local_images_finding
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.provision import Destroy
@@ -41,14 +40,7 @@ def plan_finalize(world: World, size: int) -> Plan:
     found = [*_not_stopped_and_masked(world, old)]
     steps: list[tuple[Step, str]] = []
     if last_cutover.state is CutoverState.SERVED:
-        seen = {node.spec.name: world.node_facts.get(node.spec.name) for node in old}
         found += _incomplete(world, last_cutover, size)
-        # The cut-over has copied the images of a single server.
-        found += [
-            local_images_finding(name, facts.local_places)
-            for name, facts in seen.items()
-            if facts and facts.local_datastores and len(last_cutover.zone.servers) > 1
-        ]
         why = "the new zone is complete and healthy; after this no rollback is possible"
         steps.append((Finalize(last_cutover.zone.servers), why))
     if old:

@@ -9,11 +9,12 @@ from functools import partial
 from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.new_leader import NewLeader, forget
 from onebaton.cutover.old_generation import OldGeneration
-from onebaton.cutover.single import ImageCopy, prepare_solo
+from onebaton.cutover.single import prepare_solo
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget
 from onebaton.parallel import on_each
+from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.step import StepContext, require_leads
 
 
@@ -22,7 +23,6 @@ class CutMethod(ABC):
     """How the new leader gets the zone's data in its own schema.
 
     :param others: new nodes whose copies are also premigrated.
-    :param images: ``None`` unless the old generation is a single server.
     """
 
     ctx: StepContext
@@ -30,7 +30,7 @@ class CutMethod(ABC):
     new: NewLeader
     downtime: Downtime
     others: tuple[SshTarget, ...]
-    images: ImageCopy | None
+    files: FileHandOver
 
     def require_ready(self) -> None:
         require_leads(self.ctx, self.old.leader)
@@ -41,8 +41,8 @@ class CutMethod(ABC):
         """Do all slow work while the old generation still serves."""
         if self.old.leader.is_solo:
             prepare_solo(self.ctx, self.old.source)
-        if self.images is not None:
-            self.images.catch_up(self.downtime.limit_s)
+        self.files.copy_logs()
+        self.files.copy_ahead()
         self._catch_up()
         self.require_ready()
 
@@ -82,9 +82,8 @@ class CutMethod(ABC):
         self.ctx.frontends.secrets.copy_secrets(self.old.source, [self.new.host, *self.others])
 
     def _copy_last_images(self) -> None:
-        if self.images is not None:
-            with self.downtime.timed("last images copied"):
-                self.images.copy(is_last=True, timeout_s=self.downtime.require_time())
+        with self.downtime.timed("last images copied"):
+            self.files.finish(self.downtime.require_time)
 
 
 def require_reached(host: SshTarget, reached: int, index: int | None) -> None:

@@ -285,7 +285,7 @@ def finish_cut(situation: Situation) -> Choice | None:
     method: MethodName = "plain" if last_cutover.is_offline else "stand-by"
     others = _completed(situation, last_cutover.node)
     return (
-        CutOver(last_cutover.node, method, others, situation.desired.size),
+        CutOver(last_cutover.node, method, others),
         "an earlier run began it: it is finished, or rolled back if that is impossible",
     )
 
@@ -351,7 +351,7 @@ def cut(situation: Situation) -> Choice | None:
     )
     if not situation.changes_schema:
         why = "a single server cannot hand over; it is kept, stopped and masked"
-    return CutOver(first.name, situation.method, others, situation.desired.size), why
+    return CutOver(first.name, situation.method, others), why
 
 
 RUNBOOK: tuple[Rule, ...] = (

@@ -1,7 +1,4 @@
-"""What a cut-over needs if the zone is a single front-end: a virtual IP, its images, its own VMs.
-
-Several servers have both already: a Raft hook moves their address, and they share their datastores.
-"""
+"""What a cut-over needs if the zone is a single front-end: a virtual IP, and its own VMs."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -14,13 +11,6 @@ from onebaton.model.zone import Server
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
 from onebaton.rollout.steps.step import Step, StepContext, host_named, with_facts
-
-#: Rounds of copying in which the changed images have to become few enough for the downtime.
-MAX_ROUNDS = 3
-#: The share of the allowed downtime that the last of them may take.
-LAST_ROUND_SHARE = 0.25
-#: For one round, which may be the first of terabytes. A stalled copy ends after two minutes.
-ROUND_TIMEOUT_S = 7 * 86400.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,40 +115,3 @@ def remove_change_log(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None
         except OnebatonError as error:
             left = "may keep the triggers of rollout.track_changes (docs/single.md)"
             ctx.reporter.warn(f"{host.name} {left}: {error.message}")
-
-
-@dataclass(frozen=True, slots=True)
-class ImageCopy:
-    """Copies the datastores on the own disk of ``source``, if it has any, to a new node.
-
-    :param is_shared: several servers will need them, so the node must have shared storage there.
-    """
-
-    ctx: StepContext
-    source: SshTarget
-    node: SshTarget
-    is_shared: bool
-
-    def copy(self, *, is_last: bool = False, timeout_s: float = ROUND_TIMEOUT_S) -> None:
-        self.ctx.single.copy_images(
-            self.source,
-            self.node,
-            is_shared=self.is_shared,
-            is_last=is_last,
-            progress=self.ctx.reporter.progress,
-            timeout_s=timeout_s,
-        )
-
-    def catch_up(self, allowed_s: float) -> None:
-        """Copy in rounds, until one is short enough for a downtime of ``allowed_s``."""
-        for _ in range(MAX_ROUNDS):
-            begin = self.ctx.clock.monotonic()
-            self.copy()
-            if (took_s := self.ctx.clock.monotonic() - begin) <= LAST_ROUND_SHARE * allowed_s:
-                return
-        raise RefusedError(
-            f"the images on {self.source.name} change too fast to copy the rest in the downtime",
-            details=[f"the last of {MAX_ROUNDS} rounds took {took_s:.0f} s"],
-            resolution="Wait until uploads and other operations on images have ended, then run the "
-            "same command again.",
-        )

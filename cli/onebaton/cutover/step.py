@@ -1,6 +1,7 @@
 """The cut as a step of a plan."""
 
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from onebaton.cutover.cut import Cut
 from onebaton.cutover.downtime import Downtime
@@ -9,14 +10,15 @@ from onebaton.cutover.new_leader import NewLeader
 from onebaton.cutover.offline import OfflineCut
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.cutover.prepare import future_server
-from onebaton.cutover.single import ImageCopy
 from onebaton.cutover.standby import StandbyCut
 from onebaton.errors import RefusedError
+from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server
 from onebaton.rollout.situation import MethodName, Situation, allowed_outage_s
+from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import (
     SOME_TIME,
@@ -44,7 +46,6 @@ class CutOver(Step):
 
     :param method: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
     :param others: new nodes whose copies are also premigrated, and completed afterwards.
-    :param size: of the new zone when it is complete.
     """
 
     stage = "cut"
@@ -52,7 +53,6 @@ class CutOver(Step):
     node: str
     method: MethodName
     others: tuple[str, ...] = field(compare=False, default=())
-    size: int = field(compare=False, default=1)
 
     @property
     def id(self) -> str:
@@ -108,6 +108,9 @@ class CutOver(Step):
             ctx.role.require_in_sync(with_tables=True)
             if world.solo is not None:
                 ctx.role.require_called_at_vip(world.solo.host)
+            if holders := list_holders(world):
+                ctx.mover.collect(leader_of(world).host, holders)
+                self._choose_method(ctx, world).files.copy_ahead()
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """An interrupted cut-over is always needed: it is finished or rolled back."""
@@ -138,12 +141,13 @@ class CutOver(Step):
         limit_s = allowed_outage_s(ctx.max_outage_s, self.method, ctx.deadline_factor)
         old, downtime = OldGeneration.of(ctx, record, world), Downtime(ctx, record, limit_s)
         new = NewLeader(ctx, host, future_server(ctx, host, record.zone, world), downtime)
-        others, images = tuple(host_named(world, name) for name in self.others), None
-        if len(old.servers) == 1:
-            # Another node if possible: the stand-by's fence blocks its network file systems.
-            images = ImageCopy(ctx, old.source, (*others, host)[0], is_shared=self.size > 1)
-        method = StandbyCut if self.method == "stand-by" else OfflineCut
-        return method(ctx, old, new, downtime, others, images)
+        others = tuple(host_named(world, name) for name in self.others)
+        files = FileHandOver(ctx.mover, old.source, host)
+        if self.method != "stand-by":
+            return OfflineCut(ctx, old, new, downtime, others, files)
+        outside = [*(server.address for server in old.servers), *(vip.address for vip in ctx.vips)]
+        files.unfenced = partial(ctx.standby.suspended, host, outside=outside)
+        return StandbyCut(ctx, old, new, downtime, others, files)
 
 
 def record_cutover(world: World, step: CutOver) -> CutoverRecord:

@@ -21,7 +21,7 @@ from onebaton.model.facts import (
     RaftHook,
     Unknown,
 )
-from onebaton.model.finding import Finding
+from onebaton.model.finding import Finding, Verdict
 from onebaton.rollout import gates
 
 #: With less free disk space, a database is about to stop.
@@ -188,18 +188,24 @@ def disk(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("; ".join(sizes.values()))
 
 
-@check("datastores", because="new servers lack what is on an old machine's own disk")
+@check("datastores", because="files on a front-end's own disk have to follow the leader")
 def datastores(case: DoctorInputs) -> Iterator[Finding]:
-    """No machine holds images that exist only there."""
-    yield from from_gate(gates.no_local_datastores(case.situation))
-    single = case.situation.single
-    if single is not None and (machine := case.machines.get(single.host.name)) is not None:
-        yield from _uncopyable(single.host.name, machine)
+    """Disks and images on a machine's own disk can be copied to the next leader."""
+    yield from from_gate(gates.no_bound_objects(case.situation))
+    for name, machine in case.machines.items():
+        yield from _uncopyable(name, machine)
     yield from case.others_unknown(case.facts(lambda facts: facts), "it could not be examined")
-    if single is not None and single.facts is not None and single.facts.local_datastores:
-        yield seen(f"the cut-over copies those on {single.host.name}")
-    else:
-        yield seen("no files on the local disks of machines to be replaced")
+    places = case.facts(lambda facts: facts.local_places if facts.local_datastores else None)
+    for name in places if case.situation.desired.size > 1 else ():
+        yield Finding(
+            "local-images",
+            f"{name} holds disks or images on its own disk",
+            f"files in {places[name]}, which onebaton copies to each next leader",
+            "After an unplanned failover, run `onebaton recover`. To keep these files if the "
+            "machine is lost, move them to shared storage (docs/local-files.md).",
+            Verdict.WARNING,
+        )
+    yield seen(f"files on the own disk of {', '.join(places) or 'no machine'}")
 
 
 def _uncopyable(name: str, machine: Examination) -> Iterator[Finding]:

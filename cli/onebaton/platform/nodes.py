@@ -6,7 +6,7 @@ node's name as its ``for_each`` key, and a changed specification replaces the no
 
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
@@ -305,6 +305,7 @@ class TerraformPlatform(ABC):
     backend: S3Backend | None = None
     program: str = "terraform"
     module: Path | None = None
+    _guard: Callable[[Sequence[Node]], None] | None = field(default=None, init=False)
     _apply_s: float = field(init=False)
 
     @cached_property
@@ -387,6 +388,9 @@ class TerraformPlatform(ABC):
     def recorded(self) -> StateIdentity | None:
         return self._terraform.recorded()
 
+    def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
+        self._guard = guard
+
     def apply(self, desired: Sequence[NodeSpec], recreate: Collection[str] = ()) -> None:
         """Converge on exactly ``desired``. Stopped nodes stay stopped, unless re-created.
 
@@ -406,6 +410,10 @@ class TerraformPlatform(ABC):
         if todo.adopt:
             self._adopt(inventory, todo)
             inventory, todo = self._difference(desired, recreate)
+        doomed = {*todo.destroy, *todo.replace}
+        nodes = [node for node in inventory.nodes() if node.spec.name in doomed]
+        if nodes and self._guard is not None:
+            self._guard(nodes)
         if todo.lines():
             with self._planned(inventory, desired, todo) as plan:
                 self._require_as_announced(plan, inventory, todo)

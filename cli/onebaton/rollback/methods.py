@@ -3,23 +3,26 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import ClassVar
 
 from onebaton.cutover.downtime import timed
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, RollbackProgress
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.parallel import on_all
+from onebaton.parallel import in_background, on_all
 from onebaton.rollback import losses
 from onebaton.rollback.model import Sides
 from onebaton.rollback.new_generation import NewGeneration
 from onebaton.rollback.ports import Conversion, Reversal
 from onebaton.rollback.sides import has_new_leader
 from onebaton.rollback.undo import undo
+from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.step import StepContext
 
 #: Before the downtime, rounds of conversion are repeated until one is this short, or this often.
@@ -95,14 +98,16 @@ class KeepWrites(Method):
             conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
             notes = conversion.prepare()
             self.require_cloud(switch.world, switch.record)
+            files = _copy_files_back(switch)
             _catch_up(ctx, conversion, source)
             look_again = afterwards.enter_context(ctx.guard.quiesce(switch.world))
+            files.require_little_left()
             leader = switch.new.find_leader()
             conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
             look_again()
             switch.begin(self.kind)
             try:
-                _finish(switch, conversion, leader)
+                _finish(switch, conversion, files, leader)
             except OnebatonError as error:
                 with suppress(UnavailableError):
                     ctx.require_lock()
@@ -131,6 +136,19 @@ def _require_space(ctx: StepContext, sides: Sides) -> None:
         )
 
 
+def _copy_files_back(switch: Switch) -> FileHandOver:
+    """To the old leader, which wins the election unless another server's log is newer."""
+    mover, source = switch.ctx.mover, switch.sides.new[0]
+    mover.collect(source, [host for host in list_holders(switch.world) if host in switch.new.hosts])
+    # The old leader would use its copy from before the cut.
+    mover.warn_of_missing(source)
+    files = FileHandOver(mover, source, switch.sides.old[0])
+    files.include_shared(also_empty=len(switch.record.zone.servers) == 1)
+    files.copy_logs()
+    files.copy_ahead()
+    return files
+
+
 def _catch_up(ctx: StepContext, conversion: Conversion, source: SshTarget) -> None:
     for _ in range(MAX_ROUNDS):
         begin = ctx.clock.monotonic()
@@ -139,15 +157,20 @@ def _catch_up(ctx: StepContext, conversion: Conversion, source: SshTarget) -> No
             return
 
 
-def _finish(switch: Switch, conversion: Conversion, leader: SshTarget | None) -> None:
+def _finish(
+    switch: Switch, conversion: Conversion, files: FileHandOver, leader: SshTarget | None
+) -> None:
     if (source := switch.stop_new(leader)) is None:
         raise StepFailedError(
             "no readable new database is known to have every acknowledged write",
             resolution="Recover the new servers' machines and MariaDB, then run the same command "
             "again. To roll back without the writes: onebaton rollback --discard-writes",
         )
-    with switch.timed("last writes converted"):
-        conversion.follow(source, is_last=True, timeout_s=switch.ctx.max_outage_s)
+    limit_s = switch.ctx.max_outage_s
+    copy_files = partial(files.finish, lambda: limit_s)
+    with switch.timed("last writes converted"), in_background(copy_files) as copied:
+        conversion.follow(source, timeout_s=limit_s)
+        copied.result()
     with switch.timed("databases exchanged"):
         conversion.activate(source)
 

@@ -19,8 +19,8 @@ class Conversion(Protocol):
     def prepare(self) -> Sequence[str]:
         """Create, fill and prove the copies; returns the declared differences, a sentence each."""
 
-    def follow(self, source: SshTarget, *, is_last: bool = False, timeout_s: float) -> None:
-        """Convert what was written meanwhile, and copy a single front-end's images back."""
+    def follow(self, source: SshTarget, *, timeout_s: float) -> None:
+        """Convert what was written meanwhile."""
 
     def activate(self, source: SshTarget) -> None:
         """Exchange each server's database for its copy, and give it the source's secrets."""

@@ -375,25 +375,11 @@ def machines_inspected(situation: Situation) -> Iterator[Finding]:
             yield Finding("machine-uninspected", what, why, remedy)
 
 
-def no_local_datastores(situation: Situation) -> Iterator[Finding]:
-    """A cut-over copies the images of a single server; of several, each may have other ones."""
+def no_bound_objects(situation: Situation) -> Iterator[Finding]:
+    """The cut-over of a single server writes its address into them; of several, it cannot."""
     for member in situation.old:
-        if member is situation.single or member.facts is None:
-            continue
-        if member.facts.local_datastores:
-            yield local_images_finding(member.host.name, member.facts.local_places)
-        if member.facts.bound_objects:
+        if member is not situation.single and member.facts and member.facts.bound_objects:
             yield bound_finding(member.host.name, member.facts.bound_objects)
-
-
-def local_images_finding(name: str, places: str) -> Finding:
-    return Finding(
-        "local-images",
-        f"{name} holds images on its own disk",
-        f"files in {places}, which no other machine shares",
-        "New nodes would lack them, and a node is destroyed with what is on it: move these "
-        "directories to storage that all front-ends share.",
-    )
 
 
 def bound_finding(name: str, objects: Collection[str]) -> Finding:
@@ -721,7 +707,7 @@ GATES: tuple[Gate, ...] = (
     secrets_readable,
     places_free,
     no_strays,
-    no_local_datastores,
+    no_bound_objects,
     seeds_replaceable,
 )
 

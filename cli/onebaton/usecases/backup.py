@@ -7,6 +7,8 @@ from onebaton.backup import backup as backups
 from onebaton.backup.backup import Backup, BackupTaker, LatestBackup
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
+from onebaton.lists import name_some
+from onebaton.model.world import World
 from onebaton.usecases.change import make_step_context, require_no_clone
 from onebaton.usecases.observation import observe
 from onebaton.views import BackupRow
@@ -33,7 +35,21 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
         place = backups.place_of(context.config.platform)
         backup = taker.take(world, context.options.config.read_bytes(), place)
     note_backup(context, backup, own=backup.name)
+    if not log_only:
+        _warn_of_local_files(context, world)
     return _describe(backup)
+
+
+def _warn_of_local_files(context: Context, world: World) -> None:
+    """They are recorded too: a restore must not destroy the machine that has them."""
+    leader = world.leader
+    if leader is None or leader.facts is None or not leader.facts.local_datastores:
+        return
+    if owners := context.mover.record_owners(leader.host):
+        context.reporter.warn(
+            f"the backup lacks the files of {name_some(owners, 5)}, which are only on the disk of "
+            f"{leader.host.name}"
+        )
 
 
 def list_backups(context: Context) -> tuple[BackupRow, ...]:

@@ -349,6 +349,7 @@ def make_step_context(context: Context) -> StepContext:
         auto_restart=context.auto_restart,
         databases=context.databases,
         dumps=context.dumps,
+        mover=context.mover,
         role=context.role,
         cutover_note=context.notes.cutover,
         database=config.database.name,

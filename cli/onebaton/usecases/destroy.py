@@ -17,7 +17,9 @@ def destroy_zone(context: Context) -> str:
     context.confirm(f"destroy zone {zone}: {what}", zone)
     with begin_change(context, "destroy"):
         nodes = context.platform.nodes()
+        context.removal.gives_up_all = True
         context.platform.apply([])
+        context.mover.note.forget()
         restore_note(context.store).forget()
         latest(context.store).forget()
         notes.forget_rollout()

@@ -6,7 +6,6 @@ from dataclasses import replace
 from onebaton.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
 from onebaton.hypervisors.model import Machine
-from onebaton.model.facts import VM_LOGS
 from onebaton.model.world import World
 from onebaton.node.access.names import resolve_locally
 from onebaton.rollout.plan import Plan
@@ -26,7 +25,7 @@ def finalize(context: Context) -> ReportView:
     world, zone = observe(context), context.config.zone.name
     steps, hosts = decide(world).steps, _check_old_front_ends(context, world)
     if steps:
-        for line in (*describe_foreign_machines(world), VM_LOGS):
+        for line in describe_foreign_machines(world):
             context.reporter.note(line)
         nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
         context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")

@@ -41,6 +41,8 @@ class RecoveryRun:
             return False
         if world.cutting or (tenure := (leader.server.name, leader.raft.term)) in self._done:
             return False
+        # The files come first: an operation that is repeated may need them.
+        ctx.mover.gather(world)
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
         recovery = Recovery(context.operations, ctx, context.notes.recovery, world)
         earlier, self._decisions = self._decisions, recovery.run(origins, is_stopped)
@@ -57,14 +59,17 @@ class RecoveryRun:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """For the report: every decision, and what was not touched."""
-        notes = [f"interrupted: {decision}" for decision in self._decisions]
+        """For the report: what concerns local files, every decision, and what was not touched."""
+        notes = [*self.context.mover.warnings]
+        notes += [f"interrupted: {decision}" for decision in self._decisions]
         if self._left:
             again = self.context.options.command_line("recover")
             notes.append(f"possibly stranded by an earlier failover: {self._left}. See `{again}`")
         return tuple(notes)
 
     def require_decided(self) -> None:
+        if (failure := self.context.mover.failure) is not None:
+            raise failure
         if undecided := [d for d in self._decisions if d.outcome == "undecided"]:
             raise StrandedError(undecided, self.context.options.command_line("recover"))
 

@@ -16,6 +16,7 @@ from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import NORMAL_MS
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.disks import FakeDisks
 from tests.fakes.simulated.federation import OtherZone
 from tests.fakes.simulated.frontends import TRAFFIC, SimulatedFrontEnds
 from tests.fakes.simulated.keeper import Keeper
@@ -126,6 +127,7 @@ class SimulatedCluster:
         self._images = {i.digest: i for i in images}
         self.standby = FakeStandBy(self)
         self.reversal = FakeReversal(self)
+        self.disks = FakeDisks(self)
         self.keeper = Keeper(self)
         self.cloud = SimulatedOperations(self)
         self.cutover_note = FakePriors()

@@ -16,6 +16,7 @@ from enum import Enum, auto
 from functools import lru_cache
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.localfiles.model import Entry
 from onebaton.model.facts import (
     ConfigChange,
     FrontEndFacts,
@@ -148,6 +149,9 @@ class FakeMachine:
     :param is_outdated: they arrived after its ``oned`` had started.
     :param starts_with_vip: each start of its ``oned`` adds the virtual IP.
     :param images: contents by name, of the files in its datastores.
+    :param history: and ``spares``, as in ``localfiles.model.Directory``.
+    :param edits: changes by hand on this machine, which ``changes`` has too.
+    :param saved: edits of other machines that are stored here, without effect.
     """
 
     reachable: bool = True
@@ -183,6 +187,10 @@ class FakeMachine:
     is_outdated: bool = False
     starts_with_vip: bool = False
     images: dict[str, str] = field(default_factory=dict)
+    history: frozenset[Entry] = frozenset()
+    spares: dict[str, str] = field(default_factory=dict)
+    edits: tuple[ConfigChange, ...] = ()
+    saved: frozenset[ConfigChange] = frozenset()
     bound_objects: tuple[str, ...] = ()
 
 
@@ -385,8 +393,22 @@ class FakeFrontEnds:
         fitting = tuple(one for one in changes if not one.conflict)
         for target in targets:
             machine = self._asked("inherit_configuration", target)
-            machine.is_outdated |= machine.active and machine.changes != fitting
-            machine.changes = fitting
+            merged = tuple(dict.fromkeys((*fitting, *machine.edits)))
+            machine.is_outdated |= machine.active and {*machine.changes} != {*merged}
+            machine.changes = merged
+
+    def save_edits(self, nodes, keepers, **_):
+        reached = [m for host in keepers if (m := self.machines.get(host.name)) and m.reachable]
+        messages = []
+        for node in nodes:
+            machine = self._asked("save_edits", node)
+            unique = {*machine.edits} - {*(reached[0].changes if reached else ())}
+            if (unique or machine.saved) and not reached:
+                raise RefusedError(f"no other server can store the edits of {node.name}")
+            for keeper in reached:
+                keeper.saved |= unique | machine.saved
+            messages += [f"{node.name} had the edit {edit}" for edit in unique]
+        return messages
 
     def seed(self, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float) -> None:
         database = self._check_seed(source, targets)

@@ -14,7 +14,7 @@ from tests.fakes.simulated.machines import ZONE_POOL, FakeDatabase, FakeMachine,
 from tests.fakes.simulated.standby import MARK, PROBED
 
 from onebaton.errors import StepFailedError
-from onebaton.model.cutover import CutoverRecord
+from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.rollback.model import Difference, Sides
@@ -130,13 +130,13 @@ class FakeConversion:
         with self.port.change("prove", 3.0):
             return ("proved",)
 
-    def follow(self, source: SshTarget, *, is_last: bool = False, **_: float) -> None:
+    def follow(self, source: SshTarget, **_: float) -> None:
+        is_last = self.port.cluster.cutover_note.load().state is CutoverState.ROLLING_BACK
         with self.port.change("convert the last rows" if is_last else "convert", 0.4):
             new = self.port.machine(source)
             refuse_obstacles(_find_obstacles(new.database))
             for change in _list_changes(self.copy, new.database):
                 _write(self.copy, *change)
-            self.port.machine(self.sides.old[0]).images |= new.images
 
     def activate(self, source: SshTarget) -> None:
         for host in self.sides.old:

@@ -52,7 +52,6 @@ class StandByFaults:
     :ivar starts: machines whose ``oned`` ends instead of starting held.
     :ivar rows: machines on which a batch loses a row.
     :ivar batch_s: how long a batch takes.
-    :ivar images_s: how long a copy of the images takes.
     :ivar agents: hypervisors whose monitoring agent cannot be restarted.
     """
 
@@ -60,7 +59,6 @@ class StandByFaults:
     starts: set[str] = field(default_factory=set)
     rows: set[str] = field(default_factory=set)
     batch_s: float = 0.8
-    images_s: float = 0.3
     agents: tuple[str, ...] = ()
 
 
@@ -312,10 +310,6 @@ class FakeStandBy:
         with self._cluster.change(f"move_monitoring {old.name}", before_s=6.0):
             assert self._asked(old).holds_vip
         return self.faults.agents
-
-    def copy_images(self, source: SshTarget, node: SshTarget, **_how: object) -> None:
-        with self._cluster.change(f"copy_images {node.name}", after_s=self.faults.images_s):
-            self._asked(node).images = dict(self._asked(source).images)
 
     def open_decision(self, host: SshTarget) -> str:
         self._asked(host).given_up = None

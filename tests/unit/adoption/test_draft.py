@@ -320,8 +320,9 @@ def test_the_virtual_ip_may_be_the_first_address_of_the_subnet(tmp_path, platfor
 def test_images_on_one_follower_are_reported(tmp_path):
     local = replace(FACTS, local_datastores=True, local_directories=("/var/local/appliances",))
     seen = replace(found(tmp_path), all_facts={"one0": FACTS, "one2": local})
-    (loss,) = describe(seen, "podman", tmp_path).losses
-    assert "one2: move /var/local/appliances" in loss
+    draft = describe(seen, "podman", tmp_path)
+    assert draft.losses == []
+    assert "/var/local/appliances on the disk of one2" in draft.notes[0]
 
 
 @pytest.mark.parametrize(

@@ -53,7 +53,7 @@ def compare(new, old, case="added"):
         ("link", "dangling", "added", [""]),
         ("link", "own/empty", "added", [""]),
         ("link", "own/empty", "", []),
-        ("nfs/full", "own/full", "", [""]),
+        ("nfs/full", "own/full", "", []),
         ("nfs/full", "nfs/empty", "", ["7"]),
         ("nfs/full", "own/empty", "single", []),
         ("nfs/full", "missing", "single added", []),

@@ -214,16 +214,6 @@ def test_old_nodes_that_vanished_go_from_the_records():
     assert plan.steps[1].names == ("z-a1", "z-a2", "z-a3")
 
 
-def test_images_on_an_old_nodes_own_disk():
-    lab = served()
-    world = lab.observe()
-    facts = replace(world.node_facts["z-a2"], local_datastores=True)
-    world = replace(world, node_facts=world.node_facts | {"z-a2": facts})
-    with pytest.raises(RefusedError) as refusal:
-        plan_finalize(world, 3)
-    assert refusal.value.details[0].startswith("z-a2 holds images on its own disk")
-
-
 def test_nodes_that_came_to_the_old_places_later_are_not_destroyed():
     """The slots are used in turn; the record of an old cut-over does not apply to them."""
     lab = served()

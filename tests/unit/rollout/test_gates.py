@@ -399,18 +399,10 @@ def with_local_images(lab: Lab, name: str):
     return replace(world, members=members)
 
 
-def test_images_on_the_disk_of_a_machine_that_would_be_destroyed():
+def test_images_on_an_old_machine_do_not_change_the_plan():
     lab = zone(desired(3))
-    (found,) = refused_for(plan_roll, lab.desired, with_local_images(lab, "z-a2"))
-    assert found.id == "local-images"
-    assert "z-a2" in found.what
-
-
-def test_images_on_a_machine_that_stays_are_no_reason():
-    lab = zone(desired(3))
-    while plan_roll(lab.desired, lab.observe()).steps:
-        lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
-    assert plan_roll(lab.desired, with_local_images(lab, "z-b1")).steps == ()
+    steps = plan_roll(lab.desired, lab.observe()).steps
+    assert plan_roll(lab.desired, with_local_images(lab, "z-a2")).steps == steps
 
 
 def test_a_revoked_image_is_refused_before_and_in_the_middle_of_a_roll():

@@ -149,19 +149,6 @@ def test_nobody_else_is_parked():
     assert "onebaton unpark z-a3" in reasons(lab, "z-a2")["server-parked"]
 
 
-def test_images_of_machines_on_its_own_disk_are_not_destroyed():
-    lab = of()
-    world = lab.observe()
-    members = [
-        replace(m, facts=replace(m.facts, local_datastores=m.host.name == "z-a2"))
-        for m in world.members
-        if m.facts is not None
-    ]
-    world = replace(world, members=tuple(members))
-    one = begin_replacement(world, "z-a2")
-    assert refused_for(plan_replace, goal_for(lab, one), world)[0].id == "local-images"
-
-
 def test_machines_of_another_owner_and_names_that_nobody_has():
     lab = zone(desired(3), slot=None)
     with pytest.raises(RefusedError, match="not a machine that onebaton created"):

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# On an old server: log in to the new node as oneadmin.
+# Log in to another front-end as oneadmin.
 : "${address:?}" "${ssh_port:?}"
 host_keys=/var/lib/onebaton-cut/host-keys
 
@@ -10,7 +10,7 @@ ssh_options() {
 
 # Run the script from standard input there.
 ask() {
-  local timeout_s=${ask_s:-$((10 * ${DEADLINE_FACTOR:-1}))}
+  local timeout_s=$((10 * ${DEADLINE_FACTOR:-1}))
   # shellcheck disable=SC2046 # several words
   runuser -u oneadmin -- timeout "$timeout_s" ssh $(ssh_options) "oneadmin@$address" \
     bash -euo pipefail

@@ -5,12 +5,10 @@ from contextlib import ExitStack
 from functools import cached_property, partial
 
 from onebaton import shell
-from onebaton.cutover.single import ROUND_TIMEOUT_S
 from onebaton.lists import name_some
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
-from onebaton.node.cutover.single import run_image_copy
 from onebaton.node.database.mariadb import sql
 from onebaton.node.database.tables import Table
 from onebaton.parallel import on_all
@@ -75,7 +73,7 @@ class SshConversion:
             refuse_obstacles(self._converter.convert(new, scope))
             differing, declared = proof.migrate_again(new)
         refuse_obstacles(differing)
-        catch_up = partial(self._convert, source, ONEDB_TIMEOUT_S)
+        catch_up = partial(self.follow, source, timeout_s=ONEDB_TIMEOUT_S)
         catch_up()
         refuse_obstacles(proof.run_fsck(catch_up))
         calls = dict(self._written.values())
@@ -94,34 +92,9 @@ class SshConversion:
                     copies.execute([f"DELETE FROM {table}"])  # noqa: S608 - a constant
                     yield f"{step.emptied[table]}: {name_some([row[0] for row in rows])}"
 
-    def follow(self, source: SshTarget, *, is_last: bool = False, timeout_s: float) -> None:
-        self._convert(source, timeout_s)
-        if len(self._sides.record.zone.servers) == 1:
-            self._copy_images(source, is_last, timeout_s if is_last else ROUND_TIMEOUT_S)
-
-    def _convert(self, source: SshTarget, timeout_s: float) -> None:
+    def follow(self, source: SshTarget, *, timeout_s: float) -> None:
         with self._copies.limit(timeout_s), self._follower.next_round(source, timeout_s) as found:
             refuse_obstacles(self._converter.convert(*found))
-
-    def _copy_images(self, source: SshTarget, is_last: bool, timeout_s: float) -> None:
-        machines, old = self._machines, self._sides.old[0]
-        script = machines.script(
-            "rollback/databases/copy_images_back.sh",
-            address=source.address,
-            new=source.name,
-            is_last="yes" if is_last else "no",
-        )
-        run_image_copy(
-            machines.nodes.ssh,
-            old,
-            script,
-            host_keys=machines.nodes.run(
-                source, "cat /etc/ssh/ssh_host_*_key.pub", "reading host keys"
-            ),
-            what=f"copying the images back to {old.name}",
-            progress=machines.reporter.progress,
-            timeout_s=timeout_s,
-        )
 
     def activate(self, source: SshTarget) -> None:
         machines, nodes, sides = self._machines, self._machines.nodes, self._sides

@@ -4,11 +4,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
+from onebaton.localfiles.mover import list_holders
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server
 from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.proof import (
     leads,
     require_parity,
@@ -77,11 +79,11 @@ class HandOver(Step):
         return replace(situation.world, members=tuple(moved(m) for m in situation.world.members))
 
     def compare(self, ctx: StepContext, world: World) -> None:
-        """Refuse unless all databases are equal.
+        """Refuse unless all databases are equal, and copy the leader's local files.
 
-        They are compared once more, because the last of the old ones is lost with the old leader. A
-        server that fails to apply a record marks it as applied anyway, and an earlier run that
-        found a difference may simply have been started again.
+        The databases are compared once more, because the last of the old ones is lost with the old
+        leader. A server that fails to apply a record marks it as applied anyway, and an earlier run
+        that found a difference may simply have been started again.
         """
         if self._is_begun(ctx, world):
             return
@@ -90,6 +92,14 @@ class HandOver(Step):
         others = [m.host for m in world.members if m.host not in (old_host, new.host)]
         on_all(others, partial(require_parity, ctx, new.host))
         ctx.role.require_in_sync(with_tables=True)
+        if holders := list_holders(world):
+            ctx.mover.collect(old_host, holders)
+            self._files(ctx, world).copy_ahead()
+            ctx.mover.clear_follower(old_host, new.host)
+
+    def _files(self, ctx: StepContext, world: World) -> FileHandOver:
+        new = member_named(world, self.to_server).host
+        return FileHandOver(ctx.mover, host_of(world, self.from_server), new)
 
     def _is_begun(self, ctx: StepContext, world: World) -> bool:
         """Whether an earlier run has stopped the old leader, so that only the election is left."""
@@ -135,7 +145,10 @@ class HandOver(Step):
             lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
             return True if lag <= IN_SYNC_RECORDS else Pending(f"{lag} records behind")
 
-        with ctx.guard.quiesce(world):
+        files = self._files(ctx, world)
+        files.copy_logs()
+        with files.offering(), ctx.guard.quiesce(world) as look_again:
+            files.catch_up(look_again)
             ctx.wait_for(
                 f"{self.to_server} to catch up with {self.from_server.name}",
                 poll,
@@ -155,6 +168,7 @@ class HandOver(Step):
         wait_one_vip_holder(ctx, new.host)
         proved = prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
         ctx.role.announce()
+        ctx.mover.collect(new.host, [host_of(world, self.from_server)])
         return proved
 
     def _start_again(self, ctx: StepContext, world: World) -> None:

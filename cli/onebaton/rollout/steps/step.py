@@ -15,6 +15,7 @@ from typing import ClassVar, NamedTuple
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation.role import Role
+from onebaton.localfiles.mover import Mover
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.facts import FrontEndFacts, LogPosition
 from onebaton.model.losses import NO_LOSSES, AcceptedLosses
@@ -95,6 +96,7 @@ class StepContext:
     auto_restart: AutoRestart
     databases: Databases
     dumps: Dumps
+    mover: Mover
     role: Role
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
@@ -209,7 +211,7 @@ class Step(ABC):
         return situation.world
 
     def compare(self, ctx: StepContext, world: World) -> None:  # noqa: B027 - most steps have none
-        """Run checks that may take minutes, before the run waits for a maintenance window."""
+        """Do checks and copies that may take long, before a maintenance window is awaited."""
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """Whether the step is still needed: an interrupted run may have completed it. Read-only.

@@ -1,0 +1,183 @@
+"""Keeps the files on the front-ends' own disks where OpenNebula needs them: on the leader."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from posixpath import dirname
+
+from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.lists import name_some
+from onebaton.localfiles.model import Listing, Owner
+from onebaton.localfiles.ports import Disks
+from onebaton.localfiles.rules import Comparison
+from onebaton.localfiles.transfers import NAMED, Link
+from onebaton.model.node import SshTarget, machine_of
+from onebaton.model.world import World
+from onebaton.ports import Reporter, Store
+from onebaton.state.store import Note
+
+#: How often entries that have changed during their copy are copied.
+MAX_ROUNDS = 3
+
+
+def owners_note(store: Store) -> Note[tuple[Owner, ...]]:
+    """What was last seen on the leader's own disk, for the day when no database can be read."""
+    return Note(
+        store,
+        tuple[Owner, ...],
+        key="local-files.json",
+        about="the list of VMs and images on the leader's own disk",
+        resolution="Remove it, then run `onebaton recover`, which writes it again.",
+    )
+
+
+@dataclass
+class Mover:
+    """``is_clone``: the database describes the files of another zone.
+
+    :ivar warnings: for the run's report.
+    :ivar postponements: how often a leader change of this run has waited for further files.
+    :ivar failure: the leader lacks files that another machine has; the run must not succeed.
+    """
+
+    disks: Disks
+    reporter: Reporter
+    note: Note[tuple[Owner, ...]]
+    is_clone: bool = False
+    warnings: list[str] = field(default_factory=list)
+    postponements: int = 0
+    failure: StepFailedError | None = None
+
+    def warn(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings.append(text)
+            self.reporter.warn(text)
+
+    def link(self, leader: SshTarget, other: SshTarget) -> Link:
+        return Link(self.disks, leader, other, self.warn)
+
+    def fetch(
+        self, link: Link, is_wanted: Callable[[str], bool] = lambda _path: True
+    ) -> list[Comparison]:
+        """Give the leader what only the other machine has; returns the comparison that shows it."""
+        for _ in range(MAX_ROUNDS + 1):
+            found = link.compare(link.other)
+            work = [
+                (one, [t for t in one.list_to_fetch() if is_wanted(f"{one.path}/{t.entry.name}")])
+                for one in found
+            ]
+            if not link.copy(link.other, work):
+                if link.copied:
+                    names = f"{link.other.name} to {link.leader.name}"
+                    self.reporter.note(f"copied from {names}: {link.describe(link.copied)}")
+                return found
+        raise make_unsettled_error(link.other, link.describe(link.pending))
+
+    def collect(self, leader: SshTarget, hosts: Iterable[SshTarget]) -> None:
+        """Fetch what these machines have. They keep it, so a failure stops no step."""
+        for host in hosts:
+            if host != leader:
+                with self._warning_of_failure(host):
+                    self._fetch_needed(self.link(leader, host))
+
+    def clear_follower(self, leader: SshTarget, host: SshTarget) -> None:
+        """Hide a node's copies: after an unplanned failover, a VM must not boot an old disk."""
+        with self._warning_of_failure(host):
+            self._tidy(self.link(leader, host), is_follower=True)
+
+    def gather(self, world: World) -> None:
+        """After any leader change: move the files to the leader, and name those that it lacks."""
+        if world.leader is None or world.leader.facts is None:
+            return
+        leader, members = world.leader.host, {member.host for member in world.members}
+        self.failure = None
+        for host in (host for host in list_holders(world) if host != leader):
+            link = self.link(leader, host)
+            with self._warning_of_failure(host):
+                try:
+                    self._tidy(link, is_follower=host in members)
+                except OnebatonError as error:
+                    if needed := [*filter(link.usage.find_owner, link.pending)]:
+                        self.failure = StepFailedError(
+                            f"{leader.name} leads, but {host.name} has the files of "
+                            f"{link.describe(needed)}",
+                            details=[error.message, *error.details],
+                            resolution="Fix the cause, then run `onebaton recover`.",
+                        )
+                    raise
+        self.warn_of_missing(leader)
+
+    def _fetch_needed(self, link: Link) -> list[Comparison]:
+        # An adopted machine is never destroyed, and may serve other files, such as backups.
+        is_node = bool(link.other.identity)
+        return self.fetch(link, lambda path: is_node or bool(link.usage.find_owner(path)))
+
+    def _tidy(self, link: Link, *, is_follower: bool) -> None:
+        for found in self._fetch_needed(link):
+            if is_follower and link.other.identity and (entries := found.list_misleading()):
+                self.disks.withdraw(link.other, found.path, entries)
+            for host, own in ((link.other, found.at_other), (link.leader, found.at_leader)):
+                if names := found.list_useless_spares(own):
+                    self.disks.remove_spares(host, found.path, names)
+
+    @contextmanager
+    def _warning_of_failure(self, host: SshTarget) -> Iterator[None]:
+        try:
+            yield
+        except OnebatonError as error:
+            self.warn(f"the files on the disk of {host.name} are not in sync: {error.message}")
+
+    def warn_of_missing(self, leader: SshTarget) -> None:
+        with self._warning_of_failure(leader):
+            if missing := self.find_missing(leader):
+                self.warn(
+                    f"{leader.name} lacks the files of {name_some(missing, NAMED)}. If a former "
+                    "leader has them, start its machine and run `onebaton recover` "
+                    "(docs/local-files.md)"
+                )
+
+    def record_owners(self, host: SshTarget) -> tuple[Owner, ...]:
+        """The VMs and images that the database places on a front-end's own disk."""
+        owners = {} if self.is_clone else self.disks.read_usage(host).owners
+        own = self.disks.find_own(host, sorted({*map(dirname, owners)}))
+        local = tuple(owner for path, owner in owners.items() if dirname(path) in own)
+        if local != (self.note.load() or ()):
+            self.note.save(local)
+        return local
+
+    def find_missing(self, host: SshTarget, others: Iterable[Listing] = ()) -> list[Owner]:
+        """The VMs and images of its database whose files neither it nor the others have."""
+        if not (owners := self.record_owners(host)):
+            return []
+        listings = (self.disks.list_files(host), *others)
+        present = {path for listing in listings for path, _ in listing.list_entries()}
+        missing = [owner for owner in owners if owner.path not in present]
+        # A user may have resumed or deleted one meanwhile.
+        still = self.disks.read_usage(host).owners if missing else {}
+        return [owner for owner in missing if owner.path in still]
+
+    def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
+        """Returns whether they were copied. No command fails for a log."""
+        try:
+            self.disks.copy_logs(source, target)
+        except OnebatonError as error:
+            self.warn(f"the logs of VMs on {source.name} were not copied: {error.message}")
+            return False
+        return True
+
+
+def list_holders(world: World) -> list[SshTarget]:
+    """The reachable machines with files on their own disk; the zone's servers come first."""
+    kept = (machine_of(server, world.nodes) for server in world.kept_servers)
+    facts = {member.host: member.facts for member in world.members}
+    for host in (*(node.host for node in world.nodes), *kept):
+        facts.setdefault(host, world.node_facts.get(host.name))
+    return [host for host, seen in facts.items() if seen is not None and seen.local_datastores]
+
+
+def make_unsettled_error(source: SshTarget, names: str) -> StepFailedError:
+    return StepFailedError(
+        f"files on {source.name} could not be copied unchanged: {names}",
+        resolution="Wait until nothing writes to them, then run the same command again. The "
+        "target's file system has to keep modification times in microseconds.",
+    )

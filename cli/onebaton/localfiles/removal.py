@@ -1,0 +1,138 @@
+"""The guard below all commands: the platform asks it before it destroys or re-creates a node."""
+
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.lists import name_some
+from onebaton.localfiles.model import Listing, Owner, Usage
+from onebaton.localfiles.mover import Mover
+from onebaton.model.losses import offer_losses
+from onebaton.model.node import Node, NodeState, SshTarget
+from onebaton.parallel import on_each
+from onebaton.ports import FrontEndConfiguration
+
+
+@dataclass
+class RemovalGuard:
+    """Moves what only these nodes have to the leader, or refuses.
+
+    :param find_servers: returns the leader's machine, if one answers, and those of all servers.
+    :param list_added: returns the paths outside of OpenNebula's directories that were added or
+        changed on these nodes.
+    :param accepted: VMs, images and paths that the operator gives up.
+    :ivar gives_up_all: the operator has confirmed that the whole zone is destroyed.
+    """
+
+    mover: Mover
+    configuration: Callable[[], FrontEndConfiguration]
+    find_servers: Callable[[], tuple[SshTarget | None, Sequence[SshTarget]]]
+    list_added: Callable[[Sequence[SshTarget]], Collection[str]]
+    accepted: Collection[str]
+    gives_up_all: bool = False
+
+    def clear(self, nodes: Sequence[Node]) -> None:
+        """Return only if the nodes may be destroyed."""
+        disks = self.mover.disks
+        running = [node.host for node in nodes if node.state is NodeState.RUNNING]
+        if self.gives_up_all or self.mover.is_clone:
+            on_each(running, disks.release)
+            return
+        names = ", ".join(node.spec.name for node in nodes)
+        self.mover.reporter.progress(f"looking for disks, images and edits on {names}")
+        leader, servers = self.find_servers()
+        survivors = [host for host in servers if host not in {node.host for node in nodes}]
+        leader = leader if leader in survivors else None
+        listings = self._list_reachable(running)
+        for host, listing in listings.items():
+            self._move_files(host, listing, leader)
+        if unread := [node for node in nodes if node.host not in listings]:
+            self._account_for(unread, sorted(survivors, key=lambda host: host != leader))
+        if listings:
+            self._save_edits([*listings], leader, survivors)
+        for host in listings:
+            if leader is None or self.mover.copy_logs(host, leader):
+                # Without it, the platform only keeps more.
+                with suppress(OnebatonError):
+                    disks.release(host)
+
+    def _list_reachable(self, hosts: Sequence[SshTarget]) -> dict[SshTarget, Listing]:
+        answers = on_each(hosts, self.mover.disks.list_files)
+        return {host: found for host, found in answers.items() if isinstance(found, Listing)}
+
+    def _move_files(self, host: SshTarget, listing: Listing, leader: SshTarget | None) -> None:
+        paths = [path for path, _ in listing.list_entries()]
+        if not paths:
+            return
+        if leader is None:
+            usage = Usage({owner.path: owner for owner in self.mover.note.load() or ()})
+            self._require_accepted(host, usage, paths, RefusedError("no other server leads"))
+            return
+        link = self.mover.link(leader, host)
+        try:
+            self.mover.fetch(link, lambda path: not self._is_given_up(link.usage, path))
+        except OnebatonError as error:
+            self._require_accepted(host, link.usage, link.pending or paths, error)
+
+    def _require_accepted(
+        self, host: SshTarget, usage: Usage, paths: Sequence[str], cause: OnebatonError
+    ) -> None:
+        if lost := [path for path in paths if not self._is_given_up(usage, path)]:
+            names = name_some([*dict.fromkeys(map(usage.describe, lost))])
+            offer = offer_losses([_name_loss(usage, path) for path in lost])
+            raise RefusedError(
+                f"{host.name} is not destroyed: it may have the only copy of {names}",
+                details=[f"the files could not be moved: {cause.message}", *cause.details],
+                resolution=f"{cause.resolution or 'Check `onebaton status`.'} To give the files "
+                f"up: {offer}",
+            ) from cause
+
+    def _is_given_up(self, usage: Usage, path: str) -> bool:
+        return is_accepted(_name_loss(usage, path), self.accepted)
+
+    def _account_for(self, unread: Sequence[Node], survivors: Sequence[SshTarget]) -> None:
+        """What the database lists, and no other server has, may be on these machines."""
+        if not (missing := self._find_missing(survivors)):
+            return
+        existing = [node.spec.name for node in unread if node.state is not NodeState.VANISHED]
+        refused = [owner for owner in missing if not is_accepted(owner.id, self.accepted)]
+        if existing and refused:
+            raise RefusedError(
+                f"{', '.join(existing)} cannot be read, and may have the only copy of "
+                f"{name_some(refused)}",
+                details=[f"{owner}: {owner.path}" for owner in refused],
+                resolution="Start the machine, or save these files from its disk (docs/local-files"
+                ".md). To destroy it all the same, add: "
+                + offer_losses([owner.id for owner in refused]),
+            )
+        self.mover.warn(
+            f"no server has the files of {name_some(missing)}: they may have been on "
+            f"{', '.join(node.spec.name for node in unread)}. A podman host keeps them in the "
+            "node's volume (docs/local-files.md)"
+        )
+
+    def _find_missing(self, survivors: Sequence[SshTarget]) -> Sequence[Owner]:
+        listings = self._list_reachable(survivors)
+        for host in listings:
+            with suppress(OnebatonError):
+                return self.mover.find_missing(host, listings.values())
+        present = {path for listing in listings.values() for path, _ in listing.list_entries()}
+        return [owner for owner in self.mover.note.load() or () if owner.path not in present]
+
+    def _save_edits(
+        self, hosts: Sequence[SshTarget], leader: SshTarget | None, survivors: Sequence[SshTarget]
+    ) -> None:
+        keepers = sorted(survivors, key=lambda host: host != leader)
+        saved = self.configuration().save_edits(
+            hosts, keepers, added=self.list_added(hosts), accepted=self.accepted
+        )
+        for text in saved:
+            self.mover.warn(text)
+
+
+def _name_loss(usage: Usage, path: str) -> str:
+    """The value of ``--accept-loss`` for an entry."""
+    owner = usage.find_owner(path)
+    return owner.id if owner is not None else path

@@ -1,0 +1,11 @@
+-- For usage.sh. Also valid in SQLite.
+SELECT 'datastore', oid, EXTRACTVALUE(body, '/DATASTORE/BASE_PATH'),
+  EXTRACTVALUE(body, '/DATASTORE/TEMPLATE/BRIDGE_LIST') FROM datastore_pool;
+SELECT 'host', name, EXTRACTVALUE(body, '/HOST/VMS/ID') FROM host_pool
+  WHERE EXTRACTVALUE(body, '/HOST/VM_MAD') <> 'dummy';
+SELECT 'image', oid, name, EXTRACTVALUE(body, '/IMAGE/SOURCE') FROM image_pool;
+-- STOPPED and UNDEPLOYED, and PENDING or HOLD after them.
+SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
+  EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
+  WHERE state IN (4, 9) OR (state IN (1, 2)
+    AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9'));
