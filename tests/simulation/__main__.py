@@ -20,6 +20,7 @@ from tests.simulation.playing import Outcome, play
 from tests.simulation.playing_federation import play_federated
 from tests.simulation.playing_hosts import EVERY, play_hosts
 from tests.simulation.playing_rollback import play_rollback
+from tests.simulation.playing_sequences import play_sequence
 from tests.simulation.schedules import drawn
 
 from onebaton import parallel
@@ -62,6 +63,8 @@ def play_seed(seed: int, *tell: Callable[[str], None], federated: bool) -> list[
     if federated:
         return [play_federated(seed, *tell)]
     front_ends = play(drawn(seed), *tell)
+    if seed % EVERY == 2:
+        play_sequence(seed // EVERY, *tell)
     if seed % EVERY == 1:
         return [front_ends, play_rollback(drawn(seed), *tell)]
     return [front_ends] if seed % EVERY else [front_ends, play_hosts(seed, *tell)]

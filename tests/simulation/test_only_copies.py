@@ -1,0 +1,130 @@
+"""No command destroys the only copy of a disk or an edit."""
+
+from collections import Counter
+
+import pytest
+from tests.fakes.desired import desired
+from tests.fakes.simulated.cluster import let_happen
+from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.tool import Tool, running_zone
+from tests.simulation.playing_sequences import play_sequence
+
+from onebaton.errors import RefusedError
+from onebaton.localfiles.removal import RemovalGuard
+from onebaton.model.facts import ConfigChange
+
+
+@pytest.fixture
+def zone(tmp_path, monkeypatch, capsys) -> Commands:
+    """The leader is z-a2."""
+    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
+
+
+def undeploy(cluster, node, contents="data"):
+    cluster.machines[node].images["12"] = contents
+    cluster.disks.undeployed.add("12")
+
+
+def read_disks(cluster):
+    return {name: machine.images for name, machine in cluster.machines.items() if machine.images}
+
+
+def test_random_sequences_of_commands_lose_nothing():
+    done = sum(map(play_sequence, range(25)), Counter())
+    assert done.keys() == {
+        *("roll", "paused roll", "cut-over", "rollback", "rollback --discard-writes", "abort"),
+        *("finalize", "switchover", "park", "unpark", "replace", "recover", "kill"),
+    }
+
+
+def test_the_sequences_notice_a_missing_guard(monkeypatch):
+    monkeypatch.setattr(RemovalGuard, "clear", lambda *_: None)
+    with pytest.raises(AssertionError, match="no machine has"):
+        list(map(play_sequence, range(25)))
+
+
+def test_the_successor_has_the_disks_before_the_leader_stops(zone):
+    cluster, seen = zone.cluster, {}
+    undeploy(cluster, "z-a2")
+    successor = cluster.machines["z-a3"]
+    let_happen(cluster, "before cut_off_leader z-a2", lambda: seen.update(successor.images))
+    assert zone.run("switchover", "z-a3") == 0, zone.err
+    assert read_disks(cluster) == {"z-a3": seen} == {"z-a3": {"12": "data"}}
+
+
+def test_a_successor_without_space_leaves_the_leader_alone(zone):
+    undeploy(zone.cluster, "z-a2")
+    zone.cluster.disks.size_kib = 20 << 20
+    zone.refused("switchover", naming="MiB are free")
+    assert zone.cluster.elections == []
+
+
+def test_the_guard_is_below_any_use_of_the_platform(zone):
+    cluster = zone.cluster
+    undeploy(cluster, "z-a1")
+    cluster.guarded = False
+    platform = Tool(cluster, desired(3)).ctx.platform
+    platform.apply([node.spec for node in platform.nodes()], recreate=["z-a1"])
+    assert read_disks(cluster) == {"z-a2": {"12": "data"}}
+    with pytest.raises(RefusedError, match="only copy"):
+        platform.apply([])
+    assert len(platform.nodes()) == 3
+
+
+def test_a_disk_that_cannot_be_moved_is_given_up_only_by_name(zone):
+    undeploy(zone.cluster, "z-a1")
+    zone.cluster.disks.size_kib = 20 << 20
+    assert zone.run("recover") == 1
+    zone.refused("replace", "z-a1", "--yes", naming="only copy of VM 12 (web12)")
+    assert read_disks(zone.cluster) == {"z-a1": {"12": "data"}}
+    assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
+
+
+def test_an_unreachable_machine_is_replaced_once_its_disks_are_given_up(zone):
+    undeploy(zone.cluster, "z-a1")
+    zone.cluster.switch_off("z-a1")
+    zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
+    assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
+    assert "VM 12 (web12)" in zone.out
+
+
+@pytest.mark.parametrize(("holder", "fault"), [("z-a1", "vanish"), ("z-a3", "switch_off")])
+def test_no_decision_is_needed_if_nothing_more_is_lost(zone, holder, fault):
+    undeploy(zone.cluster, holder)
+    getattr(zone.cluster, fault)("z-a1")
+    assert zone.run("replace", "z-a1", "--yes") == 0, zone.err
+    assert ("VM 12 (web12)" in zone.out) is (holder == "z-a1")
+
+
+def test_the_machines_of_a_lost_zone_are_not_recreated_with_its_disks(zone):
+    cluster = zone.cluster
+    undeploy(cluster, "z-a2")
+    Tool(cluster, desired(3)).recover()
+    cluster.guarded = False
+    for name in cluster.machines:
+        cluster.switch_off(name)
+    platform = Tool(cluster, desired(3)).ctx.platform
+    with pytest.raises(RefusedError, match="VM 12"):
+        platform.apply([node.spec for node in platform.nodes()], recreate=[*cluster.machines])
+
+
+def test_two_unrelated_versions_both_survive_a_roll(zone):
+    undeploy(zone.cluster, "z-a1", "one")
+    undeploy(zone.cluster, "z-a2", "the leader's")
+    assert zone.run("rollout") == 0, zone.err
+    (disks,) = read_disks(zone.cluster).values()
+    assert (disks.pop("12"), *disks.values()) == ("the leader's", "one")
+
+
+def test_a_saved_edit_is_named_in_the_report(zone):
+    machine = zone.cluster.machines["z-a1"]
+    machine.changes = machine.edits = (ConfigChange("/etc/one/oned.conf", "LOG"),)
+    assert zone.run("replace", "z-a1", "--yes") == 0, zone.err
+    assert "/etc/one/oned.conf" in zone.out
+
+
+def test_destroy_gives_everything_up(zone):
+    undeploy(zone.cluster, "z-a2")
+    zone.cluster.guarded = False
+    assert zone.run("destroy", "--yes") == 0, zone.err
+    assert zone.cluster.machines == {}
