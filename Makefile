@@ -17,6 +17,7 @@ YES ?=
 CHECK =
 UNTIL ?=
 AS ?=
+TESTS = tests/real
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
@@ -154,9 +155,9 @@ test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts;
 	@$(BIN)/pytest tests/kvm --exitfirst --verbose --capture=no --durations 0 --durations-min 20
 
 # The tests share one zone, so the first failure ends the run.
-test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL)
+test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL, TESTS=files)
 	@$(BIN)/python -m tests.real.packages
-	@$(BIN)/pytest tests/real --exitfirst --verbose --durations 0 --durations-min 20
+	@$(BIN)/pytest $(TESTS) --exitfirst --verbose --durations 0 --durations-min 20
 
 bench: setup ## Run the benchmarks
 	@for bench in tests/bench/bench_*.py; do \

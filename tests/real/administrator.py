@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ruamel.yaml import YAML
-from tests.e2e.running import Outcome, run
+from tests.e2e.running import Outcome, Running, run
 from tests.real.cloud import CANARY
 from tests.real.estate import Estate
 from tests.real.hand_built import SHARED
@@ -45,6 +45,17 @@ class Administrator:
         argv = self.estate.command(*words)
         outcome = run(argv, timeout_s=COMMAND_TIMEOUT_S)
         return self.record(argv, outcome, status=outcome.status)
+
+    @contextlib.contextmanager
+    def running(self, *words: str) -> Iterator[Running]:
+        """Start a command. However the block ends, the command ends too, and is recorded."""
+        command = Running(argv := self.estate.command(*words))
+        try:
+            yield command
+        finally:
+            command.process.kill()
+            outcome = command.finish()
+            self.record(argv, outcome, status=outcome.status)
 
     def adopt_command(self, *options: str) -> list[str]:
         estate = self.estate

@@ -32,6 +32,8 @@ class Estate(Lab):
     #: The hand-built front-ends can run containers.
     hosts_nodes = False
     hypervisor_names = ("kvm1",)
+    #: The hypervisors mount the front-ends' shared storage.
+    hosts_share_files = False
     #: For new nodes. A bake starts oned once, on the image's own configuration.
     image_scripts: tuple[str, ...] = ("disable_marketplaces.sh",)
 

@@ -177,7 +177,7 @@ def add_machines(
         if not is_front_end:
             # A reboot ends a container, and its next start writes /etc/hosts again.
             known = (f"--add-host={name}:{place}" for name, place in addresses.items())
-            role, own = HYPERVISOR, ["--restart=always", *known]
+            role, own = HYPERVISOR, ["--restart=always", *known, *(own * estate.hosts_share_files)]
         elif address in estate.hypervisors:
             role, own = ONE_MACHINE, []
         if is_front_end and estate.hosts_nodes:

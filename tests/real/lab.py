@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.e2e.conftest import alone, lab_of
+from tests.e2e.containers import running_containers
 from tests.e2e.lab import ROOT
 from tests.real.estate import Estate
 from tests.real.hand_built import remove_hand_built
@@ -58,6 +59,18 @@ def built_estate(
                     if made.hosts_nodes:
                         _forget_hosts(directory)
                         lab.prepare(version=FIRST)
+
+
+def kept_estate(build: Build, packages: Packages, logs: Path, kind: type[Estate]) -> Estate:
+    """The machines that an earlier run has left, or new ones. They are not removed."""
+    made = kind(DIRECTORY, NAME, NET)
+    if f"{NAME}-fe1" not in running_containers():
+        remove_hand_built(NAME)
+        made.prepare(version=FIRST)
+        _clear_previous_run(DIRECTORY, logs)
+        build(made, packages)
+    logs.mkdir(parents=True, exist_ok=True)
+    return made
 
 
 def _forget_hosts(directory: Path) -> None:

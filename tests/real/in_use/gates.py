@@ -1,4 +1,4 @@
-"""Slows the drivers down on the hypervisors, where ``install_gates.sh`` wraps virsh and rbd."""
+"""Slows the drivers down on the hypervisors, where ``install_gates.sh`` wraps their programs."""
 
 import contextlib
 import shlex
@@ -45,6 +45,10 @@ class Gates:
     def open(self, name: str, *, takes_effect: bool) -> None:
         """End the driver's script, after or before the held command."""
         self._on_hosts(f"echo {'after' if takes_effect else 'before'} > {name}.open")
+
+    def release(self, name: str) -> None:
+        """Let the driver's script continue."""
+        self._on_hosts(f"echo released > {name}.open")
 
     @contextlib.contextmanager
     def holding_flow(self, leader: str) -> Iterator[None]:

@@ -1,4 +1,4 @@
-"""What the LDAP user asks of the cloud, and how that user can tell the result."""
+"""What a user asks of the cloud, and how that user can tell the result."""
 
 import itertools
 import json
@@ -12,6 +12,8 @@ from tests.real.in_use.site import BACKUPS, BLANK, IMAGES, READY, SERVICE_RUNNIN
 
 #: ``STATE`` and ``LCM_STATE`` of a VM.
 RUNNING, DONE, POWEROFF = ("3", "3"), ("6", "0"), ("8", "0")
+STOPPED, SUSPENDED, UNDEPLOYED = ("4", "0"), ("5", "0"), ("9", "0")
+AT_REST = (RUNNING, DONE, POWEROFF, STOPPED, SUSPENDED, UNDEPLOYED)
 #: ``LCM_STATE`` of a VM whose start or removal has failed, and ``STATE`` of such an image.
 VM_FAILURES, IMAGE_ERROR = ("36", "39", "40"), "5"
 FAILED_SCALING = 9
@@ -29,6 +31,12 @@ def host_of(vm: Element) -> int:
 
 def disks_of(vm: Element) -> list[str]:
     return [disk.findtext("DISK_ID") for disk in vm.iterfind("TEMPLATE/DISK")]
+
+
+def last_backup_of(vm: Element) -> tuple[int, int]:
+    """The ids of the image and of its increment; -1 if there is none."""
+    image = vm.findtext("BACKUPS/BACKUP_IDS/ID[last()]", "-1")
+    return int(image), int(vm.findtext("BACKUPS/BACKUP_CONFIG/LAST_INCREMENT_ID", "-1"))
 
 
 @dataclass
@@ -59,7 +67,7 @@ class Request:
 
 def _judge_vm(has_effect: Callable[[Element], bool], earlier_error: str | None = None):
     def judge(vm: Element) -> str:
-        is_at_rest = state_of(vm) in (RUNNING, DONE, POWEROFF)
+        is_at_rest = state_of(vm) in AT_REST
         if is_at_rest and has_effect(vm):
             return COMPLETED
         has_error = vm.findtext("USER_TEMPLATE/ERROR") != earlier_error
@@ -87,7 +95,12 @@ def deploy(site: Site) -> Request:
 def deploy_directly(site: Site) -> Request:
     """From 7.0 on, the scheduler waits until a host has no other deployment or migration."""
     vm = site.call_as_user("template.instantiate", site.worker_template, "", True, "", False)
-    site.call("vm.deploy", vm, 0, False, SYSTEM, "")
+    return place(site, vm, SYSTEM)
+
+
+def place(site: Site, vm: int, datastore: int) -> Request:
+    """Deploy a VM on the first host. Only an administrator may."""
+    site.call("vm.deploy", vm, 0, False, datastore, "")
     return Request("deploy", "vm", vm, _judge_vm(lambda now: state_of(now) == RUNNING))
 
 
@@ -99,11 +112,23 @@ def power_off(site: Site, vm: int) -> Request:
     return _act(site, "power off", vm, "poweroff-hard", POWEROFF)
 
 
+def undeploy(site: Site, vm: int) -> Request:
+    return _act(site, "undeploy", vm, "undeploy-hard", UNDEPLOYED)
+
+
+def stop(site: Site, vm: int) -> Request:
+    return _act(site, "stop", vm, "stop", STOPPED)
+
+
+def suspend(site: Site, vm: int) -> Request:
+    return _act(site, "suspend", vm, "suspend", SUSPENDED)
+
+
 def resume(site: Site, vm: int) -> Request:
     return _act(site, "resume", vm, "resume", RUNNING)
 
 
-def migrate(site: Site, vm: int) -> Request:
+def migrate(site: Site, vm: int, *, is_live: bool = True) -> Request:
     """Only an administrator may."""
     before = site.read("vm", vm)
     target = 1 - host_of(before)
@@ -111,7 +136,7 @@ def migrate(site: Site, vm: int) -> Request:
     def has_arrived(now: Element) -> bool:
         return host_of(now) == target and now.findtext(".//HISTORY[last()]/RSTIME") != "0"
 
-    site.call("vm.migrate", vm, target, True, False, -1, 0)
+    site.call("vm.migrate", vm, target, is_live, False, -1, 0)
     judge = _judge_vm(has_arrived, before.findtext("USER_TEMPLATE/ERROR"))
     return Request("migrate", "vm", vm, judge)
 
@@ -147,10 +172,9 @@ def snapshot(site: Site, vm: int) -> Request:
 def back_up(site: Site, vm: int) -> Request:
     """Only an administrator may."""
     before = site.read("vm", vm)
-    count = len(before.findall("BACKUPS/BACKUP_IDS/ID"))
     site.call("vm.backup", vm, BACKUPS, False)
     judge = _judge_vm(
-        lambda now: len(now.findall("BACKUPS/BACKUP_IDS/ID")) > count,
+        lambda now: last_backup_of(now) != last_backup_of(before),
         before.findtext("USER_TEMPLATE/ERROR"),
     )
     return Request("backup", "vm", vm, judge)

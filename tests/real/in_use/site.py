@@ -189,19 +189,22 @@ class Site:
         ):
             assert self.call("datastore.allocate", template, -1) == number
         self.call("datastore.update", 2, f"SAFE_DIRS = {SHARED}", 1)
+        self.wait_for_capacity(IMAGES, SYSTEM, BACKUPS)
 
+    def wait_for_capacity(self, *datastores: int) -> None:
         def has_capacity(number: int) -> bool:
             return self.read("datastore", number).findtext("TOTAL_MB") != "0"
 
-        for number in (IMAGES, SYSTEM, BACKUPS):
+        for number in datastores:
             is_known = partial(has_capacity, number)
             wait_until(
                 f"the size of datastore {number}", is_known, timeout_s=TIMEOUT_S, interval_s=1
             )
 
     def create_image(self, template: str, datastore: int) -> int:
-        image = self.call("image.allocate", template, datastore, True)
+        return self.wait_for_image(self.call("image.allocate", template, datastore, True))
 
+    def wait_for_image(self, image: int) -> int:
         def is_ready() -> bool:
             info = self.read("image", image)
             assert info.findtext("STATE") != ERROR, info.findtext("TEMPLATE/ERROR")

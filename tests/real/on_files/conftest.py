@@ -1,0 +1,31 @@
+"""The cloud on file storage, for each file of tests in this directory."""
+
+import os
+from collections.abc import Iterator
+
+import pytest
+from tests.real.conftest import FIGURES
+from tests.real.lab import LOGS, built_estate, kept_estate
+from tests.real.on_files.site import FileEstate, FileSite, build_file_site
+from tests.real.packages import Packages
+from tests.real.zone import Zone
+
+
+@pytest.fixture(scope="module")
+def estate(packages: Packages, request: pytest.FixtureRequest) -> Iterator[FileEstate]:
+    arguments = build_file_site, packages, LOGS / request.path.stem, FileEstate
+    if os.environ.get("KEEP_LAB"):
+        yield kept_estate(*arguments)
+        return
+    with built_estate(*arguments) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def site(estate: FileEstate) -> FileSite:
+    return FileSite(estate)
+
+
+@pytest.fixture(scope="module")
+def zone(estate: FileEstate, pytestconfig: pytest.Config) -> Zone:
+    return Zone(estate, None, pytestconfig.stash.setdefault(FIGURES, []))

@@ -1,0 +1,86 @@
+"""Runs onebaton on the cloud on file storage, while its users work."""
+
+import contextlib
+import itertools
+import threading
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from tests.e2e.running import wait_until
+from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
+from tests.real.estate import HAND_BUILT
+from tests.real.on_files.site import FileSite
+from tests.real.on_files.users import HABITS, held, work
+
+WAITING = "for operations that the leader change would abort"
+#: Between two users. It leaves the processors to the front-ends.
+PAUSE_S = 20.0
+_TURNS = itertools.cycle(HABITS)
+
+
+@contextlib.contextmanager
+def working(site: FileSite, *, absent: Sequence[str] = ()) -> Iterator[None]:
+    """The users take turns during the block. Each of their operations must succeed."""
+    stop = threading.Event()
+
+    def take_turns() -> None:
+        while not stop.is_set():
+            work(site, next(name for name in _TURNS if name not in absent))
+            stop.wait(PAUSE_S)
+
+    with ThreadPoolExecutor(1) as pool:
+        turns = pool.submit(take_turns)
+        try:
+            yield
+        finally:
+            stop.set()
+        turns.result()
+
+
+def change_leader(
+    site: FileSite, administrator: Administrator, *words: str, holding: Sequence[str]
+) -> None:
+    """Run the command, which must wait for the operations of the users ``holding``.
+
+    These end at the last moment before the leader changes. From then until the new leader serves,
+    nobody begins an operation: it could be interrupted, and would be left to the operator.
+    """
+    estate, former = site.estate, site.estate.leader()
+
+    def has_new_leader() -> bool:
+        leader = estate.leader()
+        return leader not in (None, former) and bool(estate.raft(estate.vips[0]))
+
+    with contextlib.ExitStack() as stack:
+        with held(site, *holding) as requests:
+            command = stack.enter_context(administrator.running(*words))
+            with working(site, absent=holding):
+                command.wait_for_line(WAITING, timeout_s=COMMAND_TIMEOUT_S)
+            assert estate.leader() == former
+        wait_until(
+            "the new leader",
+            lambda: command.process.poll() is not None or has_new_leader(),
+            timeout_s=COMMAND_TIMEOUT_S,
+            interval_s=2,
+        )
+        with working(site, absent=holding):
+            outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
+            assert outcome.status == 0, outcome.err
+    for request in requests:
+        site.complete(request)
+
+
+def adopt_as_hosts(administrator: Administrator, version: str) -> None:
+    """Adopt the front-ends as the podman hosts of their successors, then bake and rehearse."""
+    front_ends = administrator.estate.addresses(HAND_BUILT)
+    administrator.adopt("--version", version, upgrades_hosts=True)
+    administrator.accept_proposals()
+    with administrator.edit() as settings:
+        assert settings["platform"]["hosts"] == front_ends
+        # The users' VMs take the place of a canary.
+        del settings["verify"]
+    with ThreadPoolExecutor() as pool:
+        installations = pool.map(administrator.install_podman, front_ends)
+        administrator.onebaton("bake")
+        list(installations)
+    administrator.onebaton("rehearse")
