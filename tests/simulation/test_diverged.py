@@ -117,7 +117,8 @@ def test_no_rollback_takes_its_data_from_a_leader_that_lacks_a_write():
     goal = cutover.goal_of()
     Tool(cluster := cutover.zone(goal), goal).roll()
     lose_write(cluster, "z-b1", *ALL)
-    assert "the data of z-b1 diverged" in read_refusal(Tool(cluster, goal).rollback)
+    for command in (Tool(cluster, goal).check_rollback, Tool(cluster, goal).rollback):
+        assert "the data of z-b1 diverged" in read_refusal(command)
 
 
 def never_meet(*_):

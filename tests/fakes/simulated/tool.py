@@ -111,6 +111,9 @@ class Tool:
         if (failure := usecases.verify.verify_cloud(self._context())[1]) is not None:
             raise failure
 
+    def check_rollback(self) -> None:
+        usecases.rollback_check.check_rollback(self._context())
+
     def recover(self) -> list[str]:
         return self._run(usecases.recover.recover_operations)
 
