@@ -479,6 +479,7 @@ class Context(contextlib.ExitStack):
             self._find_servers,
             self._list_added,
             self.accepted.items,
+            is_vanished_safe=self.config.platform.kind == "podman",
         )
 
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:

@@ -420,6 +420,9 @@ class FrontEndConfiguration(Protocol):
         :param servers: the zone's servers, which ``oned`` reads at its next start.
         """
 
+    def check_syntax(self, host: SshTarget) -> None:
+        """StepFailedError if an edit would keep its ``oned`` from starting again."""
+
     def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         """An operator's configuration changes, checked against an archive of an image's files."""
 

@@ -9,7 +9,7 @@ from tests.integration.frontend_lab import found_zone, front_ends
 from tests.integration.test_inventory import KEEP_CONFIGURATION, with_fates
 
 from onebaton.config.inventory import InventoryConfig
-from onebaton.errors import RefusedError
+from onebaton.errors import RefusedError, StepFailedError
 from onebaton.localfiles.adapter import SshDisks
 from onebaton.localfiles.model import Entry, Transfer
 from onebaton.localfiles.mover import Mover, owners_note
@@ -183,6 +183,14 @@ def test_only_onebatons_own_settings_are_changed_in_oned_conf(two):
     inherit(two)
     found = two.as_root(two.new, f"grep -E '^(FIRST|SECOND|BY_HAND|# why)' {CONF} | sort")
     assert found.splitlines() == ["# why", "BY_HAND = 1", "SECOND = 1"]
+
+
+def test_a_syntax_error_is_named_with_its_machine_and_line(two):
+    two.as_root(two.new, f"sed -i '2 i TYPO' {CONF}")
+    with pytest.raises(StepFailedError, match=f"{two.new.name} cannot be read at line 2"):
+        two.lab.frontends.configuration.check_syntax(two.new)
+    two.as_root(two.new, f"sed -i '2 d' {CONF}")
+    two.lab.frontends.configuration.check_syntax(two.new)
 
 
 def test_an_edit_is_saved_before_it_is_overwritten(two):

@@ -82,7 +82,7 @@ def adopt(administrator: Administrator, version: str) -> tuple[str, str]:
 
 def test_a_file_of_d819fc9c_outlasts_the_next_patch(zone, mirror, administrator, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setenv("PYTHONPATH", str(export("d819fc9c") / "cli"))
+        patch.setenv("PYTHONPATH", str(export("d819fc9c") / "cli"), prepend=":")
         assert adopt(administrator, LATEST) == (LATEST, f"{mirror.url}/{SERIES}")
     with administrator.edit() as settings:
         # That release took the add-on for a part of OpenNebula, and could not bake it either.

@@ -12,6 +12,8 @@ from tests.simulation.playing_sequences import play_sequence
 from onebaton.errors import RefusedError
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.model.facts import ConfigChange
+from onebaton.node.config.oned_conf import ConfigSyntaxError
+from onebaton.rollout.steps.files import FileHandOver
 
 
 @pytest.fixture
@@ -50,6 +52,17 @@ def test_the_successor_has_the_disks_before_the_leader_stops(zone):
     let_happen(cluster, "before cut_off_leader z-a2", lambda: seen.update(successor.images))
     assert zone.run("switchover", "z-a3") == 0, zone.err
     assert read_disks(cluster) == {"z-a3": seen} == {"z-a3": {"12": "data"}}
+
+
+def test_a_disk_that_arrives_in_the_last_wait_is_copied_before_the_election(zone):
+    def look_again():
+        has_waited = not zone.cluster.disks.undeployed
+        undeploy(zone.cluster, "z-a2")
+        return has_waited
+
+    _, leader, successor = (node.host for node in zone.cluster.platform.nodes())
+    FileHandOver(Tool(zone.cluster, desired(3)).ctx.mover, leader, successor).catch_up(look_again)
+    assert read_disks(zone.cluster)["z-a3"] == {"12": "data"}
 
 
 def test_a_successor_without_space_leaves_the_leader_alone(zone):
@@ -106,6 +119,23 @@ def test_the_machines_of_a_lost_zone_are_not_recreated_with_its_disks(zone):
     platform = Tool(cluster, desired(3)).ctx.platform
     with pytest.raises(RefusedError, match="VM 12"):
         platform.apply([node.spec for node in platform.nodes()], recreate=[*cluster.machines])
+
+
+def test_the_last_spare_of_a_lost_disk_is_not_destroyed(zone):
+    undeploy(zone.cluster, "z-a2")
+    assert zone.run("switchover", "z-a3") == 0, zone.err
+    zone.cluster.machines["z-a3"].images.clear()
+    zone.refused("replace", "z-a2", "--yes", naming="spare copy")
+    assert zone.cluster.machines["z-a2"].spares == {"12": "data"}
+
+
+def test_a_syntax_error_in_the_successors_configuration_stops_no_server(zone):
+    def refuse(_host):
+        raise ConfigSyntaxError("oned.conf cannot be read")
+
+    zone.cluster.frontends.check_syntax = refuse
+    assert zone.run("switchover", "z-a3") == 1
+    assert len(zone.cluster.raft.oneds) == 3
 
 
 def test_two_unrelated_versions_both_survive_a_roll(zone):

@@ -25,7 +25,7 @@ from onebaton.config.packages import is_removed
 from onebaton.config.podman import PRIVILEGED_PACKAGES
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
-from onebaton.model.facts import VENDOR_HOOK, VM_LOGS, describe_bound
+from onebaton.model.facts import VENDOR_HOOK, describe_bound
 
 #: The platform to suggest instead of ``kvm``, by the output of `systemd-detect-virt`. A virtual IP
 #: cannot move from EC2 to a hypervisor.
@@ -109,8 +109,12 @@ def _notes(found: ForeignZone) -> Iterator[str]:
             f"{found.host.name} is a hypervisor too, and stays one with its VMs. The rollout gives "
             f"its address to {describe_bound(facts.bound_objects)} (docs/single.md)"
         )
-    if logs := [f"{m.vm_logs} on {name}" for name, m in found.machines.items() if m.vm_logs]:
-        yield f"{VM_LOGS} ({', '.join(logs)}): copy those that you need before you remove them"
+    followers = {name: m for name, m in found.machines.items() if name != found.host.name}
+    if logs := [f"{m.vm_logs} on {name}" for name, m in followers.items() if m.vm_logs]:
+        yield (
+            f"the followers' logs of VMs, /var/log/one/ID.log, stay there ({', '.join(logs)}): "
+            "copy those that you need before you remove these machines"
+        )
     for reference in found.references:
         remedy = reference.remedy or "The rollout moves it to the new nodes."
         yield f"points at {reference.target}: {reference.what}. {remedy}"

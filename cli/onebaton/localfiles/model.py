@@ -50,6 +50,11 @@ class Listing:
         for path, directory in self.directories.items():
             yield from ((f"{path}/{name}", entry) for name, entry in directory.entries.items())
 
+    def list_spares(self) -> Iterator[str]:
+        """The path of the entry that each spare is a copy of."""
+        for path, directory in self.directories.items():
+            yield from (f"{path}/{name}" for name in sorted(directory.spares))
+
 
 @dataclass(frozen=True, slots=True)
 class Transfer:

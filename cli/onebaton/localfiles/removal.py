@@ -1,6 +1,6 @@
 """The guard below all commands: the platform asks it before it destroys or re-creates a node."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -23,6 +23,7 @@ class RemovalGuard:
     :param list_added: returns the paths outside of OpenNebula's directories that were added or
         changed on these nodes.
     :param accepted: VMs, images and paths that the operator gives up.
+    :param is_vanished_safe: the platform deletes no disk that a vanished node has left.
     :ivar gives_up_all: the operator has confirmed that the whole zone is destroyed.
     """
 
@@ -31,6 +32,7 @@ class RemovalGuard:
     find_servers: Callable[[], tuple[SshTarget | None, Sequence[SshTarget]]]
     list_added: Callable[[Sequence[SshTarget]], Collection[str]]
     accepted: Collection[str]
+    is_vanished_safe: bool
     gives_up_all: bool = False
 
     def clear(self, nodes: Sequence[Node]) -> None:
@@ -44,19 +46,22 @@ class RemovalGuard:
         self.mover.reporter.progress(f"looking for disks, images and edits on {names}")
         leader, servers = self.find_servers()
         survivors = [host for host in servers if host not in {node.host for node in nodes}]
+        survivors.sort(key=lambda host: host != leader)
         leader = leader if leader in survivors else None
         listings = self._list_reachable(running)
+        if listings:
+            self._save_edits([*listings], survivors)
+        logged = [host for host in listings if leader and self.mover.copy_logs(host, leader)]
+        # The files come last: a hypervisor may still be sending a VM to a former leader.
         for host, listing in listings.items():
             self._move_files(host, listing, leader)
-        if unread := [node for node in nodes if node.host not in listings]:
-            self._account_for(unread, sorted(survivors, key=lambda host: host != leader))
-        if listings:
-            self._save_edits([*listings], leader, survivors)
-        for host in listings:
-            if leader is None or self.mover.copy_logs(host, leader):
-                # Without it, the platform only keeps more.
-                with suppress(OnebatonError):
-                    disks.release(host)
+        unread = [node for node in nodes if node.host not in listings]
+        spares = {host: [*listing.list_spares()] for host, listing in listings.items()}
+        if (unread or any(spares.values())) and (missing := self._find_missing(survivors)):
+            self._keep_last_spares(spares, missing)
+            self._account_for(unread, missing)
+        # If this fails, the platform only keeps more.
+        on_each(logged, disks.release)
 
     def _list_reachable(self, hosts: Sequence[SshTarget]) -> dict[SshTarget, Listing]:
         answers = on_each(hosts, self.mover.disks.list_files)
@@ -64,8 +69,6 @@ class RemovalGuard:
 
     def _move_files(self, host: SshTarget, listing: Listing, leader: SshTarget | None) -> None:
         paths = [path for path, _ in listing.list_entries()]
-        if not paths:
-            return
         if leader is None:
             usage = Usage({owner.path: owner for owner in self.mover.note.load() or ()})
             self._require_accepted(host, usage, paths, RefusedError("no other server leads"))
@@ -84,7 +87,7 @@ class RemovalGuard:
             offer = offer_losses([_name_loss(usage, path) for path in lost])
             raise RefusedError(
                 f"{host.name} is not destroyed: it may have the only copy of {names}",
-                details=[f"the files could not be moved: {cause.message}", *cause.details],
+                details=[f"the files were not moved: {cause.message}", *cause.details],
                 resolution=f"{cause.resolution or 'Check `onebaton status`.'} To give the files "
                 f"up: {offer}",
             ) from cause
@@ -92,11 +95,26 @@ class RemovalGuard:
     def _is_given_up(self, usage: Usage, path: str) -> bool:
         return is_accepted(_name_loss(usage, path), self.accepted)
 
-    def _account_for(self, unread: Sequence[Node], survivors: Sequence[SshTarget]) -> None:
+    def _keep_last_spares(
+        self, spares: Mapping[SshTarget, Sequence[str]], missing: Sequence[Owner]
+    ) -> None:
+        usage = Usage({owner.path: owner for owner in missing})
+        cause = RefusedError(
+            "no server has them in a datastore, and this node has a spare copy",
+            resolution="Restore the spare (docs/local-files.md).",
+        )
+        for host, paths in spares.items():
+            self._require_accepted(host, usage, [*filter(usage.find_owner, paths)], cause)
+
+    def _account_for(self, unread: Sequence[Node], missing: Sequence[Owner]) -> None:
         """What the database lists, and no other server has, may be on these machines."""
-        if not (missing := self._find_missing(survivors)):
+        if not unread:
             return
-        existing = [node.spec.name for node in unread if node.state is not NodeState.VANISHED]
+        existing = [
+            node.spec.name
+            for node in unread
+            if node.state is not NodeState.VANISHED or not self.is_vanished_safe
+        ]
         refused = [owner for owner in missing if not is_accepted(owner.id, self.accepted)]
         if existing and refused:
             raise RefusedError(
@@ -121,10 +139,7 @@ class RemovalGuard:
         present = {path for listing in listings.values() for path, _ in listing.list_entries()}
         return [owner for owner in self.mover.note.load() or () if owner.path not in present]
 
-    def _save_edits(
-        self, hosts: Sequence[SshTarget], leader: SshTarget | None, survivors: Sequence[SshTarget]
-    ) -> None:
-        keepers = sorted(survivors, key=lambda host: host != leader)
+    def _save_edits(self, hosts: Sequence[SshTarget], keepers: Sequence[SshTarget]) -> None:
         saved = self.configuration().save_edits(
             hosts, keepers, added=self.list_added(hosts), accepted=self.accepted
         )

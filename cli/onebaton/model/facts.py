@@ -14,7 +14,6 @@ from onebaton.model.references import Reference
 HOOKS = "/var/lib/one/remotes/hooks"
 #: The vendor's hook. It takes a role, then interface and address of each virtual IP.
 VENDOR_HOOK = "raft/vip.sh"
-VM_LOGS = "only the leader's logs of VMs, /var/log/one/ID.log, are copied from adopted machines"
 CORRUPTION_REMEDY = (
     "Stop opennebula.service there, and restore /var/lib/one/one.db from a backup, or repair it "
     "with the command .recover of sqlite3. Then run `onedb fsck`."

@@ -67,16 +67,16 @@ class DowntimeGuard(OperationGuard):
         return cost is Cost.HARM or (cost is Cost.REPAIR and waited_s < BUSY_S)
 
     @contextlib.contextmanager
-    def quiesce(self, world: World) -> Iterator[Callable[[], None]]:
+    def quiesce(self, world: World) -> Iterator[Callable[[], bool]]:
         if (leader := world.leader) is None:
-            yield lambda: None
+            yield lambda: False
             return
         until: float | None = None
 
-        def look() -> None:
+        def look() -> bool:
             nonlocal until
             until = until or self.clock.monotonic() + LAST_WAIT_S * self.deadline_factor
-            self._wait(leader, until)
+            return self._wait(leader, until)
 
         try:
             self._pause(leader)
@@ -96,14 +96,17 @@ class DowntimeGuard(OperationGuard):
                 raise
             self.reporter.warn(f"the scheduler and OneFlow were not paused: {error.message}")
 
-    def _wait(self, leader: Member, until: float) -> None:
+    def _wait(self, leader: Member, until: float) -> bool:
+        has_waited = False
         while running := self._describe(leader, Cost.HARM, Cost.REPAIR):
             if self.clock.monotonic() < until:
                 self.reporter.progress(f"waiting for running operations: {running}")
                 self.clock.sleep(POLL_S)
+                has_waited = True
             elif self.may_interrupt:
                 self.reporter.warn(f"the leader change aborts running operations: {running}")
-                return
+                break
             else:
                 self.postponed_for = running
                 raise PostponedError(f"the leader change would abort operations: {running}")
+        return has_waited

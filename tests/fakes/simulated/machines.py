@@ -380,6 +380,9 @@ class FakeFrontEnds:
         for target in targets:
             self._asked("copy_secrets", target).secrets = secrets
 
+    def check_syntax(self, host: SshTarget) -> None:
+        self._asked("check_syntax", host)
+
     def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         return self._asked("changed_configuration", host).changes
 

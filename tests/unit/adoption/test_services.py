@@ -124,7 +124,8 @@ def test_adopt_names_a_san_without_a_bridge_and_the_logs_of_vms(tmp_path):
     machine.package("lvm2")
     storage = [*find_container_obstacles(ET.fromstring(f"<POOL>{body}</POOL>"))]
     seen = found(tmp_path, printed(vm_logs="12"))
+    seen = replace(seen, machines=dict.fromkeys(("one0", "one1"), seen.machine))
     draft = describe(replace(seen, storage=storage, inventory=machine.inventory), "kvm", tmp_path)
     assert any("san-system" in loss and "BRIDGE_LIST" in loss for loss in draft.losses)
     assert [entry.value for entry in draft.proposals if entry.question] == ["package:lvm2"]
-    assert any("12 on one0" in note for note in draft.notes)
+    assert any("(12 on one1)" in note for note in draft.notes)

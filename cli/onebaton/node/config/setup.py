@@ -14,7 +14,7 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.config import carried, oned_conf
-from onebaton.node.config.configuration import File, read_files
+from onebaton.node.config.configuration import STATEMENT_FILES, File, read_files
 from onebaton.node.config.declared import apply_declared
 from onebaton.node.config.edits import has_edits_of
 from onebaton.node.config.inherit import NodeChanges
@@ -76,6 +76,11 @@ class NodeSetup(NodeChanges):
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
+
+    def check_syntax(self, host: SshTarget) -> None:
+        for name, file in self.read_named([host], STATEMENT_FILES).items():
+            if not file.link:
+                oned_conf.parse(file.text, file=f"/{name} on {host.name}")
 
     def _with_inherited(self, host: SshTarget, present: str, former: str, basis: str) -> str:
         """The node's ``oned.conf``, with the changes that it has inherited since it was written."""

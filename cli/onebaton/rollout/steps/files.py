@@ -27,7 +27,7 @@ class FileHandOver:
     successor: SshTarget
     unfenced: Callable[[], AbstractContextManager[None]] = nullcontext
     _link: Link = field(init=False)
-    #: What needed no copy in the last round, by path.
+    #: What the last round has copied, or needed not to, by path.
     _settled: dict[str, Entry] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
@@ -94,13 +94,12 @@ class FileHandOver:
             "command again.",
         )
 
-    def catch_up(self, look_again: Callable[[], None]) -> None:
+    def catch_up(self, look_again: Callable[[], bool]) -> None:
         """Right before an election, which waits for no copy. ``look_again`` awaits operations."""
-        self.require_little_left()
         for _ in range(MAX_ROUNDS):
+            self.require_little_left()
             is_changed = self._send(deletes=True)
-            look_again()
-            if not is_changed:
+            if not look_again() and not is_changed:
                 return
 
     def finish(self, time_left: Callable[[], float]) -> None:
@@ -120,8 +119,6 @@ class FileHandOver:
             if deletes and (deleted := one.list_deleted()):
                 self.mover.disks.withdraw(self.successor, one.path, deleted)
                 changed += [f"{one.path}/{entry.name}" for entry in deleted]
-        for path in changed:
-            self._settled.pop(path, None)
         return changed
 
 

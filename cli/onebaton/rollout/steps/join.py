@@ -361,6 +361,7 @@ class Restart(FollowerStep):
             in_time = has_timeout or (one_is_down and not self.preferred)
             if not is_ours or (knows and in_time and not facts.is_outdated):
                 return
+            ctx.frontends.configuration.check_syntax(host)
             ctx.frontends.service.stop(host, mask=False, timeout_s=ctx.timeouts.stop_s)
         else:
             if facts.waiting is not None:

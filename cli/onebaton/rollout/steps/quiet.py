@@ -25,9 +25,10 @@ class OperationGuard:
         """The running operations that could not be finished after a leader change, if any."""
         return ""
 
-    def quiesce(self, world: World) -> AbstractContextManager[Callable[[], None]]:
+    def quiesce(self, world: World) -> AbstractContextManager[Callable[[], bool]]:
         """Pause what can be paused during the block, and wait briefly for such operations.
 
-        The block gets a function that looks again. Both raise PostponedError.
+        The block gets a function that looks again, and returns whether it had to wait.
+        Both raise PostponedError.
         """
-        return nullcontext(lambda: None)
+        return nullcontext(lambda: False)
