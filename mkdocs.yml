@@ -49,6 +49,7 @@ nav:
       - Hypervisors: hypervisors.md
       - Stages: stages.md
       - Operations during a failover: operations.md
+      - Disks, images and edits: local-files.md
       - Cloud checks: verify.md
   - Operate:
       - Troubleshooting: troubleshooting.md
