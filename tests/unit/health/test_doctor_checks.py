@@ -458,6 +458,7 @@ CASES = [
     ("disk", on_a2(database_bytes=None), U, "z-a2"),
     ("disk", no_ssh, U, "z-a2"),
     ("datastores", says_a2(local_datastores=True), W, "z-a2", "local-images"),
+    ("datastores", says_a2(bound_objects=("host:0",)), B, "z-a2", "local-hypervisor"),
     ("datastores", no_ssh, U, "z-a2"),
     ("clock", on_a2(clock_offset_s=-3.0), W, "z-a2 -3.0 s"),
     ("clock", on_a2(clock_offset_s=-6.0), B, "about to be set by 6.0 s"),
