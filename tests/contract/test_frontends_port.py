@@ -39,6 +39,10 @@ CALLS: dict[str, Callable[[FrontEnds, SshTarget], object]] = {
     "facts": lambda port, host: port.facts(host),
     "secret_digest": lambda port, host: port.secrets.secret_digest(host),
     "copy_secrets": lambda port, host: port.secrets.copy_secrets(host, [host]),
+    "check_syntax": lambda port, host: port.configuration.check_syntax(host),
+    "save_edits": lambda port, host: port.configuration.save_edits(
+        [host], [], added=(), accepted=()
+    ),
     "changed_configuration": lambda port, host: port.configuration.changed_configuration(host, b""),
     "inherit_configuration": lambda port, host: port.configuration.inherit_configuration(
         host, [host], accepted=()

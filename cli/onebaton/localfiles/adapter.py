@@ -77,7 +77,8 @@ class SshDisks(NodeAdapter):
             self.ssh.run(target, script, timeout_s=CHANGE_TIMEOUT_S, what=what)
 
     def release(self, host: SshTarget) -> None:
-        self._run(host, f"touch {RELEASED}", "releasing its volumes")
+        if self.config.podman_hosts:
+            self._run(host, f"touch {RELEASED}", "releasing its volumes")
 
     def _change(self, host: SshTarget, path: str, action: str, lines: Iterable[str] = ()) -> None:
         script = self._script("localfiles/change.sh", action=action, directory=path)
