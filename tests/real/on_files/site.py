@@ -49,7 +49,7 @@ def build_file_site(estate: FileEstate, packages: Packages) -> None:
     start_machines(estate, packages, (*FRONT_ENDS, *roles), *WITH_TAP_DEVICES, roles=roles)
     for address in estate.addresses(HAND_BUILT):
         estate.run_script(address, FITTING)
-        estate.run_script(address, "slow_down_probes.sh")
+        estate.run_script(address, "fit_front_end_to_emulated_hosts.sh")
     configure_zone(estate)
     shared = f"{IMAGES} {SYSTEM}"
     for address in (*estate.addresses(HAND_BUILT), *estate.hypervisors):

@@ -3,11 +3,12 @@
 Its old front-ends host their successors. Each test starts from the result of the previous one.
 """
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 import pytest
-from tests.real.administrator import Administrator
+from tests.real.administrator import REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.in_use import operations
 from tests.real.in_use.site import IMAGES
@@ -78,7 +79,7 @@ def test_adopt(administrator: Administrator):
 
 
 def test_first_cut_over(journey: Journey):
-    journey.hand_over("cut-over", "rollout", led_by=[HAND_BUILT, "a"], holding=["undeploy"])
+    journey.hand_over("cut-over", "rollout", led_by=[HAND_BUILT, "a"], holding=[])
 
 
 def test_switch_over_during_a_backup_and_a_migration(journey: Journey):
@@ -94,8 +95,24 @@ def test_users_fill_the_new_leaders_disk(site: FileSite):
     require_intact(site)
 
 
+def test_only_a_hook_that_the_old_servers_lack_is_an_obstacle(
+    site: FileSite, administrator: Administrator
+):
+    program = "/var/tmp/late-hook"
+    for address in site.list_servers():
+        site.estate.sh(address, f"install /bin/true {program}")
+    template = f"NAME = late\nTYPE = api\nCALL = one.vdc.rename\nCOMMAND = {program}"
+    hook = site.call("hook.allocate", template)
+    checked = administrator.run("rollback", "--check", "--json")
+    site.call("hook.delete", hook)
+    assert checked.status == REFUSED, checked
+    found = json.loads(checked.out)
+    assert [one["id"] for one in found["obstacles"]] == ["hook:late"]
+    assert "fsck" in [one["id"] for one in found["not_proved"]]
+    assert "edited-file" in [one["id"] for one in found["warnings"]]
+
+
 def test_roll_back(journey: Journey):
-    journey.administrator.onebaton("rollback", "--check")
     journey.hand_over("rollback", "rollback", "--yes", led_by=["a", HAND_BUILT], holding=["stop"])
 
 

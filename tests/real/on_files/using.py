@@ -13,6 +13,7 @@ from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
 
 WAITING = "for operations that the leader change would abort"
+UPGRADING = r"checking \d+ hypervisors as root"
 #: Between two users. It leaves the processors to the front-ends.
 PAUSE_S = 20.0
 _TURNS = itertools.cycle(HABITS)
@@ -44,6 +45,9 @@ def change_leader(
 
     These end at the last moment before the leader changes. From then until the new leader serves,
     nobody begins an operation: it could be interrupted, and would be left to the operator.
+
+    :param holding: empty if the command upgrades the hypervisors, which have to be idle for that.
+        The users then pause from there on.
     """
     estate, former = site.estate, site.estate.leader()
 
@@ -53,9 +57,9 @@ def change_leader(
 
     with contextlib.ExitStack() as stack:
         with held(site, *holding) as requests:
-            command = stack.enter_context(administrator.running(*words))
+            command = stack.enter_context(administrator.running(*words, "--verbose"))
             with working(site, absent=holding):
-                command.wait_for_line(WAITING, timeout_s=COMMAND_TIMEOUT_S)
+                command.wait_for_line(WAITING if holding else UPGRADING, timeout_s=COMMAND_TIMEOUT_S)
             assert estate.leader() == former
         wait_until(
             "the new leader",
