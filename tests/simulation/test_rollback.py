@@ -44,6 +44,23 @@ def test_discarding_brings_the_old_generation_back_without_the_newer_writes() ->
     through(cluster, goal)
 
 
+def test_the_old_leader_wins_although_slow_starts_have_used_up_the_warm_up() -> None:
+    """Only that server gets the files of the new leader's own disk."""
+    goal = goal_of()
+    cluster = zone(goal)
+    endpoint = cluster.leader.servers[cluster.leader.server_id].endpoint
+    Tool(cluster, goal).roll()
+
+    def use_up_warm_up() -> None:
+        for name in old_names(cluster):
+            cluster.raft.oneds[name].heard_at = cluster.clock.now() - 2.0
+
+    let_happen(cluster, f"before heartbeat {endpoint}", use_up_warm_up)
+    cluster.elections.clear()
+    Tool(cluster, goal).rollback()
+    assert cluster.elections == ["z-a2"]
+
+
 def test_the_report_counts_the_writes_until_the_new_servers_have_stopped() -> None:
     goal = goal_of()
     cluster = zone(goal)

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from onebaton.cutover.downtime import wait_first_write
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
@@ -12,6 +13,17 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.waiting import Pending
 
 POLL_S = 0.1
+#: As a leader sends them by default.
+HEARTBEAT_S = 0.5
+
+
+@dataclass(slots=True)
+class _Favourite:
+    """The server that is to win, and its term until it stands for election."""
+
+    server: Server
+    term: int
+    next_heartbeat_at: float
 
 
 def start_servers(
@@ -42,10 +54,10 @@ def wait_until_serving(
     ctx: StepContext, servers: Sequence[Server], started: Sequence[Server], leader_id: int
 ) -> Server:
     """Returns the leader; of servers with equal logs, ``leader_id`` is preferred."""
-    _end_warm_up(ctx, started, leader_id)
+    favourite = _end_warm_up(ctx, started, leader_id)
     leader = ctx.wait_for(
         "the started servers to elect a leader",
-        lambda: _find_leader(ctx, servers),
+        lambda: _find_leader(ctx, servers, favourite),
         timeout_s=ctx.timeouts.election_s,
         interval_s=POLL_S,
     )
@@ -53,15 +65,15 @@ def wait_until_serving(
     return leader
 
 
-def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> None:
+def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) -> _Favourite | None:
     """Send an empty heartbeat to the server with the newest log, which ends its warm-up.
 
-    It becomes a candidate one election timeout later, before the others (docs/opennebula.md,
+    Returns that server, which becomes a candidate one election timeout later (docs/opennebula.md,
     "Elections").
     """
     statuses = _raft_statuses(ctx, started)
     if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
-        return
+        return None
     newest = max(
         statuses, key=lambda s: (statuses[s].log_term, statuses[s].log_index, s.id == leader_id)
     )
@@ -70,13 +82,36 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
         ctx.api.heartbeat(newest.endpoint, highest + 1)
     except OnebatonError as error:
         ctx.reporter.warn(f"{newest.name} goes through its warm-up: {error.message}")
+        return None
+    return _Favourite(newest, highest + 1, ctx.clock.monotonic())
 
 
-def _find_leader(ctx: StepContext, servers: Sequence[Server]) -> Server | Pending:
+def _hold_back_rivals(
+    ctx: StepContext, seen: Mapping[Server, RaftStatus], favourite: _Favourite
+) -> None:
+    """Restart the others' election timers, until the favourite stands for election.
+
+    A slow start uses up their warm-up, and only the favourite may have the leader's files. They
+    refuse these heartbeats once they know of a later term.
+    """
+    if (own := seen.get(favourite.server)) is None or own.term != favourite.term:
+        return
+    favourite.next_heartbeat_at = ctx.clock.monotonic() + HEARTBEAT_S
+    for server in seen:
+        if server != favourite.server:
+            with suppress(OnebatonError):
+                ctx.api.heartbeat(server.endpoint, favourite.term)
+
+
+def _find_leader(
+    ctx: StepContext, servers: Sequence[Server], favourite: _Favourite | None
+) -> Server | Pending:
     seen = _raft_statuses(ctx, servers)
     leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
     if len(leaders) == 1:
         return leaders[0]
+    if favourite is not None and ctx.clock.monotonic() >= favourite.next_heartbeat_at:
+        _hold_back_rivals(ctx, seen, favourite)
     states = (
         f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
         for server in servers

@@ -144,7 +144,8 @@ def _copy_files_back(switch: Switch) -> FileHandOver:
     mover.warn_of_missing(source)
     files = FileHandOver(mover, source, switch.sides.old[0])
     files.include_shared(also_empty=len(switch.record.zone.servers) == 1)
-    files.copy_logs()
+    for old in switch.sides.old:
+        mover.copy_logs(source, old)
     files.copy_ahead()
     return files
 
