@@ -50,7 +50,9 @@ CEPH_HYPERVISOR = Role(
     (*HYPERVISOR.packages, "ceph-common", "ipset", "jq", "qemu-block-extra"),
     (*HYPERVISOR.scripts, SCRIPTS / "install_gates.sh"),
 )
-FILE_HYPERVISOR = Role("file-hypervisor", (*HYPERVISOR.packages, "jq"), CEPH_HYPERVISOR.scripts)
+FILE_HYPERVISOR = Role(
+    "file-hypervisor", (*HYPERVISOR.packages, "jq", "libnbd-bin"), CEPH_HYPERVISOR.scripts
+)
 STORAGE = Role(
     "storage",
     (

@@ -59,7 +59,9 @@ def change_leader(
         with held(site, *holding) as requests:
             command = stack.enter_context(administrator.running(*words, "--verbose"))
             with working(site, absent=holding):
-                command.wait_for_line(WAITING if holding else UPGRADING, timeout_s=COMMAND_TIMEOUT_S)
+                command.wait_for_line(
+                    WAITING if holding else UPGRADING, timeout_s=COMMAND_TIMEOUT_S
+                )
             assert estate.leader() == former
         wait_until(
             "the new leader",
