@@ -40,7 +40,7 @@ class FileEstate(Estate):
     hypervisor_names = ("kvm1", "kvm2")
     has_fireedge = False
     hosts_nodes = hosts_share_files = True
-    write_rates_hz = (2.0, 0.5)
+    write_rates_hz = (Estate.write_rates_hz[0], 0.5)
     image_scripts = (*Estate.image_scripts, FITTING)
 
 

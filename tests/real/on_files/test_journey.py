@@ -34,7 +34,7 @@ class Journey:
     def hand_over(self, name: str, *words: str, led_by: list[str], holding: Sequence[str]) -> None:
         """Edit ``oned.conf``, run a command that changes the leader, and check everything."""
         self.site.edit_oned_conf()
-        with self.zone.under_writes(name):
+        with self.zone.under_writes(name, vip_hz=2.0):
             change_leader(self.site, self.administrator, *words, holding=holding)
         if "rollback" in words:
             self.site.leave_edits(LATEST)
@@ -63,14 +63,9 @@ def archive_on_leader(site: FileSite, name: str) -> None:
 def test_users_fill_the_cloud(site: FileSite):
     site.upload_image(SHARED_DATA, IMAGES, is_persistent=True)
     site.add_router("old-router")
-    work(site, *(name for name in HABITS if name not in ON_THE_LEADER))
-    require_intact(site)
-
-
-def test_users_fill_the_leaders_disk(site: FileSite):
     site.upload_image(LOCAL_DATA, site.add_local_datastore("local"), is_persistent=True)
     archive_on_leader(site, ARCHIVES[0])
-    work(site, *ON_THE_LEADER)
+    work(site, *HABITS)
     require_intact(site)
 
 
@@ -138,8 +133,7 @@ def test_replace_the_leader(site: FileSite, journey: Journey):
 
 
 def test_roll_to_a_new_image(journey: Journey):
-    with working(journey.site):
-        journey.administrator.onebaton("bake", "--force")
+    journey.administrator.onebaton("bake", "--force")
     journey.hand_over("roll", "rollout", led_by=["a", "b"], holding=["cold-migrate", "stop"])
 
 

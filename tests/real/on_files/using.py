@@ -13,9 +13,10 @@ from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
 
 WAITING = "for operations that the leader change would abort"
-UPGRADING = r"checking \d+ hypervisors as root"
+#: The step before the upgrade of the hypervisors.
+STANDING_BY = r"\] start the next release on"
 #: Between two users. It leaves the processors to the front-ends.
-PAUSE_S = 20.0
+PAUSE_S = 45.0
 _TURNS = itertools.cycle(HABITS)
 
 
@@ -47,7 +48,7 @@ def change_leader(
     nobody begins an operation: it could be interrupted, and would be left to the operator.
 
     :param holding: empty if the command upgrades the hypervisors, which have to be idle for that.
-        The users then pause from there on.
+        The users then pause before it.
     """
     estate, former = site.estate, site.estate.leader()
 
@@ -60,7 +61,7 @@ def change_leader(
             command = stack.enter_context(administrator.running(*words, "--verbose"))
             with working(site, absent=holding):
                 command.wait_for_line(
-                    WAITING if holding else UPGRADING, timeout_s=COMMAND_TIMEOUT_S
+                    WAITING if holding else STANDING_BY, timeout_s=COMMAND_TIMEOUT_S
                 )
             assert estate.leader() == former
         wait_until(
