@@ -67,6 +67,11 @@ def test_the_disks_of_a_hypervisors_own_vms_are_never_touched(leader):
     assert compare(leader, has(A), Usage(hosts={"fe2": frozenset()})).list_misleading() == []
 
 
+def test_a_follower_hides_any_vms_directory_unless_a_hypervisor_still_writes_to_it():
+    assert compare(has(A), has(A)).list_misleading() == [A]
+    assert compare(has(A), has(A), parse_usage("arriving\t12\n", "")).list_misleading() == []
+
+
 def test_history_follows_only_the_entry_itself():
     assert list_new_history(has(B, A), has(None)) == []
     assert list_new_history(has(B, A), has(B)) == list_new_history(has(None, A), has(None)) == [A]

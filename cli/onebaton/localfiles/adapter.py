@@ -173,7 +173,8 @@ def parse_usage(output: str, address: str) -> Usage:
         address if _is_local(name) else name: frozenset(vms.split())
         for name, vms in rows.get("host", ())
     }
-    return Usage({owner.path: owner for owner in owners}, hosts)
+    arriving = frozenset(number for (number,) in rows.get("arriving", ()))
+    return Usage({owner.path: owner for owner in owners}, hosts, arriving)
 
 
 def _is_local(name: str) -> bool:

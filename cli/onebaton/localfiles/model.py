@@ -85,10 +85,14 @@ class Owner:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """From the database: the owners by path, and the ids of the VMs on each hypervisor."""
+    """From the database: the owners by path, and the ids of the VMs on each hypervisor.
+
+    :param arriving: VMs that a hypervisor is sending to a front-end, perhaps to a former leader.
+    """
 
     owners: Mapping[str, Owner] = field(default_factory=dict)
     hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    arriving: frozenset[str] = frozenset()
 
     def find_owner(self, path: str) -> Owner | None:
         return self.owners.get(path) or self.owners.get(path.removesuffix(".snap"))

@@ -76,7 +76,10 @@ class Comparison:
         return [
             entry
             for entry in self._list_removable()
-            if self.is_needed(entry.name) or self.at_leader.entries.get(entry.name) != entry
+            if entry.name not in self.usage.arriving
+            if entry.name.isdecimal()
+            or self.is_needed(entry.name)
+            or self.at_leader.entries.get(entry.name) != entry
         ]
 
     def list_useless_spares(self, directory: Directory) -> list[str]:

@@ -9,3 +9,5 @@ SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
   WHERE state IN (4, 9) OR (state IN (1, 2)
     AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9'));
+-- EPILOG_STOP and EPILOG_UNDEPLOY.
+SELECT 'arriving', oid FROM vm_pool WHERE state = 3 AND lcm_state IN (10, 30);
