@@ -11,13 +11,14 @@ from dataclasses import dataclass, field, replace
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration, name_servers
 from onebaton.errors import OnebatonError, RefusedError
+from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
 from onebaton.model.world import World
 from onebaton.model.zone import Server
 from onebaton.rollback.methods import Method, Switch
 from onebaton.rollback.new_generation import NewGeneration, find_reachable
 from onebaton.rollback.sides import find_sides
-from onebaton.rollout.steps.proof import wait_one_vip_holder
+from onebaton.rollout.steps.proof import leads, wait_one_vip_holder
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.waiting import Pending
 
@@ -55,6 +56,7 @@ class RollBack(Step):
         new = NewGeneration.read(ctx, find_reachable(ctx, world, record, self.stop), sides.new)
         switch = Switch(ctx, world, record, sides, OldGeneration.of(ctx, record, world), new)
         progress = self._start_old(switch)
+        _give_files_to_winner(switch)
         if progress.stage is not RollbackStage.CLEANING:
             progress = replace(progress, notes=(*progress.notes, *self.method.follow_up(switch)))
             progress = replace(_keep_dump(switch, progress), stage=RollbackStage.CLEANING)
@@ -87,6 +89,17 @@ class RollBack(Step):
         )
         wait_one_vip_holder(ctx, leader.host)
         return self.method.result
+
+
+def _give_files_to_winner(switch: Switch) -> None:
+    """At once: after a slow or interrupted start, another server than the prepared one may lead."""
+    ctx, holders = switch.ctx, list_holders(switch.world)
+    for server, host in switch.old.servers.items() if holders else ():
+        if leads(ctx, server):
+            # The new leader's versions come first, as they are the newest.
+            ctx.mover.collect(
+                host, sorted(holders, key=lambda one: one not in switch.sides.new[:1])
+            )
 
 
 def _keep_dump(switch: Switch, progress: RollbackProgress) -> RollbackProgress:
