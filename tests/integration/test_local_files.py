@@ -213,6 +213,7 @@ def test_only_edits_that_the_leader_lacks_are_saved_from_a_node(two):
     inherit(two)
     for host in (two.old, two.new):
         two.as_root(host, f"sed -i /^BY_HAND/d {CONF}; echo 'BOTH = 1' | tee -a {CONF} /etc/job")
+    two.as_root(two.new, f"cp {CONF} {CONF}.onebaton-rehearsal")
     assert save([two.old]) == []
     two.as_root(
         two.new, f"mkdir -p {SAVED}/a; echo 'HERE = 1' | tee -a {CONF} /etc/job {SAVED}/a/b"

@@ -21,7 +21,7 @@ trap 'rm -rf "$scratch"' EXIT
 mkdir "$scratch/original"
 
 files() {
-  find -H "${folders[@]}" -type f ! -name '*.pyc' ! -name '*.onebaton-dist*' ! -name .update -print0 \
+  find -H "${folders[@]}" -type f ! -name '*.pyc' ! -name '*.onebaton-*' ! -name .update -print0 \
     2>/dev/null || true
 }
 links() { find -H "${folders[@]}" -type l -printf '%p\t%l\n' 2>/dev/null || true; }
