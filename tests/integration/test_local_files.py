@@ -166,6 +166,14 @@ def test_the_logs_of_vms_are_merged_once(two):
     assert two.run(two.new, "cat /var/log/one/1?.log").split() == ["own", "a", "b", "b", "c"]
 
 
+def test_a_rehearsal_adds_no_log_to_production(two):
+    marker, log = "/var/lib/onebaton/rehearsal", "/var/log/one/99.log"
+    two.as_root(two.new, f"echo trial | tee {marker} {log}")
+    two.disks.copy_logs(two.new, two.old)
+    two.as_root(two.new, f"rm {marker} {log}")
+    assert two.as_root(two.old, f"cat {log} || true") == ""
+
+
 def inherit(two):
     configuration = two.lab.frontends.configuration
     configuration.inherit_configuration(two.old, [two.new], accepted=())
