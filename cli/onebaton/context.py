@@ -80,6 +80,8 @@ if TYPE_CHECKING:
     from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
+    from onebaton.operations.handover.courier import Courier, Run
+    from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
     from onebaton.rollback.ports import Reversal
 
@@ -98,6 +100,8 @@ class Context(contextlib.ExitStack):
     """One zone or clone. Its connections are closed at the end of a ``with`` block."""
 
     clock = SystemClock()
+    #: The change that holds the zone's lock.
+    run: "Run | None" = None
 
     def __init__(self, options: Options, reporter: Reporter, confirm: Confirm) -> None:
         super().__init__()
@@ -271,6 +275,28 @@ class Context(contextlib.ExitStack):
         from onebaton.operations.adapter import SshOperations
 
         return SshOperations(self.ssh, self.open_api(60.0), self.config.database.name)
+
+    @cached_property
+    def drivers(self) -> "Drivers":
+        from onebaton.operations.handover.adapter import SshDrivers
+
+        return SshDrivers(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
+    def courier(self) -> "Courier":
+        from onebaton.operations.handover.courier import Courier
+
+        return Courier(
+            self.drivers,
+            self.operations,
+            self.mover,
+            self.notes.drivers,
+            self.clock,
+            self.reporter,
+            self.config.deadline_factor,
+            self.accepted.items,
+            lambda: self.run,
+        )
 
     @cached_property
     def hypervisors(self) -> Hypervisors:
@@ -483,6 +509,8 @@ class Context(contextlib.ExitStack):
         )
 
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
+        if not self.removal.gives_up_all and self.config.clone is None:
+            self.courier.clear_for_removal([n.host for n in nodes if n.state is NodeState.RUNNING])
         self.removal.clear(nodes)
 
     def _find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.node import SshTarget
+from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord, recovery_note
 from onebaton.options import MACHINES
 from onebaton.ports import Store
@@ -33,6 +34,7 @@ class Notes:
     switchover: Note[SwitchoverRecord]
     machines: Note[tuple[SshTarget, ...]]
     recovery: Note[RecoveryRecord]
+    drivers: Note[tuple[KeptDrivers, ...]]
 
     def forget_rollout(self) -> None:
         self.rollout.forget()
@@ -110,4 +112,12 @@ def open_notes(store: Store, local: Store) -> Notes:
             resolution="Remove it: the next command writes it again.",
         ),
         recovery=recovery_note(store),
+        drivers=Note(
+            store,
+            tuple[KeptDrivers, ...],
+            key="kept-drivers.json",
+            about="the record of former leaders' running drivers",
+            resolution="Wait until no front-end runs a unit onebaton-drivers-*. Then move the "
+            "file away, and run `onebaton recover`.",
+        ),
     )

@@ -50,7 +50,7 @@ SHARED_OPTIONS = {
     "plan": "clone version cut accept_loss json",
     "rebake": "version break_lock json",
     "rehearse": "clone version accept_loss break_lock json",
-    "recover": "break_lock yes json",
+    "recover": "accept_loss break_lock yes json",
     "replace": "clone accept_loss interrupt_operations break_lock yes json",
     "report list": "json",
     "report show": "json",

@@ -139,6 +139,19 @@ class ObjectRow:
 
 
 @dataclass(frozen=True, slots=True)
+class OperationRow:
+    """An operation that the drivers of a former leader's ``machine`` have.
+
+    :param state: ``running``, ``undelivered`` (its result is ready), ``interrupted`` (its driver
+        has ended without one), or ``unknown`` (the machine does not answer).
+    """
+
+    subject: str
+    machine: str
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
 class PartRow:
     """How long a part takes; ``source`` is the origin of a figure that was not just measured."""
 

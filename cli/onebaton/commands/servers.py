@@ -22,8 +22,8 @@ def switchover(
     """Move the leadership to a follower, with the checks and write downtime of a rollout.
 
     The follower is restarted with a short election timeout. Then the leader is stopped, and returns
-    as a follower. Operations that this interrupts are recovered, as by `recover`. After ^C or a
-    kill, run it again to resume.
+    as a follower. Its drivers finish the running operations; the status is 3 if they need more than
+    10 minutes. After that, ^C or a kill, run it again to resume.
     """
     return Answer(usecases.switchover.switch_over(call.obj, node))
 
@@ -63,7 +63,8 @@ def replace(call: Call, node: Node) -> Answer:
 def recover(call: Call) -> Answer:
     """Complete, repeat or fail the operations that a failover has interrupted.
 
-    It inspects the hosts and datastores of each VM, image, backup job and service that a former
+    It delivers the results of drivers that have outlived a planned leader change. Then it inspects
+    the hosts and datastores of each VM, image, backup job and service that a former
     leader left in a transient state. Operations of the present leader are not touched. It asks
     first if one began more than a day ago. The status is 1 if one is left to you.
     """

@@ -33,8 +33,8 @@ from onebaton.rollout.steps.step import require_leads
 class Cut:
     """Begins a cut, or continues that of a killed run from the phase that it is in."""
 
-    def __init__(self, method: CutMethod, world: World) -> None:
-        self.world = world
+    def __init__(self, method: CutMethod, world: World, release: str) -> None:
+        self.world, self.release = world, release
         self.method, self.ctx, self.downtime = method, method.ctx, method.downtime
         self.old, self.new = method.old, method.new
 
@@ -58,7 +58,10 @@ class Cut:
 
     def begin(self) -> None:
         self.method.prepare()
-        with self.method.with_migrators_started(), self.ctx.guard.quiesce(self.world) as look_again:
+        with (
+            self.method.with_migrators_started(),
+            self.ctx.guard.quiesce(self.world, self.release) as look_again,
+        ):
             self.method.files.require_little_left()
             require_leads(self.ctx, self.old.leader)
             self.old.arm_auto_restart(self.new.host, after_s=self.downtime.limit_s)

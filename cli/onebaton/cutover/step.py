@@ -103,6 +103,10 @@ class CutOver(Step):
             last_cutover=last_cutover,
         )
 
+    def find_next_release(self, world: World) -> str:
+        facts = world.node_facts.get(self.node)
+        return (facts.package_version or "") if facts is not None else ""
+
     def compare(self, ctx: StepContext, world: World) -> None:
         if not world.cutting:
             ctx.role.require_in_sync(with_tables=True)
@@ -129,7 +133,7 @@ class CutOver(Step):
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        Cut(self._choose_method(ctx, world), world).run()
+        Cut(self._choose_method(ctx, world), world, self.find_next_release(world)).run()
 
     def verify(self, ctx: StepContext, world: World) -> str:
         wait_one_vip_holder(ctx, host_named(world, self.node))

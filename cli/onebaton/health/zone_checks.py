@@ -351,7 +351,7 @@ def transients(case: DoctorInputs) -> Iterator[Finding]:
         yield warning(
             f"{len(listed.found)} operations on VMs and images are in flight",
             name_some([f"{t.kind} {t.id} ({t.name}) {t.state}" for t in listed.found], NAMED),
-            "A rollout waits for those that it could not finish afterwards.",
+            "A planned leader change hands them over, or waits for them.",
         )
     if not listed.complete:
         remedy = "Check `onevm list` and `oneimage list` before the leader changes."

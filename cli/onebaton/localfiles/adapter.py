@@ -2,18 +2,28 @@
 
 import os
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from posixpath import dirname, normpath
 
 from onebaton.lists import group_rows, grouped
-from onebaton.localfiles.model import Directory, Entry, Listing, Owner, Transfer, Usage
+from onebaton.localfiles.model import (
+    Directory,
+    DriverWork,
+    Entry,
+    Listing,
+    Owner,
+    Transfer,
+    Usage,
+    stem_of,
+)
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.adapter import NodeAdapter
 from onebaton.process import ProgramError
+from onebaton.zone.api import vm_state
 
 #: For a script that reads the names of all files, or the database's images.
 LIST_TIMEOUT_S = 120.0
@@ -24,6 +34,10 @@ LOGS = "/var/log/one"
 RELEASED = "/var/lib/one/.onebaton-released"
 #: These transfer drivers do not move a stopped or undeployed VM to the front-end.
 _KEEPS_NOTHING = ("shared", "qcow2", "fs_lvm", "dummy")
+#: In these states a transfer driver may change a VM's directory, or its persistent images.
+_TRANSFERRING = ("PROLOG_RESUME", "PROLOG_UNDEPLOY", "EPILOG", "HOTPLUG", "DISK_", "CLEANUP")
+#: STATE of a VM, of an image, and of a marketplace app.
+_ACTIVE, _USED_PERSISTENT, _APP_LOCKED = 3, "8", "2"
 BAR_WIDTH = 20
 #: A line of rsync: bytes, per cent, speed.
 _PROGRESS = re.compile(r"([\d,]+) +(\d+)% +(\S+/s)")
@@ -65,6 +79,9 @@ class SshDisks(NodeAdapter):
 
     def withdraw(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
         self._change(host, path, "withdraw", (f"{e.version}/{e.name}" for e in entries))
+
+    def retire(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
+        self._change(host, path, "retire", (f"{e.version}/{e.name}" for e in entries))
 
     def remove_spares(self, host: SshTarget, path: str, names: Sequence[str]) -> None:
         self._change(host, path, "remove_spares", names)
@@ -146,7 +163,9 @@ def parse_listing(output: str) -> Listing:
             token="".join(rows.get("token", ())),
         )
     rows = _by_kind(output)
-    return Listing(directories, frozenset(rows["name"]), tuple(rows.get("shared", ())))
+    return Listing(
+        directories, frozenset(rows["name"]), tuple(rows.get("shared", ())), "drivers" in rows
+    )
 
 
 def _by_kind(text: str) -> dict[str, list[str]]:
@@ -174,7 +193,23 @@ def parse_usage(output: str, address: str) -> Usage:
         for name, vms in rows.get("host", ())
     }
     arriving = frozenset(number for (number,) in rows.get("arriving", ()))
-    return Usage({owner.path: owner for owner in owners}, hosts, arriving)
+    return Usage({owner.path: owner for owner in owners}, hosts, arriving, _parse_work(rows))
+
+
+def _parse_work(rows: Mapping[str, Sequence[Sequence[str]]]) -> DriverWork:
+    states = ((vm, vm_state(_ACTIVE, int(state)) or "") for vm, state in rows.get("active", ()))
+    vms = {vm for vm, state in states if state.startswith(_TRANSFERRING)}
+    sources = [
+        source
+        for state, source, users in rows.get("changing", ())
+        if state != _USED_PERSISTENT or not vms.isdisjoint(users.split())
+    ]
+    apps = rows.get("app", ())
+    return DriverWork(
+        frozenset(vms | {stem_of(source) for source in sources if source}),
+        is_creating="" in sources or any(state == _APP_LOCKED for state, _ in apps),
+        known=frozenset(stem_of(row[-1]) for row in (*apps, *rows.get("image", ()))),
+    )
 
 
 def _is_local(name: str) -> bool:

@@ -7,6 +7,10 @@ source entries.sh
 
 version_of() { list_entries "$1" | cut -f 1; }
 remove() { rm -r -f --one-file-system -- "$@"; }
+make_spare() {
+  remove ".onebaton/spare/$1"
+  mv -T -- "$1" ".onebaton/spare/$1"
+}
 
 prepare() { :; }
 
@@ -40,8 +44,14 @@ withdraw() {
     name=$name awk 'substr($0, index($0, "\t") + 1) != ENVIRON["name"] ""' .onebaton/history > .onebaton/history.new
     sync .onebaton/history.new
     mv .onebaton/history.new .onebaton/history
-    remove ".onebaton/spare/$name"
-    mv -T -- "$name" ".onebaton/spare/$name"
+    make_spare "$name"
+  done
+}
+
+retire() {
+  local version name
+  while IFS=/ read -r version name; do
+    [ "$(version_of "$name")" != "$version" ] || make_spare "$name"
   done
 }
 

@@ -42,6 +42,7 @@ if ! read_storage "$database" 2>/dev/null </dev/null; then
 elif [ ${#placed[@]} != 0 ] && [ -d "${places%/*}" ]; then
   printf '%s\n' "${placed[@]}" > $places || true
 fi
+! compgen -G '/run/onebaton-drivers-*' >/dev/null || echo drivers
 own_names | sed 's/^/name\t/'
 printf '%s\n' "$datastores"/* ${placed[@]+"${placed[@]}"} "$also" | sort -u | while IFS= read -r directory; do
   [ -n "$directory" ] || continue

@@ -39,11 +39,15 @@ class Directory:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """One machine's directories by path, its names and addresses, and the paths it shares."""
+    """One machine's directories by path, its names and addresses, and the paths it shares.
+
+    :param runs_drivers: its drivers have outlived their leader, and have not finished.
+    """
 
     directories: Mapping[str, Directory]
     names: frozenset[str] = frozenset()
     shared: tuple[str, ...] = ()
+    runs_drivers: bool = False
 
     def list_entries(self) -> Iterator[tuple[str, Entry]]:
         """Each entry with its whole path."""
@@ -83,6 +87,34 @@ class Owner:
         return f"{'VM' if kind == 'vm' else kind} {number} ({self.name})"
 
 
+def stem_of(path: str) -> str:
+    """What the names of an image, its snapshots and its temporary files have in common."""
+    return path.rpartition("/")[2].partition(".")[0]
+
+
+@dataclass(frozen=True, slots=True)
+class DriverWork:
+    """The entries that drivers may be changing, by their stems. They follow with the results.
+
+    :param is_creating: a driver creates an image or an app, whose name only it knows so far.
+    :param known: the images and apps that have a name.
+    """
+
+    stems: frozenset[str] = frozenset()
+    is_creating: bool = False
+    known: frozenset[str] = frozenset()
+
+    def includes(self, path: str) -> bool:
+        stem = stem_of(path)
+        is_new = self.is_creating and not stem.isdecimal() and stem not in self.known
+        return is_new or stem in self.stems
+
+    def defers(self, name: str, directory: Directory) -> bool:
+        """Whether a leader change leaves it out. An unknown entry has to be seen changing."""
+        versions = (past for past in directory.history if past.name == name)
+        return self.includes(name) and (stem_of(name) in self.stems or len([*versions]) > 1)
+
+
 @dataclass(frozen=True, slots=True)
 class Usage:
     """From the database: the owners by path, and the ids of the VMs on each hypervisor.
@@ -93,6 +125,7 @@ class Usage:
     owners: Mapping[str, Owner] = field(default_factory=dict)
     hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
     arriving: frozenset[str] = frozenset()
+    work: DriverWork = field(default_factory=DriverWork)
 
     def find_owner(self, path: str) -> Owner | None:
         return self.owners.get(path) or self.owners.get(path.removesuffix(".snap"))

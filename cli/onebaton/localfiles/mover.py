@@ -7,7 +7,7 @@ from posixpath import dirname
 
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.lists import name_some
-from onebaton.localfiles.model import Listing, Owner
+from onebaton.localfiles.model import Listing, Owner, stem_of
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison
 from onebaton.localfiles.transfers import NAMED, Link
@@ -80,6 +80,13 @@ class Mover:
                 with self._warning_of_failure(host):
                     self._fetch_needed(self.link(leader, host))
 
+    def take_over(self, leader: SshTarget, former: SshTarget, names: Iterable[str]) -> None:
+        """Repeat on the leader what a former leader's drivers have done to these entries."""
+        stems = {*map(stem_of, names)}
+        for found in self.fetch(self.link(leader, former), lambda path: stem_of(path) in stems):
+            if gone := [entry for entry in found.list_consumed() if stem_of(entry.name) in stems]:
+                self.disks.retire(leader, found.path, gone)
+
     def clear_follower(self, leader: SshTarget, host: SshTarget) -> None:
         """Hide a node's copies: after an unplanned failover, a VM must not boot an old disk."""
         with self._warning_of_failure(host):
@@ -110,7 +117,12 @@ class Mover:
     def _fetch_needed(self, link: Link) -> list[Comparison]:
         # An adopted machine is never destroyed, and may serve other files, such as backups.
         is_node = bool(link.other.identity)
-        return self.fetch(link, lambda path: is_node or bool(link.usage.find_owner(path)))
+
+        def is_wanted(path: str) -> bool:
+            is_changing = link.runs_drivers and link.usage.work.includes(path)
+            return not is_changing and (is_node or bool(link.usage.find_owner(path)))
+
+        return self.fetch(link, is_wanted)
 
     def _tidy(self, link: Link, *, is_follower: bool) -> None:
         for found in self._fetch_needed(link):
@@ -130,6 +142,9 @@ class Mover:
     def warn_of_missing(self, leader: SshTarget) -> None:
         with self._warning_of_failure(leader):
             if missing := self.find_missing(leader):
+                work = self.disks.read_usage(leader).work
+                missing = [owner for owner in missing if not work.includes(owner.path)]
+            if missing:
                 self.warn(
                     f"{leader.name} lacks the files of {name_some(missing, NAMED)}. If a former "
                     "leader has them, start its machine and run `onebaton recover` "

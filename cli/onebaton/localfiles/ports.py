@@ -40,6 +40,9 @@ class Disks(Protocol):
     def withdraw(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
         """Turn unchanged entries into spares, and forget their history; never on the leader."""
 
+    def retire(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
+        """Turn unchanged entries into spares. From then on they count as deleted."""
+
     def remove_spares(self, host: SshTarget, path: str, names: Sequence[str]) -> None: ...
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> None:

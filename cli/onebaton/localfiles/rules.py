@@ -41,7 +41,7 @@ class Comparison:
         deployed = self._deployed(self.leader) | self._deployed(self.other)
         for name, entry in self.at_leader.entries.items():
             theirs = self.at_other.entries.get(name)
-            if name in deployed or theirs == entry:
+            if name in deployed or theirs == entry or self.usage.work.defers(name, self.at_leader):
                 continue
             if theirs is None:
                 yield Transfer(entry, name)
@@ -71,6 +71,14 @@ class Comparison:
         """The other machine's copies of what users have deleted, or moved to a hypervisor."""
         return [e for e in self._list_removable() if e.name not in self.at_leader.entries]
 
+    def list_consumed(self) -> list[Entry]:
+        """The leader's copies of what the other machine had, and its drivers have removed."""
+        absent = (
+            self.at_leader.entries.keys() - {*self.at_other.entries} - self._deployed(self.leader)
+        )
+        entries = (self.at_leader.entries[name] for name in sorted(absent))
+        return [entry for entry in entries if entry in self.at_other.history]
+
     def list_misleading(self) -> list[Entry]:
         """A follower's copies that OpenNebula would use after a failover, although outdated."""
         return [
@@ -92,6 +100,9 @@ class Comparison:
         deployed = self._deployed(self.other)
         for name, entry in self.at_other.entries.items():
             is_in_use = name in deployed or (is_hypervisor and name.isdecimal())
+            if self.other.runs_drivers:
+                # Its drivers may also be reading any image.
+                is_in_use |= self.usage.work.includes(name) or not name.isdecimal()
             if not is_in_use and self._is_kept(entry):
                 yield entry
 

@@ -30,6 +30,7 @@ class Link:
     :ivar usage: of the last round in which the machines differed.
     :ivar copied: the path of each entry whose copy has begun.
     :ivar pending: those of the last round.
+    :ivar runs_drivers: of the other machine's last listing.
     """
 
     disks: Disks
@@ -40,6 +41,7 @@ class Link:
     usage: Usage = field(default_factory=Usage, init=False)
     copied: dict[str, None] = field(default_factory=dict, init=False)
     pending: list[str] = field(default_factory=list, init=False)
+    runs_drivers: bool = field(default=False, init=False)
 
     def compare(self, source: SshTarget) -> list[Comparison]:
         """Compare the directories in which ``source`` has, or has had, any files."""
@@ -54,6 +56,7 @@ class Link:
         if not is_sending or _has_difference(first, second, paths):
             self.usage = self.disks.read_usage(self.leader)
         leader, other = (first, second) if is_sending else (second, first)
+        self.runs_drivers = other.runs_drivers
         return [Comparison(path, leader, other, self.usage) for path in paths]
 
     def copy(self, source: SshTarget, work: Work, timeout_s: float = ROUND_TIMEOUT_S) -> list[str]:

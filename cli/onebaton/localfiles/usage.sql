@@ -11,3 +11,10 @@ SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
     AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9'));
 -- EPILOG_STOP and EPILOG_UNDEPLOY.
 SELECT 'arriving', oid FROM vm_pool WHERE state = 3 AND lcm_state IN (10, 30);
+-- Those that may be in an operation, and the VMs that may write to an image.
+SELECT 'active', oid, lcm_state FROM vm_pool WHERE state = 3 AND lcm_state NOT IN (3, 16);
+SELECT 'changing', EXTRACTVALUE(body, '/IMAGE/STATE'), EXTRACTVALUE(body, '/IMAGE/SOURCE'),
+  EXTRACTVALUE(body, '/IMAGE/VMS/ID') FROM image_pool
+  WHERE EXTRACTVALUE(body, '/IMAGE/STATE') IN ('4', '7', '8', '9', '10');
+SELECT 'app', EXTRACTVALUE(body, '/MARKETPLACEAPP/STATE'), EXTRACTVALUE(body, '/MARKETPLACEAPP/SOURCE')
+  FROM marketplaceapp_pool;

@@ -42,6 +42,11 @@ class SshOperations(Operations):
     def read_vm(self, leader: Member, vm: int) -> VmOperation:
         return self._look(leader).read_vm(vm)
 
+    def read(self, leader: Member, kind: str, number: int) -> Operation | None:
+        if kind == "VM":
+            return self.read_vm(leader, number)
+        return self._look(leader).read_image(number) if kind == "image" else None
+
     def has_changed(self, leader: Member, service: ServiceOperation) -> bool:
         return self._look(leader).read_service_body(service.id) != service.body
 

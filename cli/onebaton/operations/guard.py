@@ -1,4 +1,4 @@
-"""Before a leader change: waits for the operations whose recovery is not proven safe."""
+"""Before a leader change: keeps the drivers, and waits for what they cannot hand over."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -6,10 +6,13 @@ from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
 from onebaton.lists import name_some
+from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
-from onebaton.operations.model import Operation, Origin
+from onebaton.operations.handover import limits
+from onebaton.operations.handover.courier import Courier
+from onebaton.operations.handover.model import Examination
+from onebaton.operations.model import Origin
 from onebaton.operations.ports import Operations
-from onebaton.operations.rules import Cost, cost_of
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.steps.quiet import OperationGuard, PostponedError
 
@@ -17,57 +20,62 @@ from onebaton.rollout.steps.quiet import OperationGuard, PostponedError
 LAST_WAIT_S = 15.0
 #: After this time the leader ends a pause by itself, in case this run has died.
 PAUSE_LIMIT_S = 90.0
-#: After this time, harmless operations that began meanwhile are no longer waited for.
-BUSY_S = 300.0
 POLL_S = 0.25
 NAMED = 5
 
 
 @dataclass
 class DowntimeGuard(OperationGuard):
-    """The guard of one run.
-
-    A cloud that is never idle must be able to change its leader too. So of the operations that
-    begin after the first look, only those that can do harm are waited for without a limit.
-    """
+    """The guard of one run."""
 
     operations: Operations
+    courier: Courier
     clock: Clock
     reporter: Reporter
     deadline_factor: float
-    #: The origin of each operation at the first look, by its key.
-    _first: dict[str, Origin] | None = field(default=None, init=False)
-    _first_at: float = field(default=0.0, init=False)
     #: The leader did not tell at the last look what is running.
     is_blind: bool = field(default=False, init=False)
+    #: The keys of the operations that a former leader has left: they never end by themselves.
+    _stranded: set[str] | None = field(default=None, init=False)
+    _examined: dict[SshTarget, Examination] = field(default_factory=dict, init=False)
+    #: The machine whose drivers are kept, as long as their results still reach ``oned``.
+    _unheld: SshTarget | None = field(default=None, init=False)
+    _has_seen_operations: bool = field(default=False, init=False)
 
-    def describe_awaited(self, world: World) -> str:
-        leader = world.leader
-        costs = (Cost.HARM, Cost.REPAIR, Cost.FAILURE)
-        return self._describe(leader, *costs) if leader is not None else ""
+    def deliver(self, world: World) -> None:
+        self.courier.deliver(world)
 
-    def _describe(self, leader: Member, *costs: Cost) -> str:
+    def describe_awaited(self, world: World, successor: str) -> str:
+        if (leader := world.leader) is None:
+            return ""
         try:
-            running = [op for op in self.operations.list_running(leader) if cost_of(op) in costs]
-            if self._first is None:
-                found = self.operations.survey(leader) if running else ()
-                self._first = {operation.key: operation.origin for operation in found}
-                self._first_at = self.clock.monotonic()
+            text = self._describe(leader, successor)
         except OnebatonError as error:
             self.is_blind = True
             return f"not known ({error.message})"
         self.is_blind = False
-        return name_some([*filter(self._is_awaited, running)], NAMED)
+        return text
 
-    def _is_awaited(self, operation: Operation) -> bool:
-        if (origin := (self._first or {}).get(operation.key)) is not None:
-            # A stranded one never ends by itself.
-            return origin not in (Origin.FORMER, Origin.OLD)
-        cost, waited_s = cost_of(operation), self.clock.monotonic() - self._first_at
-        return cost is Cost.HARM or (cost is Cost.REPAIR and waited_s < BUSY_S)
+    def _describe(self, leader: Member, successor: str) -> str:
+        if not (running := self.operations.list_running(leader)):
+            return ""
+        self._has_seen_operations = True
+        drivers, release = self._examine(leader), leader.version or ""
+        awaited = [op for op in running if limits.must_wait(op, drivers, release, successor)]
+        if awaited and self._stranded is None:
+            found = self.operations.survey(leader)
+            self._stranded = {op.key for op in found if op.origin in (Origin.FORMER, Origin.OLD)}
+            reason = drivers.obstacle or f"see docs/operations.md for {release} to {successor}"
+            self.reporter.note(f"{leader.host.name} cannot hand all operations over: {reason}")
+        return name_some([op for op in awaited if op.key not in (self._stranded or ())], NAMED)
+
+    def _examine(self, leader: Member) -> Examination:
+        if leader.host not in self._examined:
+            self._examined[leader.host] = self.courier.drivers.examine(leader.host)
+        return self._examined[leader.host]
 
     @contextlib.contextmanager
-    def quiesce(self, world: World) -> Iterator[Callable[[], bool]]:
+    def quiesce(self, world: World, successor: str) -> Iterator[Callable[[], bool]]:
         if (leader := world.leader) is None:
             yield lambda: False
             return
@@ -76,16 +84,38 @@ class DowntimeGuard(OperationGuard):
         def look() -> bool:
             nonlocal until
             until = until or self.clock.monotonic() + LAST_WAIT_S * self.deadline_factor
-            return self._wait(leader, until)
+            return self._wait(world, successor, until)
 
+        # If these calls fail, timers on the leader do the same.
         try:
+            self._keep(leader)
             self._pause(leader)
             look()
             yield look
+        except (OnebatonError, KeyboardInterrupt):
+            with contextlib.suppress(OnebatonError):
+                self.courier.drivers.cancel(leader.host)
+            raise
         finally:
-            # Otherwise its timer does that.
             with contextlib.suppress(OnebatonError):
                 self.operations.resume(leader)
+
+    def hold_results(self) -> bool:
+        if self._unheld is None or not self._has_seen_operations:
+            return False
+        self.courier.drivers.hold(self._unheld)
+        self._unheld = None
+        return True
+
+    def _keep(self, leader: Member) -> None:
+        self._unheld, self._has_seen_operations = None, False
+        try:
+            if not self._examine(leader).obstacle:
+                self.courier.keep(leader)
+                self._unheld = leader.host
+        except OnebatonError as error:
+            self._examined[leader.host] = Examination(error.message)
+            self.reporter.warn(f"running operations are not handed over: {error.summary}")
 
     def _pause(self, leader: Member) -> None:
         """A broken leader has to be replaceable, if its operator decides so."""
@@ -96,9 +126,9 @@ class DowntimeGuard(OperationGuard):
                 raise
             self.reporter.warn(f"the scheduler and OneFlow were not paused: {error.message}")
 
-    def _wait(self, leader: Member, until: float) -> bool:
+    def _wait(self, world: World, successor: str, until: float) -> bool:
         has_waited = False
-        while running := self._describe(leader, Cost.HARM, Cost.REPAIR):
+        while running := self.describe_awaited(world, successor):
             if self.clock.monotonic() < until:
                 self.reporter.progress(f"waiting for running operations: {running}")
                 self.clock.sleep(POLL_S)

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# $marks has a directory for each operation that this oned, in this term, was told to repeat.
+# $marks has a directory for each operation that this oned, in this term, was told to repeat,
+# and for each result that it was given.
 # Another leader, or this one after a restart, has none of them in its drivers' queues.
 : "${term:?}"
 

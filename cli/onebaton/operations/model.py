@@ -18,7 +18,7 @@ MOVES = (*_FROM_FRONT_END, *_TO_FRONT_END, *_BETWEEN_HOSTS)
 
 
 class Origin(Enum):
-    """Which leader began an operation. Only the one that began it can finish it."""
+    """Which leader began an operation. Only the drivers of that one work on it."""
 
     CURRENT = "current"
     FORMER = "former"
@@ -33,6 +33,7 @@ class Operation:
 
     :param serial: with the state, it tells two operations on one object apart.
     :param began_at: not before this time, and at it if ``is_dated``.
+    :param traits: what releases handle in different ways (``handover/limits.py``).
     """
 
     kind: str
@@ -43,6 +44,7 @@ class Operation:
     began_at: float = 0.0
     is_dated: bool = False
     origin: Origin = Origin.UNKNOWN
+    traits: frozenset[str] = frozenset()
 
     @property
     def key(self) -> str:

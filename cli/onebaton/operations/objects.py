@@ -25,6 +25,7 @@ _ACTIONS = {
     **{5: "undeploy", 6: "undeploy-hard", 19: "poweroff", 20: "poweroff-hard"},
     **{21: "disk-attach", 22: "disk-detach", 27: "terminate", 28: "terminate-hard"},
 }
+_EXEC_ACTIONS = (61, 62, 63)
 #: The states of a VM whose beginning its history does not record.
 _UNDATED = ("SHUTDOWN", "SAVE_", "CLEANUP_", "LCM_INIT")
 _SERVICE_STATES = (
@@ -89,7 +90,27 @@ def parse_vm(vm: Element, base_paths: Mapping[int, str]) -> VmOperation:
             snapshot.findtext("HYPERVISOR_ID", "") for snapshot in vm.iterfind("TEMPLATE/SNAPSHOT")
         ),
         error_digest=zlib.crc32(vm.findtext("USER_TEMPLATE/ERROR", "").encode()),
+        traits=_find_traits(vm, previous, last),
     )
+
+
+def _find_traits(vm: Element, previous: Element, last: Element) -> frozenset[str]:
+    def read(path: str) -> str:
+        return " ".join(found.text or "" for found in vm.iterfind(path)).upper()
+
+    disks, backups = "TEMPLATE/DISK", "BACKUPS/BACKUP_CONFIG"
+    traits = {
+        "cd": "CDROM" in read(f"{disks}/TYPE"),
+        "rbd": "RBD" in read(f"{disks}/TYPE") + read(f"{disks}/DISK_TYPE"),
+        "increments": read(f"{backups}/MODE") == "INCREMENT",
+        "backup options": read(f"{backups}/DISK_IDS") or _is_yes(vm, f"{backups}/INTERACTIVE"),
+        "host devices": vm.findall("TEMPLATE/PCI") or vm.findall("TEMPLATE/NUMA_NODE"),
+        "linear snapshots": "LINEAR" in read(f"{disks}/ALLOW_ORPHANS")
+        or "NO" in read(f"{disks}/PERSISTENT_SNAPSHOTS"),
+        "exec": number(last, "ACTION") in _EXEC_ACTIONS,
+        "same host": number(previous, "HID") == number(last, "HID"),
+    }
+    return frozenset(name for name, applies in traits.items() if applies)
 
 
 def _parse_disk(disk: Element, vm: int, place: Place) -> Disk:
@@ -154,6 +175,7 @@ def parse_image(
         began_at=number(image, "REGTIME"),
         is_dated=is_new,
         is_new=is_new,
+        traits=frozenset(["snapshot"] if number(image, "TARGET_SNAPSHOT") >= 0 else []),
         driver=datastore.findtext("DS_MAD", ""),
         has_path=bool(image.findtext("PATH")),
         saved_from=saved_from if saved_from >= 0 and state != "DELETE" else None,

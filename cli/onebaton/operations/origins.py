@@ -72,6 +72,11 @@ class History:
             return Origin.CURRENT
         return self._origin_in(same[-1] if same else None)
 
+    def has_left(self, operation: Operation) -> bool:
+        """Whether the object has been in another state under this leader."""
+        records = self.records.get((operation.kind, operation.id), ())
+        return any(r.term == self.term and r.state != operation.state for r in records)
+
     def creator_of(self, vm: int, created_at: float) -> Origin:
         if self.term is None:
             return self.origin_at(created_at)

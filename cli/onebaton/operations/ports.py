@@ -20,6 +20,9 @@ class Operations(Protocol):
     def read_vm(self, leader: Member, vm: int) -> VmOperation:
         """A VM in any state."""
 
+    def read(self, leader: Member, kind: str, number: int) -> Operation | None:
+        """A VM, or an image that is in an operation."""
+
     def has_changed(self, leader: Member, service: ServiceOperation) -> bool:
         """Whether OneFlow has saved the service since it was read."""
 

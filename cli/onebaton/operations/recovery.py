@@ -17,9 +17,11 @@ from onebaton.errors import (
     ZoneRefusal,
 )
 from onebaton.lists import name_some
+from onebaton.model.losses import offer_losses
 from onebaton.model.world import World
 from onebaton.operations import rules
 from onebaton.operations.actions import BY_HAND, Action, Call, Verdict, Wait, show_error, undecided
+from onebaton.operations.handover.courier import Courier
 from onebaton.operations.model import BOOTED, Operation, Origin, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.record import Decision, RecoveryRecord
@@ -75,10 +77,16 @@ class Recovery:
     """
 
     def __init__(
-        self, operations: Operations, ctx: StepContext, note: Note[RecoveryRecord], world: World
+        self,
+        operations: Operations,
+        courier: Courier,
+        ctx: StepContext,
+        note: Note[RecoveryRecord],
+        world: World,
     ) -> None:
         self._operations, self._ctx, self._note, self._world = operations, ctx, note, world
         self._leader, self._began = leader_of(world), ctx.clock.monotonic()
+        self._courier = courier
         record = note.load() or RecoveryRecord()
         self._is_stale = record.is_stale
         # What was undecided is looked at again.
@@ -95,8 +103,9 @@ class Recovery:
         ctx = self._ctx
         while True:
             found = self._survey()
-            self.left = [op for op in found if op.origin not in (*origins, Origin.CURRENT)]
-            stranded = [op for op in found if op.origin in origins and self._is_open(op)]
+            free = self._without_kept(found)
+            self.left = [op for op in free if op.origin not in origins]
+            stranded = [op for op in free if op.origin in origins and self._is_open(op)]
             pending = [d for d in self._decisions.values() if d.follow_up is not None]
             if not stranded and not pending:
                 self._watch_repetitions(is_stopped)
@@ -110,6 +119,25 @@ class Recovery:
             if waits := [*filter(None, map_limited(self._handle, stranded, at_once=AT_ONCE))]:
                 ctx.reporter.progress(f"recovering {name_some(waits, 2)} ({self._waited_s:.0f} s)")
             ctx.clock.sleep(POLL_S if waits else POLL_S / 10)
+
+    def _without_kept(self, found: Sequence[Operation]) -> list[Operation]:
+        """Nothing is done to an operation for which a former leader's driver may yet answer."""
+        free = [op for op in found if op.origin is not Origin.CURRENT]
+        for kept in self._courier.list_kept():
+            own = [op for op in free if kept.may_have(op)]
+            free = [op for op in free if op not in own]
+            if not own:
+                self._courier.give_up_if_silent(kept)
+            elif errors := self._courier.unread.get(kept.id):
+                name = kept.host.name
+                verdict = undecided(
+                    f"its driver may still run on {name} ({errors[-1].message})",
+                    f"start {name} and run `onebaton recover`. If that machine is switched off for "
+                    f"good, add {offer_losses([f'results:{name}'])}",
+                )
+                for operation in filter(self._is_open, own):
+                    self._carry_out(operation, verdict)
+        return free
 
     def _watch_repetitions(self, is_stopped: Callable[[], bool]) -> None:
         until_s = self._waited_s + REPETITION_S * self._ctx.deadline_factor

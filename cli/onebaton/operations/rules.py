@@ -1,7 +1,6 @@
-"""The rules for all kinds of objects: what a leader change waits for, and how the rest ends."""
+"""The rules for all kinds of objects: how an operation ends whose driver has died."""
 
 from collections.abc import Mapping
-from enum import Enum
 
 from onebaton.operations import actions, image_rules, remedies, service_rules, vm_rules
 from onebaton.operations.actions import Program, Verdict, Wait
@@ -14,37 +13,6 @@ from onebaton.operations.model import (
     VmOperation,
 )
 from onebaton.operations.proven import classify, is_proven
-
-#: In these states a driver changes no data that is worth keeping, and pauses no guest.
-_HARMLESS = ("CLONING", "PROLOG", "BOOT", "BOOT_POWEROFF", "BOOT_UNDEPLOY", "SHUTDOWN_POWEROFF")
-
-
-class Cost(Enum):
-    """What it costs to interrupt an operation."""
-
-    #: The recovery completes or repeats it.
-    DELAY = "delay"
-    #: It fails with an error, and its user has to repeat it.
-    FAILURE = "failure"
-    #: An operator has to look at it.
-    REPAIR = "repair"
-    #: It may also damage data, leave it on the former leader, or leave a guest paused.
-    HARM = "harm"
-
-
-def cost_of(operation: Operation) -> Cost:
-    if is_proven(operation):
-        return Cost.FAILURE if isinstance(operation, ImageOperation) else Cost.DELAY
-    return Cost.REPAIR if _is_harmless(operation) else Cost.HARM
-
-
-def _is_harmless(operation: Operation) -> bool:
-    match operation:
-        case VmOperation(state="SHUTDOWN" | "EPILOG", has_left_host=False):
-            return not any(disk.is_persistent and not disk.volume for disk in operation.disks)
-        case ImageOperation(driver="ceph", saved_from=None):
-            return operation.is_new or operation.state == "DELETE"
-    return operation.state in _HARMLESS
 
 
 def list_places(operation: Operation) -> tuple[Place, ...]:

@@ -43,6 +43,24 @@ def term_of(leader: Member) -> int | None:
     return None if leader.server.is_solo or leader.raft is None else leader.raft.term
 
 
+def read_history(
+    ssh: Ssh, database: str, leader: Member, subjects: Sequence[tuple[str, int]]
+) -> History:
+    """``subjects`` are the kinds and ids of objects."""
+    term, statements = term_of(leader), ""
+    if term is not None:
+        statements = mariadb.sql(
+            "operations/history.sql",
+            term=term,
+            objects="|".join(f"{kind.upper()}><ID>{number}" for kind, number in subjects),
+            recent=RECENT_RECORDS,
+        )
+    script = shell.script("operations/history.sh", database=database, term=term or 0)
+    what = "reading which leader began operations"
+    output = ssh.run(leader.host, script, stdin=statements, timeout_s=TIMEOUT_S, what=what).stdout
+    return parse_or_raise(leader.host.name, lambda: History.parse(output, term))
+
+
 @dataclass
 class Survey:
     """One look at the cloud."""
@@ -60,8 +78,8 @@ class Survey:
         rows = self._list(everything="yes")
         running, services = self._read_running(rows), [*self._read_services(rows)]
         strays = [vm for _, vms in services for vm in vms]
-        subjects = [f"{op.kind.upper()}><ID>{op.id}" for op in running]
-        history = self._read_history([*subjects, *(f"VM><ID>{number(v, 'ID')}" for v in strays)])
+        subjects = [(op.kind, op.id) for op in running] + [("VM", number(v, "ID")) for v in strays]
+        history = read_history(self.ssh, self.database, self.leader, subjects)
         found = [replace(op, origin=history.origin_of(op)) for op in running]
         return [
             *self._without_live_cloning(found),
@@ -107,17 +125,17 @@ class Survey:
 
     def _list(self, *, everything: str) -> Rows:
         script = shell.script("operations/list.sh", database=self.database, everything=everything)
-        output = self._run(script, "listing running operations")
-        return group_rows(output)
+        host, what = self.leader.host, "listing running operations"
+        return group_rows(self.ssh.run(host, script, timeout_s=TIMEOUT_S, what=what).stdout)
 
     def _read_running(self, rows: Rows) -> list[Operation]:
         numbers = ([*map(int, row)] for row in rows.get("VM", ()))
         states = {vm: name for vm, *state in numbers if (name := vm_state(*state))}
         vms = [*map(self.read_vm, states)]
-        images = (self._read_image(int(image)) for (image,) in rows.get("image", ()))
+        images = (self.read_image(int(image)) for (image,) in rows.get("image", ()))
         return [*(vm for vm in vms if vm.state == states[vm.id]), *filter(None, images)]
 
-    def _read_image(self, image: int) -> ImageOperation | None:
+    def read_image(self, image: int) -> ImageOperation | None:
         if (info := self._find("image.info", image)) is None:
             return None
         datastore = self._datastores.get(number(info, "DATASTORE_ID"), Element("DATASTORE"))
@@ -145,19 +163,6 @@ class Survey:
                 # Any user can give a VM that attribute.
                 owner = document.findtext("UID")
                 yield service, [vm for vm in vms if vm.findtext("UID") == owner]
-
-    def _read_history(self, subjects: Sequence[str]) -> History:
-        term, statements = term_of(self.leader), ""
-        if term is not None:
-            statements = mariadb.sql(
-                "operations/history.sql",
-                term=term,
-                objects="|".join(subjects),
-                recent=RECENT_RECORDS,
-            )
-        script = shell.script("operations/history.sh", database=self.database, term=term or 0)
-        output = self._run(script, "reading which leader began operations", stdin=statements)
-        return parse_or_raise(self.leader.host.name, lambda: History.parse(output, term))
 
     def _without_live_cloning(self, found: Sequence[Operation]) -> Iterator[Operation]:
         """A VM that waits for its images is stranded only if an image is."""
@@ -193,10 +198,6 @@ class Survey:
                     state="ONGOING",
                     origin=history.origin_at(number(info, "LAST_BACKUP_TIME")),
                 )
-
-    def _run(self, script: str, what: str, stdin: str = "") -> str:
-        host = self.leader.host
-        return self.ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what).stdout
 
 
 def _date_service(

@@ -21,7 +21,7 @@ from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
 from onebaton.templates import moment
-from onebaton.views import NOT_IN_JSON, PartRow
+from onebaton.views import NOT_IN_JSON, OperationRow, PartRow
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +82,7 @@ class StatusView:
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     federation: tuple[FederatedZone, ...] = ()
+    operations: tuple[OperationRow, ...] = ()
     unexamined: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 

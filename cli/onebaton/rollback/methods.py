@@ -53,6 +53,9 @@ class Switch:
         self.record = self.record.as_rolling_back(self.ctx.clock.now(), progress)
         self.ctx.cutover_note.save(self.record)
 
+    def quiesce(self) -> AbstractContextManager[Callable[[], bool]]:
+        return self.ctx.guard.quiesce(self.world, self.record.version or "")
+
     def timed(self, part: str) -> AbstractContextManager[None]:
         return timed(self.ctx, "rolling back", part)
 
@@ -100,7 +103,7 @@ class KeepWrites(Method):
             self.require_cloud(switch.world, switch.record)
             files = _copy_files_back(switch)
             _catch_up(ctx, conversion, source)
-            look_again = afterwards.enter_context(ctx.guard.quiesce(switch.world))
+            look_again = afterwards.enter_context(switch.quiesce())
             files.require_little_left()
             leader = switch.new.find_leader()
             conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
@@ -193,7 +196,7 @@ class DiscardWrites(Method):
             if is_undecided(switch.world, switch.record):
                 losses.require_accepted(found, switch.ctx.accepted, self.again)
             comparison.align()
-            afterwards.enter_context(switch.ctx.guard.quiesce(switch.world))
+            afterwards.enter_context(switch.quiesce())
             leader = switch.new.find_leader()
             switch.begin(self.kind)
             source = switch.stop_new(leader)

@@ -43,6 +43,9 @@ class RollBack(Step):
     def __str__(self) -> str:
         return f"restore the old generation: {name_servers(self.servers)}"
 
+    def find_next_release(self, world: World) -> str:
+        return (world.last_cutover.version or "") if world.last_cutover is not None else ""
+
     def check(self, ctx: StepContext, world: World) -> bool:
         record = ctx.cutover_note.load()
         if record is not None and record.state is CutoverState.FINAL:

@@ -14,15 +14,13 @@ from onebaton import process
 from onebaton.config.schema import Event, Stage, StagesConfig, Window
 from onebaton.errors import (
     InterruptedRunError,
-    OnebatonError,
     RefusedError,
     StepFailedError,
     UnavailableError,
 )
-from onebaton.lists import name_some
 from onebaton.model.world import Health, World
 from onebaton.plural import plural
-from onebaton.ports import Reporter, ZoneApi
+from onebaton.ports import Reporter
 from onebaton.rollout.events import EventStream, Paused
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
@@ -161,6 +159,7 @@ class StageBoundaries:
                 world = self.ctx.observe()
             except UnavailableError as error:
                 raise self._unhealthy(soak, error.message) from error
+            self.ctx.guard.deliver(world)
         self._require_healthy(soak, world)
         text = f"the zone stayed healthy for the {lasts_s:g} s soak after the stage {stage}"
         self.ctx.reporter.note(text)
@@ -258,11 +257,12 @@ class StageBoundaries:
         # given for aborting operations.
         approval = self._progress.approval
         is_approved = approval is not None and approval.steps == route.step_ids
-        clearance = Clearance.GO
+        clearance, successor = Clearance.GO, route.plan.steps[0].find_next_release(route.world)
         while True:
             rest_s = self._quiet_until - self.ctx.clock.monotonic()
             guard.may_interrupt = is_approved or (rest_s <= 0 and allowed_s is not None)
-            running = guard.describe_awaited(route.world) or guard.postponed_for * (rest_s <= 0)
+            running = guard.describe_awaited(route.world, successor)
+            running = running or guard.postponed_for * (rest_s <= 0)
             if not running or guard.may_interrupt:
                 break
             if self.stop.is_set():
@@ -376,17 +376,6 @@ def _leading(world: World) -> tuple[str, int]:
     if leader is None or leader.raft is None:
         return "", 0
     return leader.server.name, leader.raft.term
-
-
-def operations(api: ZoneApi, world: World) -> str:
-    """Describe the first VM and image operations in progress, if any."""
-    if world.leader is None:
-        return ""
-    try:
-        seen = api.transients(world.leader.server.endpoint, limit=10_000_000)
-    except OnebatonError as error:
-        return f"not known ({error.message})"
-    return name_some([f"{op.kind} {op.id} ({op.name}) {op.state}" for op in seen.found], 5)
 
 
 def run_program(

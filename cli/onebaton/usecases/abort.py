@@ -13,7 +13,7 @@ from onebaton.rollout import repair
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done, kept_generation
 from onebaton.rollout.situation import DesiredState
-from onebaton.usecases.change import begin_change, make_step_context, warn_of_operations
+from onebaton.usecases.change import begin_change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
@@ -42,7 +42,6 @@ def _confirm(context: Context) -> None:
     world = observe(context)
     if (begun := find_begun(context, world)) is not None:
         plan = plan_abort(context, begun, world)
-        warn_of_operations(context, world, plan)
         if question := describe_abort(plan):
             context.confirm(question, "")
 

@@ -16,10 +16,11 @@ from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
+from onebaton.operations.handover.courier import Run, StillRunningError
 from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
-from onebaton.rollout.boundaries import StageBoundaries, operations
+from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.drivers import report_outdated, update_drivers
 from onebaton.rollout.events import Event, EventStream, Listener, Planned
 from onebaton.rollout.numbers import StepNumbers
@@ -28,7 +29,7 @@ from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Clearance, Outcome, Runner
 from onebaton.rollout.signals import StopRequests
-from onebaton.rollout.steps.hand_over import HandOver
+from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
@@ -70,6 +71,9 @@ class Change:
         self._probes: list[ServerProbe] = []
         self._stops = StopRequests(context.reporter)
         self._is_reporting = False
+        self._courier_run = context.run = Run(
+            command, self.resume_command, partial(observe, context), lock.require
+        )
 
     @cached_property
     def recorder(self) -> RunRecorder:
@@ -124,8 +128,8 @@ class Change:
         context, resume = self.context, self.resume_command
         ctx = self._make_locked_context()
         if probed != "nothing" and context.config.clone is None:
-            guard = DowntimeGuard(context.operations, ctx.clock, ctx.reporter, ctx.deadline_factor)
-            ctx = replace(ctx, guard=guard)
+            tools = context.operations, context.courier, ctx.clock, ctx.reporter
+            ctx = replace(ctx, guard=DowntimeGuard(*tools, ctx.deadline_factor))
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
@@ -154,30 +158,43 @@ class Change:
     def _run_and_recover(
         self, runner: Runner, reached: Callable[[World, Plan], Clearance], *, is_staged: bool
     ) -> None:
-        """Recover at the end, and in a rollout as soon as the zone survives a failure."""
+        """Deliver results between the steps, and wait for the rest once the zone is complete.
+
+        Recover at the end, and in a rollout as soon as the zone survives a failure.
+        """
         recover = partial(self._recovery.run, runner.ctx, is_stopped=runner.stop.is_set)
+        deliver, finish = self.context.courier.deliver, self.context.courier.finish
+        self._courier_run.is_stopped = runner.stop.is_set
 
         def recover_first(world: World, plan: Plan) -> Clearance:
+            is_complete = all(isinstance(step, Destroy) for step in plan.steps)
+            if finish(world) if is_complete else deliver(world):
+                return Clearance.OBSERVE_AGAIN
             is_safe = world.quorum.tolerance > 0 and world.quorum.healthy == world.quorum.voters
             if (not plan.steps or (is_staged and is_safe)) and recover(world):
                 return Clearance.OBSERVE_AGAIN
             clearance = reached(world, plan)
             if clearance is Clearance.STOP:
-                recover(world)
+                recover(observe(self.context) if finish(world) else world)
             return clearance
 
         try:
             runner.run(recover_first)
         except StepFailedError:
             # A cut that was rolled back has interrupted operations too.
-            with contextlib.suppress(OnebatonError):
-                recover(observe_once(self.context))
+            try:
+                if (world := observe_once(self.context)).leader and not world.cutting:
+                    recover(observe_once(self.context) if finish(world) else world)
+            except OnebatonError as error:
+                self.context.reporter.warn(f"operations may be left: {error.message}")
             raise
 
     def recover(self, world: World, origins: Collection[Origin] = (Origin.FORMER,)) -> None:
         """Recover interrupted operations in a run without steps."""
         ctx = self._make_locked_context()
         with self.reporting_failure():
+            if self.context.courier.finish(world):
+                world = observe(self.context)
             self._recovery.run(ctx, world, origins)
 
     def _make_locked_context(self) -> StepContext:
@@ -288,7 +305,8 @@ class Change:
             if isinstance(error, OnebatonError):
                 error.alert = self.alert
             ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"
-            what = error.message if isinstance(error, CloudError | StrandedError) else ended
+            is_served = isinstance(error, CloudError | StrandedError | StillRunningError)
+            what = str(error) if is_served else ended
             view = recorder.view(
                 f"zone {self.context.config.zone.name}: {what}", self._gaps(), notes
             )
@@ -324,7 +342,10 @@ class Change:
 def begin_change(context: Context, command: str) -> Iterator[Change]:
     context.platform.check()
     with context.hold_lock(command) as lock:
-        yield Change(context, lock, command)
+        try:
+            yield Change(context, lock, command)
+        finally:
+            context.run = None
 
 
 def make_step_context(context: Context) -> StepContext:
@@ -379,14 +400,6 @@ def update_prometheus(context: Context, world: World) -> list[str]:
 def name_run(context: Context, command: str) -> str:
     """The name of a run's journal and report; it sorts by time."""
     return f"{datetime.fromtimestamp(context.clock.now(), UTC):%Y%m%dT%H%M%S}-{command}"
-
-
-def warn_of_operations(context: Context, world: World, plan: Plan) -> None:
-    hands_over = any(isinstance(step, HandOver) for step in plan.steps)
-    if hands_over and (running := operations(context.api, world)):
-        context.reporter.warn(
-            f"the leader change waits for or interrupts running operations: {running}"
-        )
 
 
 def require_no_clone(context: Context, what: str) -> None:

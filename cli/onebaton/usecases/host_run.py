@@ -99,6 +99,9 @@ class HostRun:
         if switchover is not None and any(switchover.leader in r.front_ends for r in records):
             self.park(switchover.leader)
             world = None
+        # A former leader's drivers need the scripts and the libvirt that the hosts have now.
+        if context.courier.finish(world):
+            world = None
         world = world or observe(context)
         upgrade = observe_hosts(
             context, world, command, release, request=request, only=only, seen=seen

@@ -10,22 +10,24 @@ from onebaton.model.world import World
 from onebaton.operations.model import Origin
 from onebaton.operations.record import Decision
 from onebaton.operations.recovery import Recovery, StrandedError
+from onebaton.plural import plural
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.steps.step import StepContext
 from onebaton.views import StepRow
 
-STEP_ID = "operations:recover"
+STEP_ID, DELIVERY_ID = "operations:recover", "operations:deliver"
 
 
 @dataclass
 class RecoveryRun:
-    """The recoveries of one command: one under each leader."""
+    """The recoveries of one command: one under each leader, and after its predecessor's drivers."""
 
     context: Context
     recorder: RunRecorder
     _decisions: list[Decision] = field(default_factory=list)
     _left: str = ""
-    _done: set[tuple[str, int]] = field(default_factory=set)
+    _done: set[tuple[object, ...]] = field(default_factory=set)
+    _reported: int = 0
 
     def run(
         self,
@@ -39,12 +41,15 @@ class RecoveryRun:
         # A clone must not reach the hypervisors in its database.
         if context.config.clone is not None or leader is None or leader.raft is None:
             return False
-        if world.cutting or (tenure := (leader.server.name, leader.raft.term)) in self._done:
+        self._record_deliveries(ctx)
+        spools = ((k.id, k.id in context.courier.unread) for k in context.courier.list_kept())
+        tenure = leader.server.name, leader.raft.term, *spools
+        if world.cutting or tenure in self._done:
             return False
         # The files come first: an operation that is repeated may need them.
         ctx.mover.gather(world)
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
-        recovery = Recovery(context.operations, ctx, context.notes.recovery, world)
+        recovery = Recovery(context.operations, context.courier, ctx, context.notes.recovery, world)
         earlier, self._decisions = self._decisions, recovery.run(origins, is_stopped)
         self._left = name_some(recovery.left, 5)
         self._done.add(tenure)
@@ -57,10 +62,17 @@ class RecoveryRun:
         self.recorder.steps.append(replace(row, outcome="failed") if counts["undecided"] else row)
         return True
 
+    def _record_deliveries(self, ctx: StepContext) -> None:
+        if count := len(self.context.courier.notes) - self._reported:
+            what, proved = "deliver the former leader's results", plural(count, "result")
+            row = StepRow(DELIVERY_ID, what, ctx.clock.now(), 0.0, "done", proved)
+            self.recorder.steps.append(row)
+            self._reported += count
+
     @property
     def notes(self) -> tuple[str, ...]:
         """For the report: what concerns local files, every decision, and what was not touched."""
-        notes = [*self.context.mover.warnings]
+        notes = [*self.context.mover.warnings, *self.context.courier.notes]
         notes += [f"interrupted: {decision}" for decision in self._decisions]
         if self._left:
             again = self.context.options.command_line("recover")

@@ -43,7 +43,8 @@ class OperationWait:
         if self._since is None:
             self._since = clock.monotonic()
         limit_s, interrupting = self.allowed_s or QUIET_S, self._offer_interruption(plan)
-        running = postponed_for or guard.describe_awaited(world)
+        successor = plan.steps[0].find_next_release(world) if plan.steps else ""
+        running = postponed_for or guard.describe_awaited(world, successor)
         while running and not self.runner.stop.is_set():
             # The step asks a broken leader for some seconds; a longer wait would not repair it.
             if guard.is_blind and not postponed_for:
@@ -61,7 +62,7 @@ class OperationWait:
             self._has_waited = True
             reporter.progress(text)
             clock.sleep(POLL_S)
-            running = guard.describe_awaited(world)
+            running = guard.describe_awaited(world, successor)
         is_fresh = not self._has_waited and not self.runner.stop.is_set()
         return Clearance.GO if is_fresh else Clearance.OBSERVE_AGAIN
 

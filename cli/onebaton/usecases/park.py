@@ -8,7 +8,7 @@ from onebaton.model.world import World
 from onebaton.rollout.repair import find_member, plan_park, plan_unpark
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.switchover import Switchover
-from onebaton.usecases.change import Change, begin_change, warn_of_operations
+from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.observation import observe
 from onebaton.usecases.switchover import carry_out_switchover, choose_switchover, make_planner
 from onebaton.usecases.target import Target
@@ -44,7 +44,8 @@ def _offer_switchover(context: Context, node: str, command: str) -> bool:
     switchover = _find_switchover(context, Target(context).desired_or_unbaked, world, node)
     if switchover is None:
         return False
-    warn_of_operations(context, world, make_planner(context, command)(switchover))
+    # A switchover that would be refused is not offered.
+    make_planner(context, command)(switchover)
     successor = switchover.record.successor
     try:
         context.confirm(f"switch over from the leader {node} to {successor}, and park {node}", "")

@@ -15,7 +15,7 @@ from onebaton.rollout.situation import DesiredState, Replacement
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Discard, Fence
 from onebaton.rollout.steps.step import AGAIN
-from onebaton.usecases.change import begin_change, warn_of_operations
+from onebaton.usecases.change import begin_change
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
@@ -25,10 +25,10 @@ def replace_node(context: Context, node: str) -> ReportView:
     context.platform.check()
     world, desired = observe(context), Target(context).desired_or_unbaked
     if (removal := _choose_removal(context, desired, world, node)) is not None:
-        _confirm(context, node, world, removal(world))
+        _confirm(context, node, removal(world))
         return _remove_lost(context, node, removal)
     replacement = _choose_machine(context, desired, world, node)
-    _confirm(context, node, world, _plan(context, desired, replacement, world))
+    _confirm(context, node, _plan(context, desired, replacement, world))
     with begin_change(context, f"replace {node}") as change:
         desired, world = change.target.desired_or_unbaked, observe(context)
         if _choose_removal(context, desired, world, node) is not None:
@@ -68,9 +68,8 @@ def _remove_lost(context: Context, node: str, decide: Callable[[World], Plan]) -
         return change.report(title, notes=rest, nothing=rest)
 
 
-def _confirm(context: Context, node: str, world: World, plan: Plan) -> None:
+def _confirm(context: Context, node: str, plan: Plan) -> None:
     """List the steps; there is no question if the old machine is gone already."""
-    warn_of_operations(context, world, plan)
     for step in plan.steps:
         context.reporter.note(f"to be done: {step}")
     if any(isinstance(step, Destroy | Fence | Discard) for step in plan.steps):

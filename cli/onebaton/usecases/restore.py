@@ -8,14 +8,15 @@ from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, pla
 from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.context import Context
-from onebaton.errors import RefusedError, UnavailableError, UsageError
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
+from onebaton.lists import name_some
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
 from onebaton.node.config.configuration import read_files
 from onebaton.node.drivers.stale_database import LOST_IDS
 from onebaton.operations.record import RecoveryRecord
-from onebaton.rollout.boundaries import operations
+from onebaton.ports import ZoneApi
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import run_step
 from onebaton.templates import moment
@@ -160,7 +161,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
 
 def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> tuple[str, ...]:
     """What a restored zone may not know, a sentence each."""
-    at, running = moment(backup.holds_until), operations(context.api, observe(context))
+    at, running = moment(backup.holds_until), _describe_operations(context.api, observe(context))
     warning = "stop a virtual machine there before you start it here: two on one disk destroy it"
     return (
         f"it has every write that was acknowledged before {at} UTC (log index {backup.log_index})",
@@ -173,3 +174,14 @@ def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> 
             else []
         ),
     )
+
+
+def _describe_operations(api: ZoneApi, world: World) -> str:
+    """Describe the first VM and image operations in progress, if any."""
+    if world.leader is None:
+        return ""
+    try:
+        seen = api.transients(world.leader.server.endpoint, limit=10_000_000)
+    except OnebatonError as error:
+        return f"not known ({error.message})"
+    return name_some([f"{op.kind} {op.id} ({op.name}) {op.state}" for op in seen.found], 5)

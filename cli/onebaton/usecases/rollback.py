@@ -54,8 +54,13 @@ def roll_back(
     command = "rollout" if reviewed else "rollback" + " --discard-writes" * discard
     confirm = (lambda _question, _word: None) if reviewed else context.confirm
     context.platform.check()
-    if Records(context.store).is_rolling_back and context.notes.cutover.load() is None:
+    has_drivers = any(kept.command == command for kept in context.courier.list_kept())
+    is_unfinished = has_drivers or Records(context.store).is_rolling_back
+    if is_unfinished and context.notes.cutover.load() is None:
         with begin_change(context, command) as change:
+            change.recover(observe(context))
+            if has_drivers:
+                context.notes.forget_changes()
             notes = _restore_drivers(change, ())
             title = f"zone {context.config.zone.name} is back on its old servers"
             return change.report(title, notes=notes, nothing=notes)
@@ -124,10 +129,7 @@ def _carry_out(
         # Every server of both generations stops or starts: only the virtual IP is probed.
         change.take_steps(decide, observer=_observe, probed="vip")
     context.notes.forget_changes()
-    if context.config.upgrades_hosts:
-        notes += _restore_drivers(change, notes)
-    else:
-        notes += change.follow_up_drivers(every=True)[1]
+    notes += _restore_drivers(change, notes)
     change.verify_federation(notes)
     title = f"zone {context.config.zone.name} is back on {record.version or 'its old servers'}"
     # A reverted configuration runs as `rollout`, and no longer names the new release.
@@ -209,6 +211,8 @@ def _require_unchanged(context: Context, record: CutoverRecord | None) -> None:
 
 def _restore_drivers(change: Change, earlier: Sequence[str]) -> Sequence[str]:
     """The hosts keep their new packages, with which the old drivers run. Returns notes."""
+    if not Records(change.context.store).is_rolling_back:
+        return change.follow_up_drivers(every=True)[1]
     run = HostRun(change)
     run.upgrade(None, notes=earlier)
     run.require_no_failure((*earlier, *run.notes))

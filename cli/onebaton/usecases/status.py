@@ -38,6 +38,11 @@ def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
     view = replace(
         view, problems=(*view.problems, *hosts), notes=(*view.notes, *rollback.read(world))
     )
+    if rows := (*context.courier.describe(),):
+        command = context.options.command_line(context.courier.list_kept()[-1].command)
+        notes = [f"on the former leader {r.machine}: {r.subject}: {r.state}" for r in rows]
+        notes.append(f"to deliver the results of these operations: {command}")
+        view = replace(view, operations=rows, notes=(*view.notes, *notes))
     if isinstance(zones := survey_zones(context, world), Unknown):
         return replace(view, problems=(*view.problems, f"the zones are unknown: {zones.reason}"))
     problems = (f"zone {zone.name}: {zone.problem}" for zone in zones if zone.problem)

@@ -12,7 +12,7 @@ from onebaton.rollout.repair import find_member
 from onebaton.rollout.situation import DesiredState, is_stopped_and_masked, parked
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.switchover import Switchover, begin_switchover, plan_switchover
-from onebaton.usecases.change import Change, begin_change, make_step_context, warn_of_operations
+from onebaton.usecases.change import Change, begin_change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.views import ReportView
 
@@ -25,7 +25,6 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
         record = situation.record
         if node is not None and record.leader == record.successor and not situation.is_begun:
             return change.report(f"zone {desired.zone}: {record.leader} leads already")
-        warn_of_operations(context, world, make_planner(context, command)(situation))
         carry_out_switchover(change, situation)
         leader = observe(context).leader
         name = leader.host.name if leader is not None else "no server"

@@ -4,4 +4,7 @@ cd /var/lib/one || exit
 [ -s .one/one_auth ] || { echo "there is no /var/lib/one/.one/one_auth" >&2; exit 1; }
 folders=(.one)
 for folder in .ssh .ssh-oneprovision; do [ ! -d $folder ] || folders+=("$folder"); done
-tar -c -f - "${folders[@]}"
+# The link to the relay of kept drivers is of use only on this machine, and may vanish.
+excluded=(--exclude=.one/one_endpoint)
+[[ ! -e .one/one_endpoint || .one/one_endpoint -ef /run/onebaton-relay/endpoint ]] || excluded=()
+tar -c -f - ${excluded[@]+"${excluded[@]}"} "${folders[@]}"

@@ -31,7 +31,7 @@ for folder in .one .ssh .ssh-oneprovision; do
   [ ! -L "$folder" ] || rm "$folder"
   install -d -m 0700 -o oneadmin -g oneadmin "$folder"
   # Each file is replaced by a rename, so it is never missing for a server that runs or starts here.
-  find "$folder" -mindepth 1 -maxdepth 1 -print0 | while IFS= read -r -d '' old; do
+  find "$folder" -mindepth 1 -maxdepth 1 ! -lname '/run/onebaton-relay/*' -print0 | while IFS= read -r -d '' old; do
     [[ -f $old && -f .onebaton-new/$old ]] || rm -rf "$old"
   done
   find ".onebaton-new/$folder" -mindepth 1 -maxdepth 1 -exec mv -f -t "$folder" {} +

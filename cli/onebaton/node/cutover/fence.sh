@@ -11,6 +11,9 @@
 : "${outside?}"
 source ../access/errors.sh
 
+! compgen -G '/run/onebaton-drivers-*' >/dev/null ||
+  refuse drivers-running "{host} is not fenced: a former leader's drivers still work there" \
+    'Run `onebaton recover`, which waits for them. Then run the same command again.'
 nft -f - <<RULES
 table inet $table
 delete table inet $table

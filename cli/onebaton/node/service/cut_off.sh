@@ -13,6 +13,9 @@
 #    follower, oned opens one gRPC connection for each record.
 # 4. oned is killed. The kernel closes its connections while the machine still has the virtual IP.
 #
+# If a spooler keeps the drivers, oned gets no further result from the start, and is killed only
+# when it has stored those that it has read, and has sent the requests that it has accepted.
+#
 # The rules use TCP flags, because not every machine tracks connections: the last packet of a
 # request has PSH, a mere acknowledgement has not.
 : "${vips:?}" "${port:?}" "${grpc_port:?}"
@@ -23,6 +26,7 @@
 # The function that ends oned.
 : "${ending:?}"
 source unit.sh
+source spooler.sh
 
 outside="! -i lo -p tcp -m multiport --dports $port,$grpc_port"
 connections="$outside --syn -j DROP"
@@ -58,6 +62,7 @@ end_before_election() {
   end_at_once
 }
 
+tell_spooler commit || true
 mask_unit
 trap remove_block EXIT
 remove_block
@@ -83,4 +88,5 @@ for try in $(seq "$looks"); do
   fi
   sleep "$pause_s"
 done
+tell_spooler kill || true
 "$ending"

@@ -46,7 +46,7 @@ class FileHandOver:
         self._link.also = own
 
     def copy_ahead(self) -> None:
-        """While the zone serves. What users are writing is left for a later round."""
+        """While the zone serves. What drivers are writing is left for a later round."""
         link = self._link
         self._settled = dict(self.mover.disks.list_files(self.leader, link.also).list_entries())
         if self._settled:
@@ -80,7 +80,8 @@ class FileHandOver:
             return
         link.usage = mover.disks.read_usage(self.leader)
         for path, directory in now.directories.items():
-            for name in link.usage.list_deployed(now, directory):
+            deferred = (n for n in directory.entries if link.usage.work.defers(n, directory))
+            for name in (*link.usage.list_deployed(now, directory), *deferred):
                 left.pop(f"{path}/{name}", None)
         if _is_little(left):
             return
@@ -95,15 +96,18 @@ class FileHandOver:
         )
 
     def catch_up(self, look_again: Callable[[], bool]) -> None:
-        """Right before an election, which waits for no copy. ``look_again`` awaits operations."""
-        for _ in range(MAX_ROUNDS):
+        """Right before an election, which waits for no copy.
+
+        :param look_again: returns whether an operation may have ended since the last round.
+        """
+        for _ in range(MAX_ROUNDS + 1):
             self.require_little_left()
             is_changed = self._send(deletes=True)
             if not look_again() and not is_changed:
                 return
 
     def finish(self, time_left: Callable[[], float]) -> None:
-        """While neither server runs: afterwards the successor has exactly the leader's files."""
+        """While neither server runs: the successor gets all that no driver is changing."""
         for _ in range(MAX_ROUNDS + 1):
             if not (changed := self._send(deletes=True, timeout_s=time_left())):
                 return
@@ -115,7 +119,11 @@ class FileHandOver:
         work = [(one, [*one.list_to_send()]) for one in found]
         changed = self._link.copy(self.leader, work, timeout_s)
         for one in found:
-            self._settled |= {f"{one.path}/{n}": e for n, e in one.at_leader.entries.items()}
+            for name, entry in one.at_leader.entries.items():
+                self._settled[f"{one.path}/{name}"] = entry
+                is_deferred = one.usage.work.defers(name, one.at_leader)
+                if is_deferred and one.at_other.entries.get(name) != entry:
+                    del self._settled[f"{one.path}/{name}"]
             if deletes and (deleted := one.list_deleted()):
                 self.mover.disks.withdraw(self.successor, one.path, deleted)
                 changed += [f"{one.path}/{entry.name}" for entry in deleted]

@@ -78,6 +78,9 @@ class HandOver(Step):
 
         return replace(situation.world, members=tuple(moved(m) for m in situation.world.members))
 
+    def find_next_release(self, world: World) -> str:
+        return member_named(world, self.to_server).version or ""
+
     def compare(self, ctx: StepContext, world: World) -> None:
         """Refuse unless all databases are equal, and copy the leader's local files.
 
@@ -147,8 +150,8 @@ class HandOver(Step):
 
         files = self._files(ctx, world)
         files.copy_logs()
-        with files.offering(), ctx.guard.quiesce(world) as look_again:
-            files.catch_up(look_again)
+        with files.offering(), ctx.guard.quiesce(world, self.find_next_release(world)) as look:
+            files.catch_up(lambda: look() | ctx.guard.hold_results())
             ctx.wait_for(
                 f"{self.to_server} to catch up with {self.from_server.name}",
                 poll,

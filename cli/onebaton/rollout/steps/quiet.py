@@ -21,14 +21,22 @@ class OperationGuard:
     may_interrupt = False
     postponed_for = ""
 
-    def describe_awaited(self, world: World) -> str:
-        """The running operations that could not be finished after a leader change, if any."""
+    def describe_awaited(self, world: World, successor: str) -> str:
+        """The running operations that a leader of the release ``successor`` could not take over."""
         return ""
 
-    def quiesce(self, world: World) -> AbstractContextManager[Callable[[], bool]]:
-        """Pause what can be paused during the block, and wait briefly for such operations.
+    def quiesce(self, world: World, successor: str) -> AbstractContextManager[Callable[[], bool]]:
+        """If the block stops the leader, its drivers finish their work.
 
+        What can be paused is paused during the block, and awaited operations get a short time.
         The block gets a function that looks again, and returns whether it had to wait.
         Both raise PostponedError.
         """
         return nullcontext(lambda: False)
+
+    def hold_results(self) -> bool:
+        """In that block: let no further operation end. Returns whether any may just have ended."""
+        return False
+
+    def deliver(self, world: World) -> None:
+        """Give the leader the results that former leaders' drivers have by now."""

@@ -210,6 +210,10 @@ class Step(ABC):
         """
         return situation.world
 
+    def find_next_release(self, world: World) -> str:
+        """The release that leads after a step that changes the leader; empty if it is unknown."""
+        return ""
+
     def compare(self, ctx: StepContext, world: World) -> None:  # noqa: B027 - most steps have none
         """Do checks and copies that may take long, before a maintenance window is awaited."""
 

@@ -1,0 +1,113 @@
+"""The port ``Drivers`` over ssh."""
+
+import base64
+import io
+import tarfile
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+
+from onebaton import shell
+from onebaton.lists import grouped
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member
+from onebaton.node.access.answers import parse_or_raise
+from onebaton.node.access.archives import read_archive
+from onebaton.node.adapter import NodeAdapter
+from onebaton.operations.handover.model import Examination, Parcel, Spool, Stamp, Stamps, Subject
+from onebaton.operations.handover.ports import Drivers
+from onebaton.operations.handover.protocol import parse_results
+from onebaton.operations.survey import TIMEOUT_S, read_history, term_of
+from onebaton.zone.api import image_state, lcm_state_name, vm_state_name
+
+_HERE = "operations/handover"
+_PROGRAMS = ("spooler.rb", "driver.rb", "control_groups.rb", "relay.rb", "processes.rb")
+
+
+@dataclass(frozen=True)
+class SshDrivers(NodeAdapter, Drivers):
+    def examine(self, host: SshTarget) -> Examination:
+        found = shell.read_pairs(self._ask(host, "examine.sh", "examining oned's drivers"))
+        return Examination(found.get("obstacle", ""), "is_at_vip" in found)
+
+    def keep(self, host: SshTarget, spool: str) -> None:
+        files = {name: shell.text_of(f"{_HERE}/{name}") for name in _PROGRAMS}
+        files |= {name: self._script(f"{_HERE}/{name}") for name in ("database.sh", "stamps.sh")}
+        with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w") as archive:
+            for name, text in files.items():
+                member = tarfile.TarInfo(name)
+                member.size = len(text.encode())
+                archive.addfile(member, io.BytesIO(text.encode()))
+        self._ask(host, "keep.sh", "keeping oned's drivers", packed.getvalue(), id=spool)
+
+    def hold(self, host: SshTarget) -> None:
+        self._ask(host, "tell.sh", "holding the drivers' results", command="hold")
+
+    def cancel(self, host: SshTarget) -> None:
+        self._ask(host, "tell.sh", "returning the drivers to oned", command="cancel")
+
+    def read(self, host: SshTarget, spool: str) -> Spool:
+        script = self._script(f"{_HERE}/read.sh", id=spool)
+        output = read_archive(self.ssh, host, script, "reading the drivers' results")
+        return parse_or_raise(host.name, lambda: parse_spool(output.decode(errors="replace")))
+
+    def list_running(self, host: SshTarget) -> Sequence[str]:
+        return self._ask(host, "list_running.sh", "looking for running drivers").split()
+
+    def remove(self, host: SshTarget, spool: str) -> None:
+        self._ask(host, "remove.sh", "removing the delivered results", id=spool)
+
+    def read_stamps(self, leader: Member) -> Stamps:
+        output = self._ask(leader.host, "stamps.sh", "listing running operations")
+        return parse_or_raise(leader.host.name, lambda: parse_stamps(output))
+
+    def read_tenure(
+        self, leader: Member, stamps: Collection[Stamp]
+    ) -> tuple[Collection[str], Collection[Subject]]:
+        subjects = [stamp.subject for stamp in stamps]
+        history = read_history(self.ssh, self.config.database.name, leader, subjects)
+        return history.marks, [s.subject for s in stamps if history.has_left(s.operation)]
+
+    def deliver(self, leader: Member, parcels: Sequence[Parcel]) -> None:
+        stdin = "".join((*map(_format_parcel, parcels), "end\n")).encode()
+        self._ask(leader.host, "deliver.sh", "delivering results", stdin, term=term_of(leader) or 0)
+
+    def _ask(
+        self, host: SshTarget, name: str, what: str, stdin: bytes = b"", /, **parameters: object
+    ) -> str:
+        script = self._script(f"{_HERE}/{name}", **parameters)
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what).stdout
+
+
+def _format_parcel(parcel: Parcel) -> str:
+    messages = base64.b64encode("".join(f"{line}\n" for line in parcel.result.messages).encode())
+    return f"{parcel.result.driver} {messages.decode()} {' '.join(parcel.marks)}\n"
+
+
+def parse_spool(output: str) -> Spool:
+    rows = grouped(line.partition("\t")[::2] for line in output.split("\n"))
+    stamps = parse_stamps(output) if "listed" in rows else None
+    return Spool(
+        "running" in rows, "armed" in rows, stamps, (*parse_results(rows.get("line", ())),)
+    )
+
+
+def parse_stamps(output: str) -> Stamps:
+    rows = (line.split("\t") for line in output.split("\n"))
+    return {stamp.subject: stamp for row in rows for stamp in _parse_stamp(row)}
+
+
+def _parse_stamp(row: Sequence[str]) -> Iterator[Stamp]:
+    match row:
+        case ["VM", number, name, created, state, lcm_state, serial, *sources]:
+            word = lcm_state_name(int(lcm_state)) if int(lcm_state) else vm_state_name(int(state))
+            if not word.endswith("_FAILURE"):
+                common = int(number), name, word, int(created or 0), int(serial or 0)
+                yield Stamp("VM", *common, paths=(*" ".join(sources).split(),))
+        case ["image", number, name, created, state, snapshot, source, saved_from]:
+            # A VM that is created from a locked image changes its state, not its operation.
+            word = (image_state(int(state)) or "").partition("_")[0]
+            common = int(number), name, word, int(created or 0), int(snapshot or -1)
+            vm = int(saved_from) if saved_from.isdecimal() else None
+            yield Stamp("image", *common, bool(source), (source,) if source else (), vm)
+        case ["app", number, name, created]:
+            yield Stamp("app", int(number), name, "LOCKED", int(created or 0))

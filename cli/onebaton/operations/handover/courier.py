@@ -1,0 +1,241 @@
+"""Follows the kept drivers of all former leaders, from before the kill to their last result."""
+
+import contextlib
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from secrets import token_hex
+
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, Status
+from onebaton.lists import name_some
+from onebaton.localfiles.mover import Mover
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member, World
+from onebaton.operations.handover.delivery import Delivery
+from onebaton.operations.handover.model import KeptDrivers, Spool
+from onebaton.operations.handover.ports import Drivers
+from onebaton.operations.ports import Operations
+from onebaton.parallel import on_each
+from onebaton.ports import Clock, Reporter
+from onebaton.state.store import Note
+from onebaton.views import OperationRow
+
+#: How long a command waits for them.
+WAIT_S = 600.0
+POLL_S = 1.0
+#: The leader is looked for again this often.
+OBSERVE_S = 30.0
+#: How often a spool is read or delivered in vain before the wait ends.
+ATTEMPTS = 3
+NAMED = 5
+
+
+class StillRunningError(OnebatonError):
+    """The zone serves, and a former leader's drivers have not finished."""
+
+    status = Status.CHANGES_PENDING
+
+
+@dataclass
+class Run:
+    """The command that holds the zone's lock. Only that one delivers results."""
+
+    command: str
+    resume_command: str
+    observe: Callable[[], World]
+    require_lock: Callable[[], object]
+    is_stopped: Callable[[], bool] = bool
+
+
+@dataclass
+class Courier:
+    """``accepted`` may give up a machine's results, as ``results:NAME``.
+
+    :ivar notes: for the run's report.
+    :ivar unread: the errors of the last attempts to read each spool, if those have failed.
+    """
+
+    drivers: Drivers
+    operations: Operations
+    mover: Mover
+    note: Note[tuple[KeptDrivers, ...]]
+    clock: Clock
+    reporter: Reporter
+    deadline_factor: float
+    accepted: Collection[str]
+    find_run: Callable[[], Run | None]
+    notes: list[str] = field(default_factory=list, init=False)
+    unread: dict[str, list[OnebatonError]] = field(default_factory=dict, init=False)
+    _undelivered: dict[str, list[OnebatonError]] = field(default_factory=dict, init=False)
+
+    def list_kept(self) -> tuple[KeptDrivers, ...]:
+        return self.note.load() or ()
+
+    def keep(self, leader: Member) -> None:
+        """The record comes first: no driver may run unknown to the recovery."""
+        command = run.command if (run := self.find_run()) else ""
+        kept = KeptDrivers(token_hex(4), leader.host, leader.version or "", command)
+        self.note.save((*self.list_kept(), kept))
+        self.drivers.keep(leader.host, kept.id)
+
+    def deliver(self, world: World) -> bool:
+        """Deliver what is ready; returns whether anything was. A failure is only a warning."""
+        leader, count = world.leader, len(self.notes)
+        if (
+            (run := self.find_run()) is None
+            or leader is None
+            or leader.facts is None
+            or world.cutting
+        ):
+            return False
+        for kept in self.list_kept():
+            run.require_lock()
+            if (spool := self._read(kept, world)) is None:
+                continue
+            try:
+                self._pass_on(kept, spool, leader)
+                self._undelivered.pop(kept.id, None)
+            except OnebatonError as error:
+                self._undelivered.setdefault(kept.id, []).append(error)
+                self.reporter.warn(f"results of {kept.host.name} are waiting: {error.message}")
+        return len(self.notes) > count
+
+    def _read(self, kept: KeptDrivers, world: World) -> Spool | None:
+        is_destroyed = kept.host.identity and kept.host not in (node.host for node in world.nodes)
+        if not is_destroyed and len(self.unread.get(kept.id, ())) < ATTEMPTS:
+            try:
+                spool = self.drivers.read(kept.host, kept.id)
+            except OnebatonError as error:
+                self.unread.setdefault(kept.id, []).append(error)
+            else:
+                self.unread.pop(kept.id, None)
+                return spool
+        if is_destroyed or is_accepted(f"results:{kept.host.name}", self.accepted):
+            self._forget(kept)
+        return None
+
+    def _pass_on(self, kept: KeptDrivers, spool: Spool, leader: Member) -> None:
+        if spool.is_armed:
+            # The run that was about to change the leader has died.
+            self.drivers.cancel(kept.host)
+        if spool.stamps is None and spool.is_running:
+            return
+        tools = self.drivers, self.operations, self.mover, self.clock, self.reporter
+        delivery = Delivery(*tools, self.deadline_factor, leader, kept, spool)
+        after = delivery.run()
+        self._report(delivery.notes.values())
+        if after != kept:
+            self._record(kept, after)
+        if delivery.problem is not None:
+            raise delivery.problem
+        if not spool.is_running and len(after.settled) >= len(spool.results):
+            self._close(after)
+
+    def _close(self, kept: KeptDrivers) -> None:
+        if kept.pending:
+            # One result can end the operations of two objects, one after the other.
+            self.clock.sleep(2 * POLL_S * self.deadline_factor)
+        self.drivers.remove(kept.host, kept.id)
+        self._forget(kept)
+
+    def _report(self, notes: Collection[str]) -> None:
+        self.notes += notes
+        for text in notes:
+            self.reporter.note(text)
+
+    def give_up_if_silent(self, kept: KeptDrivers) -> None:
+        """For a machine on whose results no VM and no image depends any longer."""
+        if len(self.unread.get(kept.id, ())) >= ATTEMPTS:
+            self._forget(kept)
+
+    def _forget(self, kept: KeptDrivers) -> None:
+        """What has no result is left to the recovery, which does not know marketplace apps."""
+        apps = (stamp for stamp in kept.pending or () if stamp.kind == "app")
+        self._report([f"not delivered: {app}: it has no result. Import it again" for app in apps])
+        self._record(kept, None)
+
+    def _record(self, kept: KeptDrivers, after: KeptDrivers | None) -> None:
+        rest = (after if one.id == kept.id else one for one in self.list_kept())
+        if records := tuple(filter(None, rest)):
+            self.note.save(records)
+        else:
+            self.note.forget()
+
+    def finish(
+        self, world: World | None = None, hosts: Collection[SshTarget] | None = None
+    ) -> bool:
+        """Deliver until the drivers of these machines, or of all that answer, have finished.
+
+        :returns: whether that has taken any time.
+        :raises StillRunningError: after :data:`WAIT_S`.
+        """
+        began = observed_at = self.clock.monotonic()
+        has_waited = is_announced = False
+        while (run := self.find_run()) is not None and self._list_awaited(hosts):
+            now = self.clock.monotonic()
+            if world is None or self._undelivered or now - observed_at > OBSERVE_S:
+                world, observed_at = run.observe(), now
+            has_waited |= self.deliver(world)
+            if not (awaited := self._list_awaited(hosts)):
+                break
+            running = name_some([r.subject for k in awaited for r in _list_rows(k, None)], NAMED)
+            self._require_time(run, awaited, running, now - began)
+            text = f"waiting up to {WAIT_S:g} s for the former leader's drivers: {running}"
+            if not is_announced and any(kept.pending for kept in awaited):
+                self.reporter.note(text)
+                is_announced = True
+            self.reporter.progress(text)
+            self.clock.sleep(POLL_S)
+            has_waited = True
+        return has_waited
+
+    def _list_awaited(self, hosts: Collection[SshTarget] | None) -> list[KeptDrivers]:
+        found = (kept for kept in self.list_kept() if hosts is None or kept.host in hosts)
+        return [kept for kept in found if len(self.unread.get(kept.id, ())) < ATTEMPTS]
+
+    def _require_time(
+        self, run: Run, awaited: Sequence[KeptDrivers], running: str, waited_s: float
+    ) -> None:
+        for kept in awaited:
+            if len(errors := self._undelivered.get(kept.id, [])) >= ATTEMPTS:
+                raise errors[-1]
+        if run.is_stopped() or waited_s >= WAIT_S:
+            names = ", ".join(dict.fromkeys(kept.host.name for kept in awaited))
+            raise (InterruptedRunError if run.is_stopped() else StillRunningError)(
+                f"the drivers on {names} have not finished: {running}",
+                details=["the zone serves", "these operations end only when onebaton runs again"],
+                resolution=f"Leave {names} running; `onebaton status` shows the progress. To "
+                f"deliver the results: {run.resume_command}",
+            )
+
+    def clear_for_removal(self, hosts: Sequence[SshTarget]) -> None:
+        """Return only if no driver is known to run on these machines, with or without a record."""
+        hosts = [h for h in hosts if not is_accepted(f"results:{h.name}", self.accepted)]
+        self.finish(hosts=hosts)
+        for host, spools in on_each(hosts, self.drivers.list_running).items():
+            if not isinstance(spools, OnebatonError) and spools:
+                raise RefusedError(
+                    f"{host.name} is not destroyed: a former leader's drivers still work there",
+                    resolution=f"Wait until its unit onebaton-drivers-{spools[0]} has ended, then "
+                    "run the same command again.",
+                )
+
+    def describe(self) -> Iterator[OperationRow]:
+        """What is left, as the machines have it now. It changes nothing."""
+        for kept in self.list_kept():
+            spool = None
+            with contextlib.suppress(OnebatonError):
+                spool = self.drivers.read(kept.host, kept.id)
+            yield from _list_rows(kept, spool)
+
+
+def _list_rows(kept: KeptDrivers, spool: Spool | None) -> Iterator[OperationRow]:
+    found = spool or Spool()
+    stamps = (found.stamps or {}).values() if kept.pending is None else kept.pending
+    answered = {result.subject for result in found.results if result.number not in kept.settled}
+    other = "unknown" if spool is None else "running" if spool.is_running else "interrupted"
+    for stamp in stamps:
+        state = "undelivered" if stamp.subject in answered else other
+        yield OperationRow(str(stamp), kept.host.name, state)
+    if not stamps and other != "interrupted":
+        yield OperationRow("a driver's action", kept.host.name, other)

@@ -1,0 +1,25 @@
+# shellcheck shell=bash
+# Print why this leader's drivers cannot outlive it, if so, and whether hypervisors log in to it at
+# a virtual IP.
+: "${vips:?}"
+source find_drivers.sh
+source ../../node/config/read_conf.sh
+
+[ -n "$drivers" ] || echo "obstacle=oned runs no drivers"
+for driver in $drivers; do
+  # Without the names of its threads, nothing shows when it has finished.
+  grep -q -s '^OpenNebulaDriv' "/proc/${driver#*:}"/task/*/comm ||
+    echo "obstacle=its driver one_${driver%:*} is of an unknown kind"
+done
+if [ -n "$drivers" ] && runuser -u oneadmin -- \
+  grep -q -z -i -E '^(ONE_XMLRPC=|ONEAPI_PROTOCOL=grpc)' "/proc/${drivers##*:}/environ"; then
+  echo "obstacle=ONE_XMLRPC or ONEAPI_PROTOCOL ties its drivers to one endpoint"
+fi
+endpoint=/var/lib/one/.one/one_endpoint
+if [ -e $endpoint ] && [ ! $endpoint -ef /run/onebaton-relay/endpoint ]; then
+  echo "obstacle=$endpoint ties its drivers to one endpoint"
+fi
+name=$(hostname_setting /etc/one/oned.conf)
+for address in $(timeout 5 getent ahostsv4 "${name:-$HOSTNAME}" | cut -d ' ' -f 1); do
+  [[ " $vips " != *" $address "* ]] || echo "is_at_vip=yes"
+done

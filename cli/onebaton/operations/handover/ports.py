@@ -1,0 +1,44 @@
+"""The drivers of the present leader, and of former ones. Every call can be retried."""
+
+from collections.abc import Collection, Sequence
+from typing import Protocol
+
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Member
+from onebaton.operations.handover.model import Examination, Parcel, Spool, Stamp, Stamps, Subject
+
+
+class Drivers(Protocol):
+    # Before the leader changes
+
+    def examine(self, host: SshTarget) -> Examination: ...
+
+    def keep(self, host: SshTarget, spool: str) -> None:
+        """If its ``oned`` is stopped soon, the drivers go on, and their results are spooled."""
+
+    def hold(self, host: SshTarget) -> None:
+        """Keep results from ``oned`` already, so that no further operation ends under it."""
+
+    def cancel(self, host: SshTarget) -> None:
+        """Undo both, unless ``oned`` is being stopped."""
+
+    # On a former leader
+
+    def read(self, host: SshTarget, spool: str) -> Spool: ...
+
+    def list_running(self, host: SshTarget) -> Sequence[str]:
+        """The spools whose drivers have not finished."""
+
+    def remove(self, host: SshTarget, spool: str) -> None: ...
+
+    # On the leader
+
+    def read_stamps(self, leader: Member) -> Stamps: ...
+
+    def read_tenure(
+        self, leader: Member, stamps: Collection[Stamp]
+    ) -> tuple[Collection[str], Collection[Subject]]:
+        """This leader's marks, and the objects that have left their state under it."""
+
+    def deliver(self, leader: Member, parcels: Sequence[Parcel]) -> None:
+        """``oned`` stores the results a moment later."""
