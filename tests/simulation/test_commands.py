@@ -25,7 +25,7 @@ from onebaton.errors import StepFailedError
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main
-from onebaton.model.zone import Hypervisor, Transient
+from onebaton.model.zone import Hypervisor
 from onebaton.report import console
 
 
@@ -36,22 +36,6 @@ def store() -> MemoryStore:
 
 def kept(store: MemoryStore) -> list[str]:
     return [key for key in store.keys("reports/") if key.endswith(".json")]
-
-
-def test_before_a_leader_is_replaced_it_is_told_what_its_hand_over_kills(tmp_path, store, capsys):
-    file = make_folder(tmp_path / "z")
-    cluster = running_zone(desired(3))
-    Catalogue(store).add(NEW)
-    with wired(cluster, store):
-        assert main(["rollout", "-c", str(file)]) == 0
-        cluster.operations[Transient("image", 7, "debian", "CLONE")] = float("inf")
-        for node, is_told in (("z-b2", False), ("z-b1", True)):
-            capsys.readouterr()
-            assert main(["replace", node, "-c", str(file)]) == 2
-            said = capsys.readouterr().err
-            assert ("interrupts running operations: image 7 (debian) CLONE" in said) == is_told, (
-                said
-            )
 
 
 def test_discarding_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):

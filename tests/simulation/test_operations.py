@@ -1,4 +1,4 @@
-"""Operations that run at a leader change: what is waited for, and how the rest is recovered."""
+"""Operations whose drivers end with their leader: what is waited for, and what is recovered."""
 
 import itertools
 import json
@@ -10,6 +10,7 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import nobody_looks
 from tests.fakes.simulated.commands import Commands, commands, die
+from tests.fakes.simulated.drivers import UNKNOWN_DRIVERS
 from tests.fakes.simulated.operations import RECOVERABLE
 from tests.fakes.simulated.tool import Tool, running_zone
 
@@ -23,12 +24,15 @@ each_change = pytest.mark.parametrize("change", CHANGES)
 
 @pytest.fixture
 def zone(tmp_path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
+    return commands(tmp_path, make_tool("roll").cluster, monkeypatch, capsys)
 
 
-def make_tool(change: str) -> Tool:
+def make_tool(change: str, *, hands_over: bool = False) -> Tool:
     goal = cutover.goal_of() if change == "cut-over" else desired(3)
-    return Tool(cutover.zone(goal) if change == "cut-over" else running_zone(goal), goal)
+    cluster = cutover.zone(goal) if change == "cut-over" else running_zone(goal)
+    if not hands_over:
+        cluster.drivers.examination = UNKNOWN_DRIVERS
+    return Tool(cluster, goal)
 
 
 def begin_at(cluster, moment: str, kinds=RECOVERABLE, lasts_s=8.0, *, outlives=False, then=None):
@@ -112,14 +116,13 @@ def test_an_operation_that_begins_at_the_last_moment_postpones_the_change(change
     assert (cloud.requests[-1].is_served, recovered(tool.report.notes)) == (True, [])
 
 
-def test_only_images_that_were_being_created_at_first_are_waited_for():
+def test_what_the_recovery_would_fail_is_waited_for():
     tool = make_tool("roll")
     cloud = tool.cluster.cloud
     early, migration = cloud.begin("image", 400.0), cloud.begin("migrate", 500.0)
-    begin_at(tool.cluster, "after pause", ["image"], lasts_s=400.0)
     tool.roll()
     cloud.assert_settled()
-    assert (early.is_served, cloud.requests[-1].has_error) == (True, True)
+    assert early.is_served
     assert f"VM {migration.id} " in recovered(tool.report.notes)[0]
 
 
@@ -254,8 +257,8 @@ def test_a_rollback_waits_and_is_refused_rather_than_interrupt(discard):
     assert [request.is_served for request in cloud.requests] == [True, True]
 
 
-@pytest.mark.parametrize(("kind", "status"), [("poweroff", 1), ("increment", 4)])
-def test_a_cloud_that_is_never_idle_interrupts_only_harmless_ones(zone: Commands, kind, status):
+@pytest.mark.parametrize("kind", ["poweroff", "increment"])
+def test_a_cloud_that_is_never_idle_is_not_interrupted_without_a_decision(zone: Commands, kind):
     cluster = zone.cluster
     cloud, sleep = cluster.cloud, cluster.clock.sleep
     cloud.begin(kind, 60.0)
@@ -266,7 +269,7 @@ def test_a_cloud_that_is_never_idle_interrupts_only_harmless_ones(zone: Commands
             cloud.begin(kind, 60.0)
 
     cluster.clock.sleep = keep_busy
-    assert (zone.run("switchover"), bool(cluster.elections)) == (status, status == 1)
+    assert (zone.run("switchover"), bool(cluster.elections)) == (4, False)
 
 
 def test_a_broken_leader_can_be_replaced_without_a_long_wait(zone: Commands):

@@ -11,6 +11,7 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die, nobody_looks
 from tests.fakes.simulated.cutover import assert_served_by_the_new, goal_of
 from tests.fakes.simulated.cutover import zone as zone_to_cut
+from tests.fakes.simulated.drivers import UNKNOWN_DRIVERS
 from tests.fakes.simulated.stages import FakeHooks, Staging
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore, notes_in
@@ -183,12 +184,12 @@ RUNS = Transient("VM", 12, "web", "DISK_RESIZE")
 
 
 def staged_zone(kind: str):
-    """A zone that rolls, or is cut over, and the machine that leads before."""
-    if kind == "cut-over":
-        goal = goal_of()
-        return goal, zone_to_cut(goal), assert_served_by_the_new
-    goal = desired(3)
-    return goal, running_zone(goal), assert_rolled
+    """A zone that rolls, or is cut over, and cannot hand its operations over."""
+    is_cut = kind == "cut-over"
+    goal = goal_of() if is_cut else desired(3)
+    cluster = zone_to_cut(goal) if is_cut else running_zone(goal)
+    cluster.drivers.examination = UNKNOWN_DRIVERS
+    return goal, cluster, assert_served_by_the_new if is_cut else assert_rolled
 
 
 @pytest.mark.parametrize("kind", ["roll", "cut-over"])

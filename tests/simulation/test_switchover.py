@@ -15,7 +15,6 @@ from tests.fakes.store import notes_in
 from tests.fakes.terminal import Terminal
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
-from onebaton.model.zone import Transient
 
 GOAL = desired(3, of=OLD)
 TO_SECOND = ["restart:z-a2", "hand-over:0:z-a1:z-a2", "restart:z-a1", "restore:z-a2"]
@@ -199,13 +198,6 @@ def test_an_unfinished_one_is_shown_and_comes_first(zone: Commands) -> None:
     assert zone.run("switchover", "--json") == 0, zone.err
     assert [step["step_id"] for step in json.loads(zone.out)["steps"]] == TO_SECOND[2:]
     assert_at_rest(zone.cluster, ["z-a2"])
-
-
-def test_it_warns_of_running_operations(zone: Commands) -> None:
-    zone.cluster.operations[Transient("image", 7, "debian", "CLONE")] = float("inf")
-    for node, is_warned in (("z-a1", False), ("z-a2", True)):
-        assert zone.run("switchover", node) == 0, zone.err
-        assert ("image 7 (debian) CLONE" in zone.err) == is_warned
 
 
 def test_park_asks_before_it_switches_over(zone: Commands, monkeypatch) -> None:

@@ -17,6 +17,7 @@ from tests.fakes.desired import NORMAL_MS
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.disks import FakeDisks
+from tests.fakes.simulated.drivers import SimulatedDrivers
 from tests.fakes.simulated.federation import OtherZone
 from tests.fakes.simulated.frontends import TRAFFIC, SimulatedFrontEnds
 from tests.fakes.simulated.keeper import Keeper
@@ -130,6 +131,7 @@ class SimulatedCluster:
         self.disks = FakeDisks(self)
         self.keeper = Keeper(self)
         self.cloud = SimulatedOperations(self)
+        self.drivers = SimulatedDrivers(self)
         self.cutover_note = FakePriors()
         self.store = MemoryStore()
         self.frontends = SimulatedFrontEnds(self)
@@ -243,6 +245,7 @@ class SimulatedCluster:
         self.standby.tick(now)
         self.raft.tick(now)
         self.keeper.tick(now)
+        self.drivers.tick(now)
         self.cloud.tick(now)
         if self.other_zone is not None:
             self.other_zone.tick(now)

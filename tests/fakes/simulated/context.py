@@ -83,6 +83,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "operations": cluster.cloud,
+        "drivers": cluster.drivers,
         "take_inventory": lambda _hosts: Inventory((), {}),
         "find_edits": lambda _new, _old, _since: (),
         "find_references": lambda _hosts: (),

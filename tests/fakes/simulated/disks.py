@@ -68,6 +68,11 @@ class FakeDisks:
                     machine.history = frozenset(e for e in machine.history if e.name != entry.name)
                     machine.spares[entry.name] = machine.images.pop(entry.name)
 
+    def retire(self, host, _path, entries):
+        machine = self._machine(host)
+        for entry in (one for one in entries if machine.images.get(one.name) == one.version):
+            machine.spares[entry.name] = machine.images.pop(entry.name)
+
     def remove_spares(self, host, _path, names):
         for name in names:
             self._machine(host).spares.pop(name, None)

@@ -201,6 +201,11 @@ class SimulatedFrontEnds(FakeFrontEnds):
         with self._cluster.change(f"note_parked {host.name}"):
             super().note_parked(host, at)
 
+    def _end(self, machine, host: SshTarget, *, cut_off: bool) -> None:
+        if not machine.stuck:
+            self._cluster.drivers.outlive(machine)
+        super()._end(machine, host, cut_off=cut_off)
+
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         with self._cluster.change(f"cut_off_leader {host.name}", after_s=0.3):
             oned = self._cluster.raft.oneds.get(host.name)

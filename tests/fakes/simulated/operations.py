@@ -56,6 +56,7 @@ class Request:
     :ivar outlives: the driver's command on the host reaches its end without that leader.
     :ivar is_served: the database says so.
     :ivar fails: its driver ends with an error.
+    :ivar is_kept: its driver has outlived that leader (``drivers.py``).
     """
 
     id: int
@@ -72,6 +73,7 @@ class Request:
     has_error: bool = False
     is_working: bool = True
     fails: bool = False
+    is_kept: bool = False
 
 
 @dataclass
@@ -86,7 +88,8 @@ class SimulatedOperations:
     performed: Counter[str] = field(default_factory=Counter)
     _next_at: float = 0.0
 
-    def _tenure(self) -> tuple | None:
+    @property
+    def tenure(self) -> tuple | None:
         leader = self.cluster.leader
         return leader and (leader.machine, leader.term, leader.opens_at)
 
@@ -98,15 +101,15 @@ class SimulatedOperations:
         return request
 
     def _start(self, request: Request) -> None:
-        request.owner, request.is_working = self._tenure(), True
+        request.owner, request.is_working = self.tenure, True
         request.ends_at = self.cluster.clock.now() + request.lasts_s
         request.has_volume |= request.kind in ("prolog", "disk-attach", "disk-detach", "image")
 
     def tick(self, now: float) -> None:
         if not self.requests and self.users is None:
             return
-        tenure = self._tenure()
-        for request in (r for r in self.requests if r.is_working):
+        tenure = self.tenure
+        for request in (r for r in self.requests if r.is_working and not r.is_kept):
             if request.owner != tenure and not request.outlives:
                 request.is_working = False
             elif now >= request.ends_at and request.fails:
@@ -124,7 +127,7 @@ class SimulatedOperations:
             self.begin(kind, dice.uniform(5.0, 20.0), outlives=dice.random() < 0.5)
 
     def list_stranded(self) -> list[Request]:
-        return [r for r in self.requests if r.owner not in (None, self._tenure())]
+        return [r for r in self.requests if r.owner not in (None, self.tenure)]
 
     def end_by_hand(self) -> None:
         """The operator follows the advice for what no rule ends."""
@@ -153,7 +156,7 @@ class SimulatedOperations:
 
     def _show(self, request: Request) -> Operation:
         kind, common = request.kind, {"id": request.id, "name": request.kind}
-        origin = Origin.CURRENT if request.owner == self._tenure() else Origin.FORMER
+        origin = Origin.CURRENT if request.owner == self.tenure else Origin.FORMER
         state = STATES[kind] if request.owner else "RUNNING"
         if kind == "image":
             return ImageOperation(
@@ -208,6 +211,9 @@ class SimulatedOperations:
     def read_vm(self, leader, vm):
         self._reach(leader)
         return self._show(self.requests[vm])
+
+    def read(self, leader, _kind, number):
+        return self.read_vm(leader, number)
 
     def has_changed(self, leader, service):
         self._reach(leader)

@@ -60,18 +60,17 @@ def test_a_failed_clone_no_longer_names_its_source():
 
 
 @pytest.mark.parametrize(
-    ("fields", "cost", "may_be_deleted"),
+    ("fields", "may_be_deleted"),
     [
-        ({"is_new": False}, rules.Cost.HARM, False),
-        ({"saved_from": 3}, rules.Cost.HARM, False),
-        ({"driver": "fs"}, rules.Cost.HARM, True),
-        ({"driver": "fs", "state": "DELETE", "is_new": False}, rules.Cost.HARM, True),
-        ({"state": "DELETE", "is_new": False}, rules.Cost.REPAIR, True),
-        ({"has_path": True}, rules.Cost.REPAIR, True),
+        ({"is_new": False}, False),
+        ({"saved_from": 3}, False),
+        ({"driver": "fs"}, True),
+        ({"driver": "fs", "state": "DELETE", "is_new": False}, True),
+        ({"state": "DELETE", "is_new": False}, True),
+        ({"has_path": True}, True),
     ],
 )
-def test_other_images_are_waited_for_and_never_touched(fields, cost, may_be_deleted):
+def test_other_images_are_waited_for_and_never_touched(fields, may_be_deleted):
     verdict = decide(**fields)
     assert (verdict.outcome, verdict.actions) == ("undecided", ())
     assert ("oneimage delete" in verdict.command) is may_be_deleted
-    assert rules.cost_of(replace(NEW, **fields)) is cost

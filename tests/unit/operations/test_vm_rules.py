@@ -8,7 +8,6 @@ import pytest
 from onebaton.operations import rules
 from onebaton.operations.actions import Call, Verdict, Wait
 from onebaton.operations.model import Disk, Inspection, Place, VmOperation, Volume
-from onebaton.operations.rules import Cost
 
 HERE, THERE = Place("kvm1", "/ds/101/7", 101, "ceph"), Place("kvm2", "/ds/101/7", 101, "ceph")
 RBD = Disk(id=0, target="sda", driver="ceph", datastore=100, volume=Volume("one/one-0-7-0"))
@@ -116,7 +115,7 @@ def test_other_drivers_are_waited_for_and_not_stopped():
 @pytest.mark.parametrize("seen", [NOTHING, RUNS, Inspection(workers=(81,), is_busy=True)])
 def test_what_can_do_harm_is_waited_for_and_never_touched(operation, seen):
     answer = decide(operation, *[seen] * len(operation.places))
-    assert (rules.cost_of(operation), answer.actions) == (Cost.HARM, ())
+    assert answer.actions == ()
     assert isinstance(answer, Wait) or (answer.outcome, answer.follow_up) == ("undecided", None)
 
 
