@@ -16,7 +16,7 @@ from tests.simulation.test_operations import CHANGES, begin_at, each_change, mak
 from onebaton.errors import StepFailedError
 from onebaton.operations.handover.courier import StillRunningError
 
-HOURS = 7200.0
+HOURS, STILL_RUNNING = 7200.0, 75
 each_command = pytest.mark.parametrize(
     "words",
     [("rollout",), ("switchover",), ("replace", "z-a1", "--yes"), ("park", "z-a1", "--yes")],
@@ -85,7 +85,7 @@ def test_a_busy_cloud_leaves_only_services_to_the_recovery(change):
 def test_a_long_backup_keeps_its_machine_and_the_same_command_continues(zone: Commands, words):
     cluster, machine = zone.cluster, zone.cluster.machines["z-a1"]
     cluster.cloud.begin("increment", HOURS)
-    assert zone.run(*words) == 3, zone.err
+    assert zone.run(*words) == STILL_RUNNING, zone.err
     assert (len(cluster.elections), cluster.machines["z-a1"] is machine) == (1, True)
     assert list_pending(zone) == [("VM 0 (increment) BACKUP", "running")]
     cluster.clock.sleep(HOURS)
@@ -135,7 +135,7 @@ def test_a_drivers_failure_reaches_its_user(zone: Commands):
 def test_an_object_that_has_moved_on_gets_no_result(zone: Commands, is_asked_again):
     cloud = zone.cluster.cloud
     request = cloud.begin("resize", HOURS)
-    assert zone.run("switchover") == 3
+    assert zone.run("switchover") == STILL_RUNNING
     zone.cluster.clock.sleep(HOURS)
     request.owner = cloud.tenure if is_asked_again else None
     assert zone.run("recover") == 0, zone.err
@@ -155,7 +155,7 @@ def test_nothing_is_repeated_while_the_former_leader_does_not_answer(zone: Comma
     cluster, machine = zone.cluster, zone.cluster.machines["z-a1"]
     cluster.cloud.begin("migrate", HOURS)
     cluster.cloud.begin("prolog", 2 * HOURS)
-    assert zone.run("switchover") == 3
+    assert zone.run("switchover") == STILL_RUNNING
     cluster.clock.sleep(HOURS)
     cluster.drivers.crash(machine)
     machine.reachable = False
@@ -169,7 +169,7 @@ def test_nothing_is_repeated_while_the_former_leader_does_not_answer(zone: Comma
 
 def test_a_node_with_running_drivers_is_not_destroyed_even_without_the_record(zone: Commands):
     zone.cluster.cloud.begin("increment", HOURS)
-    assert zone.run("replace", "z-a1", "--yes") == 3
+    assert zone.run("replace", "z-a1", "--yes") == STILL_RUNNING
     zone.store.delete("kept-drivers.json")
     assert zone.run("replace", "z-a1", "--yes") == 4
     assert "drivers still work there" in zone.err

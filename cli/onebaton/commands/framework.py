@@ -87,8 +87,8 @@ def _shared(
         bool,
         typer.Option(
             "--interrupt-operations",
-            help="In an emergency: wait only 15 s for running operations. An interruption can "
-            "pause a guest or damage a disk.",
+            help="In an emergency: wait only 15 s for operations that cannot be handed over. "
+            "An interruption can pause a guest or damage a disk.",
         ),
     ] = False,
     state: State = None,

@@ -22,8 +22,8 @@ def switchover(
     """Move the leadership to a follower, with the checks and write downtime of a rollout.
 
     The follower is restarted with a short election timeout. Then the leader is stopped, and returns
-    as a follower. Its drivers finish the running operations; the status is 3 if they need more than
-    10 minutes. After that, ^C or a kill, run it again to resume.
+    as a follower. Its drivers finish the running operations; the status is 75 if they need more
+    than 10 minutes. After that, ^C or a kill, run it again to resume.
     """
     return Answer(usecases.switchover.switch_over(call.obj, node))
 

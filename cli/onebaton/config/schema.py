@@ -505,8 +505,8 @@ class StagesConfig(Section):
     """Maintenance windows for leader changes, e.g. ["Sat 02:00-05:00 Europe/Berlin", "Mon-Fri
     22:00-01:00 UTC"]. Default: any time."""
     interrupt_after_s: Seconds | None = None
-    """Seconds to wait for operations that cannot be finished after a leader change (such as a
-    resize) before any command aborts them, which can pause a guest or damage a disk. Default: wait
+    """Seconds to wait for operations that cannot be handed over to the next leader
+    before any command aborts them, which can pause a guest or damage a disk. Default: wait
     10 minutes; then a rollout exits with status 3 until `onebaton continue`, and other commands
     with status 4."""
     hooks: HooksConfig = HooksConfig()

@@ -9,7 +9,7 @@ from onebaton.operations.model import Disk, Place, VmOperation, Volume
 Outcome = Literal["completed", "repeated", "failed", "undecided"]
 LIBVIRT = ("virsh", "--connect", "qemu:///system")
 #: The remedy if no command is known to be safe.
-BY_HAND = 'follow "Ending an operation by hand" in docs/operations.md'
+BY_HAND = 'follow "Ending an operation by hand" in docs/recovery.md'
 
 
 @dataclass(frozen=True, slots=True)

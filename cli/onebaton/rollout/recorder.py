@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from onebaton.errors import OnebatonError, Status
+from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.model.world import World
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, Paused, StepEnded
@@ -62,7 +62,7 @@ class RunRecorder:
         self.resume_command = resume_command
         if isinstance(error, OnebatonError):
             self.problem = (error.message, *error.details)
-            if error.status not in (Status.INTERRUPTED, Status.CHANGES_PENDING):
+            if not isinstance(error, InterruptedRunError):
                 self.ending = "failed"
 
     @property

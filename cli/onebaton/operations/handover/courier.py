@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from secrets import token_hex
 
 from onebaton.config.inventory import is_accepted
-from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, Status
+from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, RefusedError
 from onebaton.lists import name_some
 from onebaton.localfiles.mover import Mover
 from onebaton.model.node import SshTarget
@@ -33,7 +33,8 @@ NAMED = 5
 class StillRunningError(OnebatonError):
     """The zone serves, and a former leader's drivers have not finished."""
 
-    status = Status.CHANGES_PENDING
+    # Pipelines take CHANGES_PENDING for a success that awaits an approval.
+    status = DeadlineError.status
 
 
 @dataclass

@@ -147,7 +147,7 @@ class Delivery:
                 self.problem = OnebatonError(
                     f"{self.leader.host.name} has not stored the result of {stamps[result]}",
                     resolution="Read /var/log/one/oned.log there. If it has refused the result, "
-                    'see "Ending an operation by hand" in docs/operations.md.',
+                    'see "Ending an operation by hand" in docs/recovery.md.',
                 )
                 continue
             outcome = "succeeded" if result.is_success else "failed"
