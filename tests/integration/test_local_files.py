@@ -232,3 +232,27 @@ def test_only_edits_that_the_leader_lacks_are_saved_from_a_node(two):
     (message,) = {*save([two.old]), *save([two.old])}
     assert f"in /etc/job, {CONF}." in message
     assert two.as_root(two.old, f"grep -r -l ^HERE {SAVED} | wc -l; stat -c %a {SAVED}") == "3\n700"
+
+
+def test_what_a_driver_changes_follows_with_its_result(two):
+    two.hand_over(two.old, two.new)
+    database = NodeDatabase(two.lab.ssh, two.old, "opennebula")
+    database.rows(
+        "INSERT INTO vm_pool (oid, state, lcm_state, body) VALUES (13, 3, 30, '<VM/>');"
+        "INSERT INTO image_pool (oid, body) VALUES (4, '<IMAGE><STATE>4</STATE></IMAGE>')",
+        what="beginning an undeployment and a download",
+    )
+    try:
+        two.run(two.old, "mkdir 0/13; echo half | tee 0/13/disk.0 1/download; echo own > 1/notes")
+        two.disks.list_files(two.old)
+        two.run(two.old, "echo more | tee -a 0/13/disk.0 1/download")
+        two.hand_over(two.old, two.new)
+    finally:
+        ends = "DELETE FROM vm_pool WHERE oid = 13; DELETE FROM image_pool WHERE oid = 4"
+        database.rows(ends, what="ending them")
+    assert two.run(two.new, "echo */*") == "0/12 1/abc 1/notes"
+    two.run(two.old, "rm -r 0/12")
+    two.mover.take_over(two.new, two.old, ["13"])
+    assert two.run(two.new, "echo */*") == "0/12 0/13 1/abc 1/notes"
+    two.mover.take_over(two.new, two.old, ["12", "download"])
+    two.assert_equal()
