@@ -48,7 +48,8 @@ nav:
       - Federations: federation.md
       - Hypervisors: hypervisors.md
       - Stages: stages.md
-      - Operations during a failover: operations.md
+      - Running operations: operations.md
+      - Recovering operations: recovery.md
       - Disks, images and edits: local-files.md
       - Cloud checks: verify.md
   - Operate:
