@@ -96,6 +96,10 @@ class Estate(Lab):
         container = self._container(address)
         return run_script(container, SCRIPTS / name, timeout_s=timeout_s, **variables)
 
+    def locate(self, address: str, path: str) -> Path:
+        """A machine's file, as this machine sees it. That is much cheaper than a script."""
+        return Path(f"/proc/{running_containers()[self._container(address)]}/root{path}")
+
     def in_network_of(self, address: str, command: str) -> None:
         """Run a program of this machine on another one's network."""
         process = str(running_containers()[self._container(address)])

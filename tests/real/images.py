@@ -47,11 +47,11 @@ HYPERVISOR = Role(
 )
 CEPH_HYPERVISOR = Role(
     "ceph-hypervisor",
-    (*HYPERVISOR.packages, "ceph-common", "ipset", "jq", "qemu-block-extra"),
-    (*HYPERVISOR.scripts, SCRIPTS / "install_gates.sh"),
+    (*HYPERVISOR.packages, "ceph-common", "ipset", "jq", "libnbd-bin", "qemu-block-extra"),
+    HYPERVISOR.scripts,
 )
 FILE_HYPERVISOR = Role(
-    "file-hypervisor", (*HYPERVISOR.packages, "jq", "libnbd-bin"), CEPH_HYPERVISOR.scripts
+    "file-hypervisor", (*HYPERVISOR.packages, "jq", "libnbd-bin"), HYPERVISOR.scripts
 )
 STORAGE = Role(
     "storage",

@@ -1,6 +1,7 @@
 """The lab of the acceptance suite and of its benchmark. Only images outlive a run."""
 
 import contextlib
+import os
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -71,6 +72,15 @@ def kept_estate(build: Build, packages: Packages, logs: Path, kind: type[Estate]
         build(made, packages)
     logs.mkdir(parents=True, exist_ok=True)
     return made
+
+
+def open_estate(
+    build: Build, packages: Packages, logs: Path, kind: type[Estate]
+) -> contextlib.AbstractContextManager[Estate]:
+    """A kept estate if the environment has ``KEEP_LAB``, and otherwise a built one."""
+    if os.environ.get("KEEP_LAB"):
+        return contextlib.nullcontext(kept_estate(build, packages, logs, kind))
+    return built_estate(build, packages, logs, kind)
 
 
 def _forget_hosts(directory: Path) -> None:

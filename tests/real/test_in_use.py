@@ -30,8 +30,6 @@ pytestmark = pytest.mark.timeout(3600)
 FAILING = ("attach", "snapshot")
 #: The monitoring may end these first, once their domain is gone.
 MONITORED = ("terminate", "power-off")
-#: How a report names the objects of each pool.
-SUBJECTS = {"vm": "VM", "image": "image", "document": "service"}
 #: Prints the four things that ``change_front_ends.sh`` changes.
 CHANGED = """grep -h '^# edited' /var/lib/one/remotes/hooks/billing.sh /etc/ceph/*.keyring
 grep '^VNC_PORTS=' /var/lib/one/config; cat /var/lib/one/.ssh/id_rsa.pub"""
@@ -98,21 +96,26 @@ def test_switch_over(site: Site, zone: Zone, administrator: Administrator):
     zone.verify("a", FIRST, led_by=["a", "a"])
 
 
-def switch_over_with_gates(site: Site, administrator: Administrator, *, takes_effect: bool):
+def crash_during_operations(site: Site) -> Interruptions:
+    """systemd starts the leader again, as a follower."""
+    estate, interruptions = site.estate, Interruptions(site)
+    with interruptions.held():
+        former = estate.leader()
+        estate.sh(former, "systemctl kill --signal KILL opennebula")
+        wait_until("a failover", lambda: estate.leader() not in (None, former), interval_s=1)
+    wait_until("the former leader", lambda: estate.raft(former), timeout_s=300, interval_s=1)
+    return interruptions
+
+
+def recover_with_gates(site: Site, administrator: Administrator, *, takes_effect: bool):
     """The gates open only when the recovery waits at them."""
-    with administrator.edit() as settings:
-        settings["rollout"] = {"probe": {"enabled": False}}
-    interruptions, argv = (
-        Interruptions(site),
-        site.estate.command("switchover", "--json", "--verbose"),
-    )
-    with interruptions.held(), running(argv) as command:
+    interruptions = crash_during_operations(site)
+    with administrator.running("recover", "--json", "--verbose") as command:
         command.wait_for_line("driver still works on", timeout_s=600)
         interruptions.release(takes_effect=takes_effect)
         outcome = command.finish(timeout_s=600)
-    with administrator.edit() as settings:
-        del settings["rollout"]
-    interruptions.notes = json.loads(administrator.record(argv, outcome, status=0).out)["notes"]
+    assert outcome.status == 0, outcome.err
+    interruptions.notes = json.loads(outcome.out)["notes"]
     require_consistent(site, interruptions.list_unanswered)
     return interruptions
 
@@ -126,14 +129,14 @@ def require_answered(site: Site, interruptions: Interruptions, kind: str, *, tak
         request = interruptions.requests[kind]
         fails = request.pool == "image" or (kind in FAILING and not takes_effect)
         assert request.outcome == (FAILED if fails else COMPLETED)
-        subject = f"{SUBJECTS[request.pool]} {request.id} "
+        subject = f"{request.subject} "
     is_reported = any(note.startswith(f"interrupted: {subject}") for note in interruptions.notes)
     assert is_reported or (takes_effect and kind in MONITORED)
 
 
 @pytest.fixture(scope="module")
 def interrupted_early(site: Site, administrator: Administrator) -> Interruptions:
-    return switch_over_with_gates(site, administrator, takes_effect=False)
+    return recover_with_gates(site, administrator, takes_effect=False)
 
 
 @pytest.mark.parametrize("kind", [*KINDS, "scale", SCALE_DOWN])
@@ -144,14 +147,9 @@ def test_interrupted_before_its_effect(site: Site, interrupted_early: Interrupti
 def test_a_killed_recovery_after_a_failover(
     site: Site, interrupted_early: Interruptions, administrator: Administrator
 ):
-    estate, interruptions = site.estate, Interruptions(site)
     interrupted_early.remove_vms()
-    with interruptions.held():
-        former = estate.leader()
-        estate.sh(former, "systemctl kill --signal KILL opennebula")
-        wait_until("a failover", lambda: estate.leader() not in (None, former), interval_s=1)
+    estate, interruptions = site.estate, crash_during_operations(site)
     interruptions.release(takes_effect=False)
-    wait_until("the former leader", lambda: estate.raft(former), timeout_s=300, interval_s=1)
     rows = json.loads(administrator.run("doctor", "--json").out)["rows"]
     assert [row["verdict"] for row in rows if row["check"] == "stranded"] == ["warning"]
     assert find_differences(site)
@@ -206,7 +204,7 @@ def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
 
 @pytest.fixture(scope="module")
 def interrupted_late(site: Site, administrator: Administrator) -> Interruptions:
-    return switch_over_with_gates(site, administrator, takes_effect=True)
+    return recover_with_gates(site, administrator, takes_effect=True)
 
 
 @pytest.mark.parametrize("kind", [*KINDS, "scale", SCALE_DOWN])

@@ -29,7 +29,8 @@ KEY = "/etc/apt/keyrings/opennebula.asc"
 def build(estate: Estate, packages: Packages) -> None:
     start_machines(estate, packages, (*FRONT_ENDS, "kvm1"))
     for address in estate.addresses(HAND_BUILT):
-        estate.run_script(address, "install_third_party.sh", ADDRESS=f"{estate.net}.80")
+        estate.run_script(address, "install_keepalived.sh", ADDRESS=f"{estate.net}.80")
+        estate.run_script(address, "install_third_party.sh")
     configure_zone(estate)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 
 from tests.real.in_use.operations import POWEROFF, RUNNING, VM_FAILURES, host_of, state_of
-from tests.real.in_use.site import IMAGES, SERVICE_RUNNING, SERVICE_TYPE, Site
+from tests.real.in_use.site import SERVICE_RUNNING, SERVICE_TYPE, Site
 
 #: ``STATE`` of an image: READY, USED, ERROR.
 IMAGE_AT_REST = ("1", "2", "5")
@@ -23,7 +23,7 @@ def find_differences(site: Site) -> list[str]:
     return [
         *_find_transient(site, vms, images),
         *_compare_domains(site, vms),
-        *_compare_volumes(site, vms, images),
+        *compare_volumes(site, vms, images),
         *_compare_services(site, vms),
     ]
 
@@ -43,12 +43,12 @@ def _find_transient(site: Site, vms: list, images: list) -> Iterator[str]:
             yield f"backup job {job.findtext('ID')} has not ended"
 
 
-def _volumes_of(vm: ET.Element) -> dict[str, ET.Element]:
+def volumes_of(vm: ET.Element) -> dict[str, ET.Element]:
     def name(disk: ET.Element) -> str:
         suffix = f"-{vm.findtext('ID')}-{disk.findtext('DISK_ID')}"
         return disk.findtext("SOURCE") + suffix * (disk.findtext("CLONE") == "YES")
 
-    return {name(disk): disk for disk in vm.iterfind("TEMPLATE/DISK")}
+    return {name(disk): disk for disk in vm.iterfind("TEMPLATE/DISK[TYPE='RBD']")}
 
 
 def _compare_domains(site: Site, vms: list) -> Iterator[str]:
@@ -67,15 +67,15 @@ def _compare_domains(site: Site, vms: list) -> Iterator[str]:
             if (vm := expected.get((name, number))) is None:
                 yield f"host {number} has the orphaned domain {name}"
                 continue
-            if volumes != _volumes_of(vm).keys():
-                yield f"{name} has the disks {sorted(volumes)}, not {sorted(_volumes_of(vm))}"
+            if volumes != volumes_of(vm).keys():
+                yield f"{name} has the disks {sorted(volumes)}, not {sorted(volumes_of(vm))}"
             if f"{name}-0-o" not in chains:
                 yield f"{name} runs without its security groups"
     yield from (f"host {number} lacks {name}" for name, number in expected.keys() - found)
     yield from (f"{volume} is in {count} VMs" for volume, count in users.items() if count > 1)
 
 
-def _compare_volumes(site: Site, vms: list, images: list) -> Iterator[str]:
+def compare_volumes(site: Site, vms: list, images: list) -> Iterator[str]:
     estate = site.estate
     found = defaultdict(set)
     for row in json.loads(estate.sh(estate.storage, "rbd ls --long --format json one")):
@@ -83,11 +83,11 @@ def _compare_volumes(site: Site, vms: list, images: list) -> Iterator[str]:
     expected = {
         image.findtext("SOURCE"): set()
         for image in images
-        if image.findtext("DATASTORE_ID") == str(IMAGES) and image.findtext("SOURCE")
+        if image.findtext("SOURCE").startswith("one/")
     }
     optional = set()
     for vm in vms:
-        for name, disk in _volumes_of(vm).items():
+        for name, disk in volumes_of(vm).items():
             path = f"SNAPSHOTS[DISK_ID='{disk.findtext('DISK_ID')}']/SNAPSHOT/ID"
             expected[name] = {number.text for number in vm.iterfind(path)}
             optional |= {name} if state_of(vm)[1] in VM_FAILURES else set()

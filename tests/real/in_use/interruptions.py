@@ -1,4 +1,4 @@
-"""One operation of each kind, held in its driver, so that a leader change certainly ends it."""
+"""One operation of each kind, held in its driver, so that the leader's crash certainly ends it."""
 
 import contextlib
 import threading
@@ -71,7 +71,7 @@ class Interruptions:
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Begin all operations. The block must change the leader, and call :meth:`release`."""
+        """Begin all operations. The block must end the leader; :meth:`release` comes after that."""
         site, vms = self._site, self._prepare_vms()
         for name, kind in KINDS.items():
             arguments = [vms[name]] if kind.needs_vm else []

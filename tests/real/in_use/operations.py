@@ -18,7 +18,13 @@ AT_REST = (RUNNING, DONE, POWEROFF, STOPPED, SUSPENDED, UNDEPLOYED)
 VM_FAILURES, IMAGE_ERROR = ("36", "39", "40"), "5"
 FAILED_SCALING = 9
 COMPLETED, FAILED = "completed", "failed"
+#: How a report names the objects of each pool.
+SUBJECTS = {"vm": "VM", "image": "image", "marketapp": "app", "document": "service"}
 _NUMBERS = itertools.count(int(time.time()))
+
+
+def new_name(prefix: str) -> str:
+    return f"{prefix}-{next(_NUMBERS)}"
 
 
 def state_of(vm: Element) -> tuple[str, str]:
@@ -31,6 +37,15 @@ def host_of(vm: Element) -> int:
 
 def disks_of(vm: Element) -> list[str]:
     return [disk.findtext("DISK_ID") for disk in vm.iterfind("TEMPLATE/DISK")]
+
+
+def snapshots_of(vm: Element) -> list[str]:
+    return [number.text for number in vm.iterfind("SNAPSHOTS/SNAPSHOT/ID")]
+
+
+def size_of(vm: Element) -> int:
+    """Of its first disk, in MiB."""
+    return int(vm.findtext("TEMPLATE/DISK/SIZE"))
 
 
 def last_backup_of(vm: Element) -> tuple[int, int]:
@@ -54,6 +69,10 @@ class Request:
     ended: float | None = None
     outcome: str = ""
 
+    @property
+    def subject(self) -> str:
+        return f"{SUBJECTS[self.pool]} {self.id}"
+
     def poll(self, site: Site) -> str:
         if not self.outcome and (outcome := self.judge(site.read(self.pool, self.id))):
             self.outcome, self.ended = outcome, time.monotonic()
@@ -61,7 +80,7 @@ class Request:
 
     def require_completed(self, site: Site) -> int:
         outcome = wait_until(str(self), lambda: self.poll(site), timeout_s=600, interval_s=1)
-        assert outcome == COMPLETED, self
+        assert outcome == COMPLETED, (self, site.read(self.pool, self.id).findtext(".//ERROR"))
         return self.id
 
 
@@ -142,8 +161,10 @@ def migrate(site: Site, vm: int, *, is_live: bool = True) -> Request:
 
 
 def attach(site: Site, vm: int) -> Request:
+    """Another copy of the first disk's image."""
     before = site.read("vm", vm)
-    count, disk = len(disks_of(before)), f"DISK = [ IMAGE_ID = {site.base_image} ]"
+    image = before.findtext("TEMPLATE/DISK/IMAGE_ID")
+    count, disk = len(disks_of(before)), f"DISK = [ IMAGE_ID = {image}, DEV_PREFIX = sd ]"
     return _change_vm(
         site, "attach", before, lambda now: len(disks_of(now)) > count, "attach", vm, disk
     )
@@ -169,6 +190,24 @@ def snapshot(site: Site, vm: int) -> Request:
     return _add(site, "snapshot", vm, "SNAPSHOTS/SNAPSHOT", "disksnapshotcreate", 0, "by-user")
 
 
+def delete_snapshot(site: Site, vm: int) -> Request:
+    """The oldest one."""
+    before = site.read("vm", vm)
+    number = snapshots_of(before)[0]
+    call = "disksnapshotdelete", vm, 0, int(number)
+    return _change_vm(
+        site, "delete snapshot", before, lambda now: number not in snapshots_of(now), *call
+    )
+
+
+def resize(site: Site, vm: int) -> Request:
+    before = site.read("vm", vm)
+    size = size_of(before) + 1
+    return _change_vm(
+        site, "resize", before, lambda now: size_of(now) == size, "diskresize", vm, 0, str(size)
+    )
+
+
 def back_up(site: Site, vm: int) -> Request:
     """Only an administrator may."""
     before = site.read("vm", vm)
@@ -180,20 +219,20 @@ def back_up(site: Site, vm: int) -> Request:
     return Request("backup", "vm", vm, judge)
 
 
-def _judge_image(image: Element) -> str:
+def judge_image(image: Element) -> str:
     has_failed = image.findtext("STATE") == IMAGE_ERROR and image.findtext("TEMPLATE/ERROR")
     return COMPLETED if image.findtext("STATE") == READY else FAILED * bool(has_failed)
 
 
 def create_image(site: Site) -> Request:
-    template = f"NAME = blank-{next(_NUMBERS)}\n{BLANK}"
+    template = f"NAME = {new_name('blank')}\n{BLANK}"
     image = site.call_as_user("image.allocate", template, IMAGES, False)
-    return Request("create image", "image", image, _judge_image)
+    return Request("create image", "image", image, judge_image)
 
 
 def clone_image(site: Site) -> Request:
-    image = site.call_as_user("image.clone", site.base_image, f"copy-{next(_NUMBERS)}", -1)
-    return Request("clone image", "image", image, _judge_image)
+    image = site.call_as_user("image.clone", site.base_image, new_name("copy"), -1)
+    return Request("clone image", "image", image, judge_image)
 
 
 def scale(site: Site, cardinality: int, number: int | None = None) -> Request:

@@ -66,6 +66,12 @@ class CephEstate(Estate):
     def storage(self) -> str:
         return f"{self.net}.{MACHINES['storage']}"
 
+    @property
+    def ceph_attributes(self) -> str:
+        """Of each datastore on Ceph."""
+        return f"""TM_MAD = ceph\nDISK_TYPE = RBD\nPOOL_NAME = one\nBRIDGE_LIST = kvm1
+            CEPH_HOST = {self.storage}\nCEPH_USER = libvirt\nCEPH_SECRET = {SECRET}"""
+
 
 def build_site(estate: CephEstate, packages: Packages) -> None:
     _build(estate, packages, [*FRONT_ENDS], configure_zone)
@@ -86,11 +92,10 @@ def _build(estate: CephEstate, packages: Packages, front_ends: list[str], config
     roles = {"storage": STORAGE} | dict.fromkeys(estate.hypervisor_names, CEPH_HYPERVISOR)
     start_machines(estate, packages, (*front_ends, *roles), *WITH_TAP_DEVICES, roles=roles)
     storage, servers = estate.storage, estate.addresses(HAND_BUILT)[: len(front_ends)]
-    estate.run_script(storage, "start_storage.sh", ADDRESS=storage)
+    start_ceph(estate)
     estate.run_script(storage, "start_directory.sh", NAME=USER, PASSWORD=PASSWORD)
     for host in estate.hypervisors:
-        estate.copy(storage, host, "/etc/ceph/ceph.conf", "/etc/ceph/ceph.client.libvirt.keyring")
-        estate.run_script(host, "join_ceph.sh", SECRET=SECRET)
+        estate.run_script(host, "install_gates.sh")
         estate.run_script(host, KVM_SCRIPTS / "create_bridge.sh", BRIDGE="br0", PORT="eth0")
     disable_hairpin(f"onebaton-{estate.name}")
     for address in servers:
@@ -100,6 +105,14 @@ def _build(estate: CephEstate, packages: Packages, front_ends: list[str], config
     estate.copy(servers[0], storage, "/var/lib/one/.ssh")
     estate.copy(storage, servers[0], "/srv/guest")
     estate.sh(servers[0], f"mv /srv/guest {SHARED}")
+
+
+def start_ceph(estate: CephEstate) -> None:
+    storage = estate.storage
+    estate.run_script(storage, "start_storage.sh", ADDRESS=storage)
+    for host in estate.hypervisors:
+        estate.copy(storage, host, "/etc/ceph/ceph.conf", "/etc/ceph/ceph.client.libvirt.keyring")
+        estate.run_script(host, "join_ceph.sh", SECRET=SECRET)
 
 
 @dataclass(frozen=True)
@@ -178,9 +191,7 @@ class Site:
             wait_until("monitoring", partial(is_monitored, host), timeout_s=TIMEOUT_S, interval_s=1)
 
     def _register_datastores(self) -> None:
-        storage = self.estate.storage
-        ceph = f"""TM_MAD = ceph\nDISK_TYPE = RBD\nPOOL_NAME = one\nBRIDGE_LIST = kvm1
-            CEPH_HOST = {storage}\nCEPH_USER = libvirt\nCEPH_SECRET = {SECRET}"""
+        storage, ceph = self.estate.storage, self.estate.ceph_attributes
         rsync = f"DS_MAD = rsync\nTM_MAD = -\nRSYNC_USER = oneadmin\nRSYNC_HOST = {storage}"
         for number, template in (
             (IMAGES, f"NAME = ceph-images\nDS_MAD = ceph\n{ceph}"),

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
 from tests.e2e.running import wait_until
-from tests.real.in_use.operations import AT_REST, RUNNING, host_of, state_of
+from tests.real.in_use.operations import AT_REST, RUNNING, disks_of, host_of, size_of, state_of
 from tests.real.in_use.site import IMAGES
-from tests.real.on_files.ledger import Content, Ledger, checksum_of
+from tests.real.on_files.ledger import DISK_MIB, Content, Ledger, checksum_of
 from tests.real.on_files.site import FileSite
 
 
@@ -30,8 +30,16 @@ def require_intact(site: FileSite, *, restores_all: bool = False) -> None:
     assert not found, "\n".join(found)
 
 
-def _compare(site: FileSite, what: str, content: Content, address: str, path: str) -> Iterator[str]:
-    if (found := site.read_checksum(address, path)) != checksum_of(content):
+def _compare(
+    site: FileSite,
+    what: str,
+    content: Content,
+    address: str,
+    path: str,
+    *,
+    size_mib: int = DISK_MIB,
+) -> Iterator[str]:
+    if (found := site.read_checksum(address, path)) != checksum_of(content, size_mib):
         yield f"{what} lacks its data in {address}:{path}: {found}"
 
 
@@ -50,23 +58,42 @@ def _compare_domains(site: FileSite, vms: dict[str, Element]) -> Iterator[str]:
 def _compare_vms(
     site: FileSite, ledger: Ledger, leader: str, vms: dict[str, Element]
 ) -> Iterator[str]:
-    for name, content in ledger.disks.items():
+    for name in ledger.disks:
         if (vm := vms.get(name)) is None:
             yield f"VM {name} is gone"
             continue
         if state_of(vm) not in AT_REST:
             yield f"VM {name} is in the state {state_of(vm)}"
-        yield from _compare(site, f"VM {name}", content, *site.locate_disk(vm))
+        yield from _compare_disks(site, ledger, vm)
         log = site.estate.sh(leader, f"cat /var/log/one/{vm.findtext('ID')}.log || true")
         if ledger.logs[name] not in log:
             yield f"the log of VM {name} on {leader} lacks its first line"
+
+
+def _compare_disks(site: FileSite, ledger: Ledger, vm: Element) -> Iterator[str]:
+    name = vm.findtext("NAME")
+    yield from _compare(
+        site, f"VM {name}", ledger.disks[name], *site.locate_disk(vm), size_mib=size_of(vm)
+    )
+    for disk in vm.findall("TEMPLATE/DISK")[1:]:
+        place = site.locate_disk(vm, disk.findtext("DISK_ID"))
+        yield from _compare(site, f"VM {name}", ledger.images[disk.findtext("IMAGE")], *place)
+    for snapshot, content in ledger.snapshots.get(name, {}).items():
+        place = site.locate_disk(vm, snapshot=snapshot)
+        yield from _compare(site, f"snapshot {snapshot} of VM {name}", content, *place)
+    if state_of(vm) == RUNNING:
+        listing = f"virsh.real --quiet domblklist one-{vm.findtext('ID')} || true"
+        attached = site.estate.sh(site.estate.hypervisors[host_of(vm)], listing).splitlines()
+        if len(attached) != len(disks_of(vm)):
+            yield f"VM {name} has the disks {disks_of(vm)}, and its domain has {attached}"
 
 
 def _compare_images(site: FileSite, ledger: Ledger, leader: str) -> Iterator[str]:
     sources = {image.findtext("NAME"): image.findtext("SOURCE") for image in site.list("image")}
     for name, content in ledger.images.items():
         if name in sources:
-            yield from _compare(site, f"image {name}", content, leader, sources[name])
+            place = site.locate_image(sources[name], leader)
+            yield from _compare(site, f"image {name}", content, *place)
         else:
             yield f"image {name} is gone"
 

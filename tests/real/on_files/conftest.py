@@ -1,11 +1,10 @@
 """The cloud on file storage, for each file of tests in this directory."""
 
-import os
 from collections.abc import Iterator
 
 import pytest
 from tests.real.conftest import FIGURES
-from tests.real.lab import LOGS, built_estate, kept_estate
+from tests.real.lab import LOGS, open_estate
 from tests.real.on_files.site import FileEstate, FileSite, build_file_site
 from tests.real.packages import Packages
 from tests.real.zone import Zone
@@ -13,11 +12,7 @@ from tests.real.zone import Zone
 
 @pytest.fixture(scope="module")
 def estate(packages: Packages, request: pytest.FixtureRequest) -> Iterator[FileEstate]:
-    arguments = build_file_site, packages, LOGS / request.path.stem, FileEstate
-    if os.environ.get("KEEP_LAB"):
-        yield kept_estate(*arguments)
-        return
-    with built_estate(*arguments) as made:
+    with open_estate(build_file_site, packages, LOGS / request.path.stem, FileEstate) as made:
         yield made
 
 

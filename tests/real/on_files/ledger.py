@@ -8,25 +8,31 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-BLOCK_BYTES, DISK_BYTES = 64 * 1024, 8 * 1024 * 1024
+BLOCK_BYTES, DISK_MIB = 64 * 1024, 8
 #: The byte that fills each written block of a disk, from the first block on.
 Content = list[int]
 
 _LOCK = threading.Lock()
 
 
-def checksum_of(content: Content) -> str:
-    data = b"".join(bytes([byte]) * BLOCK_BYTES for byte in content)
-    return hashlib.sha256(data.ljust(DISK_BYTES, b"\0")).hexdigest()
+def data_of(content: Content) -> bytes:
+    return b"".join(bytes([byte]) * BLOCK_BYTES for byte in content)
+
+
+def checksum_of(content: Content, size_mib: int = DISK_MIB) -> str:
+    return hashlib.sha256(data_of(content).ljust(size_mib << 20, b"\0")).hexdigest()
 
 
 @dataclass
 class Ledger:
-    """VMs, images and routers are recorded by their names."""
+    """VMs, images, apps and routers are recorded by their names."""
 
     #: Of each VM's first disk.
     disks: dict[str, Content] = field(default_factory=dict)
     images: dict[str, Content] = field(default_factory=dict)
+    apps: dict[str, Content] = field(default_factory=dict)
+    #: For each VM: the snapshots of its first disk, by their ids.
+    snapshots: dict[str, dict[str, Content]] = field(default_factory=dict)
     #: For each VM: the image's id, the increment's id and the content of each backup.
     backups: dict[str, list[tuple[int, int, Content]]] = field(default_factory=dict)
     #: The first line of each VM's log.

@@ -12,17 +12,22 @@ from tests.real.estate import FRONT_ENDS, HAND_BUILT, Estate
 from tests.real.hand_built import SHARED, configure_zone, start_machines
 from tests.real.images import FILE_HYPERVISOR
 from tests.real.in_use import operations
+from tests.real.in_use.checker import volumes_of
 from tests.real.in_use.operations import RUNNING, STOPPED, UNDEPLOYED, Request, host_of, state_of
 from tests.real.in_use.site import BACKUPS, FITTING, IMAGES, PASSWORD, SYSTEM, USER, Site
-from tests.real.on_files.ledger import BLOCK_BYTES, DISK_BYTES, Content, Ledger, checksum_of
+from tests.real.on_files.ledger import BLOCK_BYTES, DISK_MIB, Content, Ledger, checksum_of
 from tests.real.packages import Packages
 
 #: The default datastores, with the driver ``ssh``. IMAGES and SYSTEM have ``qcow2``.
 SSH_SYSTEM, SSH_IMAGES = 0, 1
 #: The image from which VMs on each system datastore are cloned.
 BASES = {SSH_SYSTEM: "ssh-base", SYSTEM: "qcow2-base"}
-#: The guest has no operating system, and idles in its firmware.
-MACHINE = "CPU = 0.01\nMEMORY = 32"
+#: The guest has no operating system, and idles in its firmware. Without a timer, that is free.
+_NO_TIMER = "<qemu:arg value='-machine'/><qemu:arg value='pit=off'/>"
+MACHINE = f"""CPU = 0.01
+MEMORY = 32
+FEATURES = [ VIRTIO_SCSI_QUEUES = 1 ]
+RAW = [ TYPE = kvm, VALIDATE = no, DATA = "<qemu:commandline>{_NO_TIMER}</qemu:commandline>" ]"""
 #: Its bridge has no uplink.
 NETWORK = """
 NAME = private
@@ -47,14 +52,20 @@ class FileEstate(Estate):
 def build_file_site(estate: FileEstate, packages: Packages) -> None:
     roles = dict.fromkeys(estate.hypervisor_names, FILE_HYPERVISOR)
     start_machines(estate, packages, (*FRONT_ENDS, *roles), *WITH_TAP_DEVICES, roles=roles)
+    configure_file_zone(estate, IMAGES, SYSTEM)
+    FileSite(estate).set_up()
+
+
+def configure_file_zone(estate: FileEstate, *shared_datastores: int) -> None:
+    for host in estate.hypervisors:
+        estate.run_script(host, "install_gates.sh")
     for address in estate.addresses(HAND_BUILT):
         estate.run_script(address, FITTING)
         estate.run_script(address, "fit_front_end_to_emulated_hosts.sh")
     configure_zone(estate)
-    shared = f"{IMAGES} {SYSTEM}"
+    shared = " ".join(map(str, shared_datastores))
     for address in (*estate.addresses(HAND_BUILT), *estate.hypervisors):
         estate.run_script(address, "link_datastores.sh", DATASTORES=shared, SHARED=SHARED)
-    FileSite(estate).set_up()
 
 
 class FileSite(Site):
@@ -67,7 +78,7 @@ class FileSite(Site):
     def read_ledger(self) -> Ledger:
         return Ledger.read(self._ledger_file)
 
-    def _recording(self) -> AbstractContextManager[Ledger]:
+    def recording(self) -> AbstractContextManager[Ledger]:
         return Ledger.editing(self._ledger_file)
 
     def set_up(self) -> None:
@@ -100,12 +111,12 @@ class FileSite(Site):
 
     def upload_image(self, name: str, datastore: int, *, is_persistent: bool = False) -> None:
         host, path = self.estate.hypervisor, f"{SHARED}/upload-{name}"
-        self.estate.sh(host, f"qemu-img create -f qcow2 {path} {DISK_BYTES}")
+        self.estate.sh(host, f"qemu-img create -f qcow2 {path} {DISK_MIB}M")
         content = self._append_block([], host, path)
         template = f"NAME = {name}\nPATH = {path}\nDEV_PREFIX = vd"
         self.create_image(template + "\nPERSISTENT = YES" * is_persistent, datastore)
         self.estate.sh(host, f"rm {path}")
-        with self._recording() as ledger:
+        with self.recording() as ledger:
             ledger.images[name] = content
 
     def add_router(self, name: str) -> None:
@@ -115,24 +126,25 @@ class FileSite(Site):
         self.complete(operations.place(self, self.find("vm", name, -1), SYSTEM))
         address = self.read("vrouter", router).findtext("TEMPLATE/NIC/VROUTER_IP")
         assert address
-        with self._recording() as ledger:
+        with self.recording() as ledger:
             ledger.floating_ips[name] = address
 
     def create_vm(self, name: str, datastore: int, *, image: str = "", increments: str = "") -> int:
         """Start a VM of the user's on a system datastore; ``increments`` is an INCREMENT_MODE."""
+        backups = f"BACKUP_CONFIG = [ MODE = INCREMENT, INCREMENT_MODE = {increments} ]"
+        vm = self.allocate_vm(name, datastore, image, backups * bool(increments))
+        self.complete(operations.place(self, vm, datastore))
+        return vm
+
+    def allocate_vm(self, name: str, datastore: int, image: str, attributes: str) -> int:
+        """It stays on hold."""
         image = image or BASES[datastore]
         template = f"""NAME = {name}\n{MACHINE}\nDISK = [ IMAGE = {image} ]
             SCHED_DS_REQUIREMENTS = "ID = {datastore}"
-            """
-        if increments:
-            template += f"BACKUP_CONFIG = [ MODE = INCREMENT, INCREMENT_MODE = {increments} ]"
+            {attributes}"""
         vm = self.call("vm.allocate", template, True)
         user = self.call_as_user("user.info", -1)
         self.call("vm.chown", vm, int(fromstring(user).findtext("ID")), -1)
-        self.complete(operations.place(self, vm, datastore))
-        first_line = self.estate.sh(self.estate.leader(), f"head -n 1 /var/log/one/{vm}.log")
-        with self._recording() as ledger:
-            ledger.disks[name], ledger.logs[name] = ledger.images[image], first_line
         return vm
 
     def complete(self, request: Request) -> None:
@@ -141,11 +153,22 @@ class FileSite(Site):
         name = vm.findtext("NAME")
         if request.kind in ("deploy", "resume", "migrate"):
             self._wait_for_driver(vm)
-        with self._recording() as ledger:
+        if request.kind == "deploy" and (image := vm.findtext("TEMPLATE/DISK/IMAGE")):
+            leader = wait_until("a leader", self.estate.leader, interval_s=1)
+            first_line = self.estate.sh(leader, f"head -n 1 /var/log/one/{request.id}.log")
+            with self.recording() as ledger:
+                ledger.disks[name], ledger.logs[name] = ledger.images[image], first_line
+        with self.recording() as ledger:
             if request.kind == "backup":
                 backup = (*operations.last_backup_of(vm), ledger.disks[name])
                 ledger.backups.setdefault(name, []).append(backup)
+            elif request.kind == "snapshot":
+                newest = operations.snapshots_of(vm)[-1]
+                ledger.snapshots.setdefault(name, {})[newest] = ledger.disks[name]
+            elif request.kind == "delete snapshot":
+                del ledger.snapshots[name][min(ledger.snapshots[name], key=int)]
             elif request.kind == "terminate":
+                ledger.snapshots.pop(name, None)
                 content = ledger.disks.pop(name)
                 if vm.findtext("TEMPLATE/DISK/PERSISTENT") == "YES":
                     ledger.images[vm.findtext("TEMPLATE/DISK/IMAGE")] = content
@@ -166,29 +189,43 @@ class FileSite(Site):
         """Add a block to the disk of a VM that is running or powered off."""
         vm = self.read("vm", number)
         name, domain = vm.findtext("NAME"), f"one-{number}" * (state_of(vm) == RUNNING)
-        content = self._append_block(self.read_ledger().disks[name], *self.locate_disk(vm), domain)
-        with self._recording() as ledger:
+        before = self.read_ledger().disks[name]
+        content = self._append_block(before, *self.locate_disk(vm), domain, operations.size_of(vm))
+        with self.recording() as ledger:
             ledger.disks[name] = content
             disk = vm.find("TEMPLATE/DISK")
             if (disk.findtext("PERSISTENT"), disk.findtext("LN_TARGET")) == ("YES", "NONE"):
                 ledger.images[disk.findtext("IMAGE")] = content
 
-    def _append_block(self, before: Content, address: str, path: str, domain: str = "") -> Content:
-        with self._recording() as ledger:
+    def _append_block(
+        self, before: Content, address: str, path: str, domain: str = "", size_mib: int = DISK_MIB
+    ) -> Content:
+        with self.recording() as ledger:
             ledger.written_blocks += 1
             byte = ledger.written_blocks % 255 + 1
         block = {"OFFSET": len(before) * BLOCK_BYTES, "LENGTH": BLOCK_BYTES, "BYTE": byte}
         said = self.estate.run_script(address, "write_disk.sh", DISK=path, DOMAIN=domain, **block)
         content = [*before, byte]
-        assert self.read_checksum(address, path) == checksum_of(content), (address, path, said)
+        found = self.read_checksum(address, path)
+        assert found == checksum_of(content, size_mib), (address, path, said)
         return content
 
-    def locate_disk(self, vm: Element) -> tuple[str, str]:
+    def locate_disk(self, vm: Element, disk: str = "0", snapshot: str = "") -> tuple[str, str]:
         """The machine on which OpenNebula will look for a VM's disk, and the path."""
+        for volume, its_disk in volumes_of(vm).items():
+            if its_disk.findtext("DISK_ID") == disk:
+                return self._locate_volume(volume + f"@{snapshot}" * bool(snapshot))
         estate, datastore = self.estate, vm.findtext("HISTORY_RECORDS/HISTORY[last()]/DS_ID")
         is_on_leader = state_of(vm) in (STOPPED, UNDEPLOYED)
         address = estate.leader() if is_on_leader else estate.hypervisors[host_of(vm)]
-        return address, f"/var/lib/one/datastores/{datastore}/{vm.findtext('ID')}/disk.0"
+        path = f"/var/lib/one/datastores/{datastore}/{vm.findtext('ID')}/disk.{disk}"
+        return address, path + f".snap/{snapshot}" * bool(snapshot)
+
+    def locate_image(self, source: str, leader: str) -> tuple[str, str]:
+        return (leader, source) if source.startswith("/") else self._locate_volume(source)
+
+    def _locate_volume(self, volume: str) -> tuple[str, str]:
+        return self.estate.hypervisor, f"rbd:{volume}:id=libvirt"
 
     def read_checksum(self, address: str, path: str) -> str:
         """Of a disk's content; or the reason why it cannot be read."""
@@ -200,7 +237,7 @@ class FileSite(Site):
 
     def edit_oned_conf(self) -> None:
         """Add a setting on all servers, as the operator does."""
-        with self._recording() as ledger:
+        with self.recording() as ledger:
             value = f"EDIT_{len(ledger.edits) + 1}"
             ledger.edits[value] = self.call("system.version")
             for address in self.list_servers():
@@ -209,5 +246,5 @@ class FileSite(Site):
 
     def leave_edits(self, version: str) -> None:
         """A rollback does not apply the edits that were made on this release."""
-        with self._recording() as ledger:
+        with self.recording() as ledger:
             ledger.left_edits = [value for value, on in ledger.edits.items() if on == version]

@@ -20,7 +20,8 @@ class Habit:
     """What a user does with a VM on the system datastore ``datastore``.
 
     :param gate: the driver's command at which it can be held, with the VM's ``{id}`` or ``{uuid}``.
-    :param state: the state in which the operation begins.
+    :param state: the state in which the user writes to the disk.
+    :param preparation: another operation, between that write and this one.
     """
 
     operation: Callable[..., Request]
@@ -29,6 +30,7 @@ class Habit:
     image: str = ""
     increments: str = ""
     state: tuple[str, str] = RUNNING
+    preparation: Callable[..., Request] | None = None
 
 
 _DESTROY, _SAVE, _MIGRATE = "destroy {uuid}", " save .*{uuid}", " migrate .*{uuid}"
@@ -57,7 +59,7 @@ def work(site: FileSite, *names: str) -> None:
     """Each of these users follows the habit once."""
 
     def follow(name: str) -> None:
-        site.complete(HABITS[name].operation(site, _prepare(site, name)))
+        site.complete(HABITS[name].operation(site, prepare(site, name, HABITS[name])))
 
     with ThreadPoolExecutor(USERS_AT_ONCE) as pool:
         list(pool.map(follow, names))
@@ -69,7 +71,7 @@ def held(site: FileSite, *names: str) -> Iterator[list[Request]]:
     gates, requests = Gates(site.estate), []
     with contextlib.ExitStack() as stack:
         for name in names:
-            habit, vm = HABITS[name], _prepare(site, name)
+            habit, vm = HABITS[name], prepare(site, name, HABITS[name])
             uuid = site.read("vm", vm).findtext("DEPLOY_ID")
             gates.close(name, habit.gate.format(id=vm, uuid=uuid))
             stack.callback(gates.release, name)
@@ -78,8 +80,8 @@ def held(site: FileSite, *names: str) -> Iterator[list[Request]]:
         yield requests
 
 
-def _prepare(site: FileSite, name: str) -> int:
-    habit = HABITS[name]
+def prepare(site: FileSite, name: str, habit: Habit) -> int:
+    """The VM of this name, with a new block on its disk, and ready for the operation."""
     if name not in site.read_ledger().disks:
         site.create_vm(name, habit.datastore, image=habit.image, increments=habit.increments)
     vm = site.find("vm", name, -1)
@@ -87,4 +89,6 @@ def _prepare(site: FileSite, name: str) -> int:
         change = operations.resume if habit.state == RUNNING else operations.power_off
         site.complete(change(site, vm))
     site.write(vm)
+    if habit.preparation:
+        site.complete(habit.preparation(site, vm))
     return vm

@@ -6,13 +6,13 @@ import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.e2e.running import wait_until
+from tests.e2e.running import Running, wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
-from tests.real.estate import HAND_BUILT
+from tests.real.estate import HAND_BUILT, Estate
+from tests.real.on_files.patient import PatientSite
 from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
 
-WAITING = "for operations that the leader change would abort"
 #: The step before the upgrade of the hypervisors.
 STANDING_BY = r"\] start the next release on"
 #: Between two users. It leaves the processors to the front-ends.
@@ -27,7 +27,7 @@ def working(site: FileSite, *, absent: Sequence[str] = ()) -> Iterator[None]:
 
     def take_turns() -> None:
         while not stop.is_set():
-            work(site, next(name for name in _TURNS if name not in absent))
+            work(PatientSite(site.estate), next(name for name in _TURNS if name not in absent))
             stop.wait(PAUSE_S)
 
     with ThreadPoolExecutor(1) as pool:
@@ -42,39 +42,38 @@ def working(site: FileSite, *, absent: Sequence[str] = ()) -> Iterator[None]:
 def change_leader(
     site: FileSite, administrator: Administrator, *words: str, holding: Sequence[str]
 ) -> None:
-    """Run the command, which must wait for the operations of the users ``holding``.
-
-    These end at the last moment before the leader changes. From then until the new leader serves,
-    nobody begins an operation: it could be interrupted, and would be left to the operator.
+    """Run the command while users work. Those in ``holding`` are held until the new leader serves.
 
     :param holding: empty if the command upgrades the hypervisors, which have to be idle for that.
-        The users then pause before it.
+        The users then pause from that step on, until the new leader serves.
     """
-    estate, former = site.estate, site.estate.leader()
-
-    def has_new_leader() -> bool:
-        leader = estate.leader()
-        return leader not in (None, former) and bool(estate.raft(estate.vips[0]))
-
+    former = site.estate.leader()
     with contextlib.ExitStack() as stack:
         with held(site, *holding) as requests:
             command = stack.enter_context(administrator.running(*words, "--verbose"))
-            with working(site, absent=holding):
-                command.wait_for_line(
-                    WAITING if holding else STANDING_BY, timeout_s=COMMAND_TIMEOUT_S
-                )
-            assert estate.leader() == former
-        wait_until(
-            "the new leader",
-            lambda: command.process.poll() is not None or has_new_leader(),
-            timeout_s=COMMAND_TIMEOUT_S,
-            interval_s=2,
-        )
-        with working(site, absent=holding):
-            outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
-            assert outcome.status == 0, outcome.err
+            if not holding:
+                with working(site):
+                    command.wait_for_line(STANDING_BY, timeout_s=COMMAND_TIMEOUT_S)
+                wait_for_new_leader(site.estate, former, command)
+            stack.enter_context(working(site, absent=holding))
+            wait_for_new_leader(site.estate, former, command)
+        outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
+        assert outcome.status == 0, outcome.err
     for request in requests:
         site.complete(request)
+
+
+def wait_for_new_leader(estate: Estate, former: str, command: Running) -> str:
+    """Its address, once it serves. The command must not end before that."""
+
+    def find() -> str | None:
+        has_ended, leader = command.process.poll() is not None, estate.leader()
+        if leader not in (None, former) and estate.held_by(leader) and estate.raft(estate.vips[0]):
+            return leader
+        assert not has_ended, command.finish().err
+        return None
+
+    return wait_until("the new leader", find, timeout_s=COMMAND_TIMEOUT_S, interval_s=2)
 
 
 def adopt_as_hosts(administrator: Administrator, version: str) -> None:

@@ -3,7 +3,7 @@
 set -eu
 
 cd /etc/one
-# The driver qemu runs a host's operations in parallel, as the driver kvm does.
-sed -i 's/"-t 15 -r 0 kvm"/"-t 15 -r 0 kvm -p"/' oned.conf
+# The driver qemu runs a host's operations in parallel, as the driver kvm does. Tests hold over 15.
+sed -i 's/"-t 15 -r 0 kvm"/"-t 40 -r 0 kvm -p"/' oned.conf
 # At the default periods, the probes of two hypervisors keep half a processor busy.
 sed -i -E 's/^( *STATE_VM *=) *[0-9]+/\1 30/; s/^( *MONITOR_VM *=) *[0-9]+/\1 120/' monitord.conf

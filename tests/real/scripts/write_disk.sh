@@ -6,7 +6,8 @@ set -eu
 
 write="write -P $BYTE $OFFSET $LENGTH"
 if [ -z "$DOMAIN" ]; then
-    exec qemu-io -c "$write" "$DISK" </dev/null
+    case $DISK in rbd:*) format=raw ;; *) format=qcow2 ;; esac
+    exec qemu-io -f "$format" -c "$write" "$DISK" </dev/null
 fi
 for command in "$write" flush; do
     virsh.real qemu-monitor-command --hmp "$DOMAIN" \
