@@ -105,7 +105,8 @@ def _compare_backups(
         for backup, increment, content in backups if restores_all else backups[-1:]:
             what = f"increment {increment} of the backup {backup} of VM {name}"
             try:
-                made = site.call("image.restore", backup, IMAGES, f"INCREMENT_ID = {increment}")
+                choice = f"INCREMENT_ID = {increment}" * (increment >= 0)
+                made = site.call("image.restore", backup, IMAGES, choice)
                 template, image = map(int, made.split())
                 source = site.read("image", site.wait_for_image(image)).findtext("SOURCE")
             except AssertionError as error:

@@ -8,19 +8,21 @@ install -d -o oneadmin -g oneadmin "$DIRECTORY"
 ln -s true /usr/bin/download.direct
 ln -s /usr/local/bin/gate /usr/bin/download
 cat >/usr/local/lib/downloads.py <<'PYTHON'
-import http.server, subprocess, sys
+import http.server, select, subprocess, sys
 
-seen = set()
+measured = set()
 
 class Handler(http.server.SimpleHTTPRequestHandler):
+    def do_HEAD(self):
+        measured.add(self.path)
+        super().do_HEAD()
+
     def copyfile(self, source, target):
-        # OpenNebula's first request is only for the file's header.
-        if self.path not in seen:
-            seen.add(self.path)
-            return super().copyfile(source, target)
         data = source.read()
         target.write(data[: len(data) // 2])
-        subprocess.run(["download", self.path], check=True)
+        # OpenNebula measures a file before its download. Requests for its header soon hang up.
+        if self.path in measured and not select.select([self.connection], [], [], 4)[0]:
+            subprocess.run(["download", self.path], check=True)
         target.write(data[len(data) // 2 :])
 
 http.server.ThreadingHTTPServer((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()
