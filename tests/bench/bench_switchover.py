@@ -17,7 +17,7 @@ from pathlib import Path
 from tests.bench.bench_release import CURRENT, export, use
 from tests.bench.bench_single import find_packages_or_skip, say
 from tests.e2e.lab import ROOT
-from tests.real.across.adoption import adopt_once
+from tests.real.across.adoption import move_to_nodes
 from tests.real.across.site import FullEstate, build_full_site
 from tests.real.administrator import Administrator
 from tests.real.lab import LOGS, open_estate
@@ -47,8 +47,8 @@ def main() -> int:
         open_estate(build_full_site, packages, logs, FullEstate) as estate,
         tempfile.TemporaryDirectory() as copy,
     ):
-        adopt_once(administrator := Administrator(estate, packages, logs / "commands.log"))
-        (state := estate.folder / "state").mkdir(exist_ok=True)
+        move_to_nodes(administrator := Administrator(estate, packages, logs / "commands.log"))
+        state = estate.folder / "state"
         shutil.copytree(state, copy, symlinks=True, dirs_exist_ok=True)
         sides = {baseline: (export(baseline), Path(copy)), CURRENT: (ROOT, state)}
         zone, results = Zone(estate, None, []), {name: [] for name in sides}

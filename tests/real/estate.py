@@ -138,6 +138,12 @@ class Estate(Lab):
             (directory / f"{self._container(address)}.log").write_text(logs)
 
 
+def find_hosts(estate: Estate) -> dict[str, str]:
+    """The container that hosts each node, by the node's name."""
+    hosts = (f"{estate.name}-{name}" for name in (*FRONT_ENDS, "spare"))
+    return {node: host for host in hosts for node in list_nodes(host)}
+
+
 class CloneEstate(Estate):
     """A clone of one server, in the first /28 of its ``net``."""
 

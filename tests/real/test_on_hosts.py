@@ -9,11 +9,11 @@ from collections.abc import Iterator
 import pytest
 from tests.e2e.conftest import wait_whole
 from tests.e2e.elections import require_guarded_election, require_tcp_timeouts
-from tests.e2e.podman_hosts import HOST, list_nodes, switch_off, switch_on
+from tests.e2e.podman_hosts import HOST, switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.conftest import FIGURES
-from tests.real.estate import FRONT_ENDS, HAND_BUILT, MACHINES, Estate
+from tests.real.estate import HAND_BUILT, MACHINES, Estate, find_hosts
 from tests.real.hand_built import SHARED, add_machines
 from tests.real.images import PODMAN
 from tests.real.in_use.site import CephEstate, Site, build_site
@@ -38,12 +38,6 @@ def estate(packages: Packages) -> Iterator[HostingEstate]:
 @pytest.fixture(scope="module")
 def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
     return Zone(site.estate, None, pytestconfig.stash.setdefault(FIGURES, []))
-
-
-def find_hosts(estate: Estate) -> dict[str, str]:
-    """The container that hosts each node, by the node's name."""
-    hosts = (f"{estate.name}-{name}" for name in (*FRONT_ENDS, "spare"))
-    return {node: host for host in hosts for node in list_nodes(host)}
 
 
 def wait_for_failover(estate: Estate, former: str) -> None:

@@ -10,7 +10,7 @@ from collections import Counter
 
 import pytest
 from tests.e2e.running import wait_until
-from tests.real.across.adoption import adopt_once
+from tests.real.across.adoption import move_to_nodes
 from tests.real.across.checker import require_all_intact
 from tests.real.across.workload import Workload
 from tests.real.administrator import Administrator
@@ -77,7 +77,7 @@ def test_no_operation_is_harmed(site: FileSite, administrator: Administrator, ca
         with capsys.disabled():
             print(text, flush=True)  # noqa: T201 - for a human to read
 
-    adopt_once(administrator)
+    move_to_nodes(administrator)
     workload, subjects = Workload(site.estate), {fate: Counter() for fate in FATES}
     with workload.running():
         for number in range(1, CHANGES + 1):

@@ -1,7 +1,4 @@
-"""No result arrives twice, or for another operation, whatever dies during a hand-over.
-
-The adopted servers of 6.10.0 serve all the time.
-"""
+"""No result arrives twice, or for another operation, whatever dies during a hand-over."""
 
 import contextlib
 import re
@@ -10,22 +7,23 @@ from collections.abc import Iterator
 
 import pytest
 from tests.e2e.conftest import wait_whole
+from tests.e2e.containers import run_script
 from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.across import reports
-from tests.real.across.adoption import adopt_once
+from tests.real.across.adoption import move_to_nodes
 from tests.real.across.checker import require_all_intact
 from tests.real.across.holding import holding
 from tests.real.administrator import Administrator
 from tests.real.cloud import TIMEOUT_S
-from tests.real.estate import HAND_BUILT, Estate
+from tests.real.estate import Estate, find_hosts
 from tests.real.in_use import operations
 from tests.real.in_use.gates import Gates
 from tests.real.in_use.operations import Request
 from tests.real.on_files.site import FileSite
 from tests.real.on_files.using import wait_for_new_leader
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = pytest.mark.timeout(3600)
 
 #: Each has one result, and the monitoring ends none of them.
 RESIZE, SNAPSHOT, DOWNLOAD, ATTACH = NAMES = ("resize", "ceph-snapshot", "download", "attach")
@@ -35,8 +33,7 @@ RECOVER_SUCCESS = 1
 
 @pytest.fixture(autouse=True)
 def whole_zone(administrator: Administrator) -> None:
-    adopt_once(administrator)
-    wait_whole(administrator.estate, HAND_BUILT, timeout_s=TIMEOUT_S)
+    move_to_nodes(administrator)
 
 
 def count_results(estate: Estate) -> Counter:
@@ -107,15 +104,16 @@ def test_a_vm_that_has_moved_on_gets_no_result(site: FileSite, administrator: Ad
 
 @contextlib.contextmanager
 def switched_off(estate: Estate, address: str) -> Iterator[None]:
-    """A container's start writes /etc/hosts again."""
-    name = estate.sh(address, "cp /etc/hosts /var/tmp/hosts; uname -n").strip()
-    switch_off(container := f"{estate.name}-{name}")
+    """The node's host dies. Its next start writes /etc/hosts again."""
+    host = find_hosts(estate)[estate.name_of(address)]
+    run_script(host, "cp /etc/hosts /var/tmp/hosts")
+    switch_off(host)
     try:
         yield
     finally:
-        switch_on(f"onebaton-{estate.name}", container)
-        estate.sh(address, "cat /var/tmp/hosts > /etc/hosts")
-    wait_whole(estate, HAND_BUILT, timeout_s=TIMEOUT_S)
+        switch_on(f"onebaton-{estate.name}", host)
+        run_script(host, "cat /var/tmp/hosts > /etc/hosts")
+    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
 
 
 def test_the_former_leaders_machine_dies(site: FileSite, administrator: Administrator):

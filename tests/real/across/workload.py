@@ -24,7 +24,8 @@ from tests.real.on_files.site import SSH_SYSTEM
 #: What the user of a VM on each system datastore does in turn.
 ROUTINES = {
     SSH_SYSTEM: (ops.resize, ops.migrate, ops.attach, ops.detach, ops.resize, ops.undeploy),
-    SYSTEM: (ops.attach, ops.detach, ops.back_up, ops.migrate, ops.suspend),
+    # libvirt refuses a live migration here, because the shared directory looks local to it.
+    SYSTEM: (ops.attach, ops.detach, ops.back_up, ops.suspend),
     CEPH_SYSTEM: (
         *(ops.snapshot, ops.attach, ops.delete_snapshot, ops.detach),
         *(ops.migrate, ops.back_up, ops.power_off),
