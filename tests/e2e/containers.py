@@ -4,6 +4,7 @@
 """
 
 import contextlib
+import os
 import re
 import shlex
 from pathlib import Path
@@ -21,11 +22,12 @@ def running_containers(cluster: str = "") -> dict[str, int]:
     """
     desired = re.compile(rf"{cluster}-[ab]\d+" if cluster else ".*")
     found = {}
-    for entry in Path("/proc").glob("[0-9]*/cmdline"):
+    for pid in filter(str.isdecimal, os.listdir("/proc")):  # noqa: PTH208 - paths are slow
         with contextlib.suppress(OSError, ValueError):
-            words = entry.read_text().split("\0")
-            if not words[0].endswith("/conmon"):
+            if not os.readlink(f"/proc/{pid}/exe").endswith("/conmon"):  # noqa: PTH115
                 continue
+            entry = Path("/proc", pid, "cmdline")
+            words = entry.read_text().split("\0")
             container, session, pid_file, name = (
                 words[words.index(option) + 1] for option in ("-c", "-u", "-p", "-n")
             )

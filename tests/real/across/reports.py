@@ -7,8 +7,7 @@ from tests.e2e.running import Outcome
 from tests.real.administrator import Administrator
 from tests.real.in_use.operations import Request
 
-#: Parts of its log: before the leader change, at the command's end, and before each delivery.
-WAITING_BEFORE = "for operations that the leader change would abort"
+#: Parts of its log: at the command's end, and before each delivery.
 WAITING_AFTER = r"waiting up to \d+ s for the former leader's drivers"
 DELIVERING = "delivering the result of"
 #: Notes, without their subjects.

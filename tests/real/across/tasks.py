@@ -76,7 +76,7 @@ def resume_directly(site: FileSite, vm: int) -> Request:
     return replace(operations.place(site, vm, SECOND_SSH_SYSTEM), kind="resume")
 
 
-def save_disk(site: FileSite, name: str) -> Task:
+def save_disk(datastore: int, base: str, gate: str, site: FileSite, name: str) -> Task:
     """The driver qemu needs the VM powered off."""
     image = new_name(name)
 
@@ -91,9 +91,7 @@ def save_disk(site: FileSite, name: str) -> Task:
         with site.recording() as ledger:
             ledger.images[image] = ledger.disks[name]
 
-    task = follow(
-        Habit(begin, SYSTEM, "^qemu-img convert [^ ]*/{id}/disk", state=POWEROFF), site, name
-    )
+    task = follow(Habit(begin, datastore, gate, image=base, state=POWEROFF), site, name)
     return replace(task, record=record)
 
 
@@ -119,12 +117,14 @@ def clone_image(source: str, gate: str, site: FileSite, name: str) -> Task:
     return _add_image(site, gate, content, "image.clone", number, new_name(name), -1)
 
 
-def download(site: FileSite, name: str) -> Task:
-    """Into the leader's own disk. Both halves have data."""
+def download(datastore: int, site: FileSite, name: str) -> Task:
+    """Both halves have data."""
     name, content = new_name(name), [*range(1, (DISK_MIB << 20) // BLOCK_BYTES + 1)]
     (site.estate.folder / "storage" / WEB / name).write_bytes(data_of(content))
     template = f'NAME = {name}\nPATH = "{site.estate.web_url}/{name}"'
-    return _add_image(site, f"^download /{name}", content, "image.allocate", template, LOCAL, False)
+    return _add_image(
+        site, f"^download /{name}", content, "image.allocate", template, datastore, False
+    )
 
 
 def delete_image(site: FileSite, name: str) -> Task:
@@ -179,6 +179,13 @@ _HABITS = {
     "ceph-delete-snapshot": _on_ceph(
         operations.delete_snapshot, "snap rm one/one-[0-9]+-{id}-0@", operations.snapshot
     ),
+    "ceph-resize": _on_ceph(operations.resize, _RESIZE, None),
+    "delete-system-snapshot": Habit(
+        operations.delete_system_snapshot,
+        SYSTEM,
+        "snapshot-delete {uuid}",
+        preparation=operations.snapshot_system,
+    ),
     "attach": Habit(operations.attach, SSH_SYSTEM, _GATES["attach"]),
     "detach": Habit(operations.detach, SYSTEM, _GATES["detach"], preparation=operations.attach),
     "snapshot": Habit(operations.snapshot, SYSTEM, "snapshot-create {uuid}"),
@@ -199,15 +206,17 @@ TASKS: dict[str, Callable[[FileSite, str], Task]] = {
     "ceph-prolog": partial(deploy, CEPH_SYSTEM, CEPH_BASE, " clone .*-{id}-0$"),
     "ceph-boot": partial(deploy, CEPH_SYSTEM, CEPH_BASE, "create .*/{id}/deployment.0"),
     "ceph-create-image": partial(create_image, CEPH_IMAGES, _GATES["create-image"]),
-    "ceph-clone-image": partial(clone_image, CEPH_BASE, _GATES["clone-image"]),
+    "ceph-clone-image": partial(clone_image, CEPH_BASE, " copy one/one-[0-9]+ "),
     "ceph-delete-image": delete_image,
     "prolog": partial(deploy, SSH_SYSTEM, "", _UNPACK),
     "create-image": partial(create_image, BRIDGED, f"^qemu-img create .*/datastores/{BRIDGED}/"),
     "clone-image": partial(
         clone_image, BRIDGED_BASE, f"^qemu-img convert -O .*/datastores/{BRIDGED}/"
     ),
-    "save-disk": save_disk,
-    "download": download,
+    "save-disk": partial(save_disk, SYSTEM, "", "^qemu-img convert [^ ]*/{id}/disk"),
+    "ceph-save-disk": partial(save_disk, CEPH_SYSTEM, CEPH_BASE, " copy one/one-[0-9]+-{id}-0 "),
+    "download": partial(download, LOCAL),
+    "ceph-download": partial(download, CEPH_IMAGES),
     "import-app": import_app,
     "acme": partial(deploy, ACME_SYSTEM, ACME_BASE, _UNPACK),
     "acme-watching": partial(

@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.running import wait_until
 from tests.real.across.adoption import move_to_nodes
 from tests.real.across.checker import require_all_intact
-from tests.real.across.workload import Workload
+from tests.real.across.workload import NOT_BEGUN, Workload
 from tests.real.administrator import Administrator
 from tests.real.in_use import operations
 from tests.real.on_files.ledger import checksum_of
@@ -91,4 +91,5 @@ def test_no_operation_is_harmed(site: FileSite, administrator: Administrator, ca
     require_all_intact(site)
     failed = [one for one in workload.requests if one.outcome == operations.FAILED]
     assert Counter(one.subject for one in failed) <= subjects[RECOVERED], failed
+    assert [one for one in workload.requests if one.outcome == NOT_BEGUN] == []
     assert subjects[HANDED_OVER]

@@ -4,7 +4,6 @@ Each test starts from the result of the previous one.
 """
 
 import re
-from collections.abc import Collection
 
 import pytest
 from tests.e2e.running import Outcome
@@ -21,14 +20,12 @@ from tests.real.zone import Zone
 
 pytestmark = pytest.mark.timeout(3600)
 
-#: Their results do not fit the other release, so the cut waits for them.
-AWAITED_IN_THE_CUT: tuple[str, ...] = ()
 #: The monitoring may end these first, once their domain has appeared or gone.
 MONITORED = (
     *("ceph-boot", "ceph-resume", "ceph-power-off", "ceph-terminate"),
     *("undeploy", "shared-persistent", "local-persistent"),
 )
-LONG_BACKUP = "cbt-backup"
+LONG_BACKUP, RESUMED = "cbt-backup", "resume-undeployed"
 WRITES_HZ = 2.0
 
 
@@ -37,24 +34,18 @@ def change_leader(
     administrator: Administrator,
     held: Held,
     *words: str,
-    awaited: Collection[str] = (),
     last: str = "",
 ) -> None:
     """The gates open when the new leader serves.
 
-    :param awaited: these open when the command waits for them, under the old leader.
     :param last: this one opens when the command has nothing else left to do.
     """
     estate, former = zone.estate, zone.estate.leader()
-    handed_over = [name for name in held.requests if name not in awaited]
+    handed_over = [*held.requests]
     with (
         zone.under_writes(words[0], vip_hz=WRITES_HZ),
         administrator.running(*words, "--json", "--verbose") as command,
     ):
-        if awaited:
-            command.wait_for_line(reports.WAITING_BEFORE, timeout_s=COMMAND_TIMEOUT_S)
-            assert estate.leader() == former
-            held.release(*awaited)
         wait_for_new_leader(estate, former, command)
         held.require_running(*handed_over)
         held.release(*{*handed_over} - {last})
@@ -86,20 +77,27 @@ def require_reported(outcome: Outcome, held: Held, names: list[str]) -> None:
     assert re.findall('"interrupted: .*', outcome.out) == []
 
 
+def list_holders(site: FileSite, name: str) -> list[str]:
+    """The new nodes that have a copy of this VM's directory."""
+    search = f"ls -d /var/lib/one/datastores/*/{site.find('vm', name, -1)} || true"
+    return [node for node in site.estate.addresses("a") if site.estate.sh(node, search)]
+
+
 def test_adopt(administrator: Administrator):
     adopt_as_hosts(administrator, LATEST)
 
 
-def test_stand_by(administrator: Administrator):
+def test_stand_by(site: FileSite, administrator: Administrator):
+    TASKS[RESUMED](site, RESUMED)
     administrator.onebaton("rollout", "--until", "held")
     administrator.onebaton("hypervisors", "upgrade")
 
 
 def test_cut_over(site: FileSite, zone: Zone, administrator: Administrator):
+    assert list_holders(site, RESUMED)
     with holding(site, *TASKS) as held:
-        change_leader(
-            zone, administrator, held, "rollout", awaited=AWAITED_IN_THE_CUT, last=LONG_BACKUP
-        )
+        change_leader(zone, administrator, held, "rollout", last=LONG_BACKUP)
+    assert not list_holders(site, RESUMED)
     require_all_intact(site)
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
 

@@ -200,6 +200,19 @@ def delete_snapshot(site: Site, vm: int) -> Request:
     )
 
 
+def snapshot_system(site: Site, vm: int) -> Request:
+    return _add(site, "system snapshot", vm, "TEMPLATE/SNAPSHOT", "snapshotcreate", "by-user")
+
+
+def delete_system_snapshot(site: Site, vm: int) -> Request:
+    before, path = site.read("vm", vm), "TEMPLATE/SNAPSHOT/SNAPSHOT_ID"
+    number = before.findtext(path)
+    call = "snapshotdelete", vm, int(number)
+    return _change_vm(
+        site, "delete system snapshot", before, lambda now: now.findtext(path) != number, *call
+    )
+
+
 def resize(site: Site, vm: int) -> Request:
     before = site.read("vm", vm)
     size = size_of(before) + 1
