@@ -190,7 +190,8 @@ class FileSite(Site):
         vm = self.read("vm", number)
         name, domain = vm.findtext("NAME"), f"one-{number}" * (state_of(vm) == RUNNING)
         before = self.read_ledger().disks[name]
-        content = self._append_block(before, *self.locate_disk(vm), domain, operations.size_of(vm))
+        host, path = self.estate.hypervisors[host_of(vm)], self.locate_disk(vm)[1]
+        content = self._append_block(before, host, path, domain, operations.size_of(vm))
         with self.recording() as ledger:
             ledger.disks[name] = content
             disk = vm.find("TEMPLATE/DISK")
