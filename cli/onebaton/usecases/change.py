@@ -168,7 +168,10 @@ class Change:
 
         def recover_first(world: World, plan: Plan) -> Clearance:
             is_complete = all(isinstance(step, Destroy) for step in plan.steps)
-            if finish(world) if is_complete else deliver(world):
+            if is_complete and finish(world):
+                return Clearance.OBSERVE_AGAIN
+            # A result's files may take long to copy, and the zone's redundancy comes first.
+            if not is_complete and world.quorum.tolerance > 0 and deliver(world):
                 return Clearance.OBSERVE_AGAIN
             is_safe = world.quorum.tolerance > 0 and world.quorum.healthy == world.quorum.voters
             if (not plan.steps or (is_staged and is_safe)) and recover(world):
