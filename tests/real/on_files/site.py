@@ -153,9 +153,6 @@ class FileSite(Site):
         name = vm.findtext("NAME")
         if request.kind in ("deploy", "resume", "migrate"):
             self._wait_for_driver(vm)
-        if request.kind in ("power off", "undeploy", "stop", "suspend"):
-            host = self.estate.hypervisors[host_of(vm)]
-            self.estate.run_script(host, "forget_domain.sh", VM=request.id)
         if request.kind == "deploy" and (image := vm.findtext("TEMPLATE/DISK/IMAGE")):
             leader = wait_until("a leader", self.estate.leader, interval_s=1)
             first_line = self.estate.sh(leader, f"head -n 1 /var/log/one/{request.id}.log")

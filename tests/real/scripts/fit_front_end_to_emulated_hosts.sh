@@ -7,3 +7,6 @@ cd /etc/one
 sed -i 's/"-t 15 -r 0 kvm"/"-t 40 -r 0 kvm -p"/' oned.conf
 # At the default periods, the probes of two hypervisors keep half a processor busy.
 sed -i -E 's/^( *STATE_VM *=) *[0-9]+/\1 30/; s/^( *MONITOR_VM *=) *[0-9]+/\1 120/' monitord.conf
+# The agent reports a domain as running for three periods after its end, and oned ignores that for
+# only 30 s.
+sed -i 's/^:times_missing:.*/:times_missing: 0/' /var/lib/one/remotes/etc/im/*/probe_db.conf
