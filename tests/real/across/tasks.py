@@ -131,16 +131,17 @@ def delete_image(site: FileSite, name: str) -> Task:
     """On Ceph, where the checker would find its volume."""
     template = f"NAME = {new_name(name)}\nTYPE = DATABLOCK\nSIZE = {DISK_MIB}"
     image = site.create_image(template, CEPH_IMAGES)
+    begin = partial(begin_deletion, site, image)
+    return Task(f"^rbd .* rm one/one-{image}$", begin, lambda _request: None)
 
+
+def begin_deletion(site: FileSite, image: int) -> Request:
     def judge(pool) -> str:
         state = pool.findtext(f"IMAGE[ID='{image}']/STATE")
         return {None: COMPLETED, IMAGE_ERROR: FAILED}.get(state, "")
 
-    def begin() -> Request:
-        site.call("image.delete", image)
-        return Deletion(name, "image", image, judge)
-
-    return Task(f"^rbd .* rm one/one-{image}$", begin, lambda _request: None)
+    site.call("image.delete", image)
+    return Deletion("delete image", "image", image, judge)
 
 
 def import_app(site: FileSite, name: str) -> Task:
@@ -191,6 +192,7 @@ _HABITS = {
     "snapshot": Habit(operations.snapshot, SYSTEM, "snapshot-create {uuid}"),
     "resize": Habit(operations.resize, SYSTEM, _RESIZE),
     FAILING: Habit(operations.resize, SYSTEM, _RESIZE),
+    "undeploy-transfer": Habit(operations.undeploy, SSH_SYSTEM, "^tar .* -cf - {id}$"),
     # The command names only the datastore, so this VM has its own.
     "resume-undeployed": Habit(
         resume_directly,

@@ -46,7 +46,7 @@ def test_cut_over(site: FileSite, zone: Zone, administrator: Administrator):
 
 
 def test_roll_back(site: FileSite, zone: Zone, administrator: Administrator):
-    with holding(site, "live-migrate", "ceph-snapshot", "download") as held:
+    with holding(site, "live-migrate", "ceph-snapshot", "undeploy-transfer") as held:
         change_leader(zone, administrator, held, "rollback", "--yes")
     require_all_intact(site)
     zone.verify(HAND_BUILT, FIRST, led_by=["a", HAND_BUILT])

@@ -11,13 +11,13 @@ from xml.etree.ElementTree import Element
 
 from tests.e2e.running import wait_until
 from tests.real.across.site import CEPH_BASE, CEPH_SYSTEM
-from tests.real.across.tasks import TASKS
+from tests.real.across.tasks import TASKS, begin_deletion
 from tests.real.cloud import TIMEOUT_S
 from tests.real.estate import Estate
 from tests.real.in_use import operations as ops
 from tests.real.in_use.operations import AT_REST, COMPLETED, RUNNING, Request, state_of
 from tests.real.in_use.site import SYSTEM
-from tests.real.on_files.ledger import BLOCK_BYTES, DISK_MIB
+from tests.real.on_files.ledger import BLOCK_BYTES, DISK_MIB, checksum_of
 from tests.real.on_files.patient import PatientSite
 from tests.real.on_files.site import SSH_SYSTEM
 
@@ -81,9 +81,21 @@ class Workload:
             next(next(turns))
 
     def _use_images(self) -> Iterator[None]:
+        images = []
         for name in itertools.cycle(IMAGE_TASKS):
             task = TASKS[name](self._site, name)
-            yield self._watch(task.begin(), task.record)
+            yield self._watch(request := task.begin(), task.record)
+            images += [request.id] * (request.outcome == COMPLETED)
+            if len(images) > len(IMAGE_TASKS):
+                yield self._check_and_delete(images.pop(0))
+
+    def _check_and_delete(self, number: int) -> None:
+        site, image = self._site, self._site.read("image", number)
+        with site.recording() as ledger:
+            expected = checksum_of(ledger.images.pop(image.findtext("NAME")))
+        leader = wait_until("a leader", site.estate.leader, interval_s=1)
+        assert site.read_checksum(*site.locate_image(image.findtext("SOURCE"), leader)) == expected
+        self._watch(begin_deletion(site, number), lambda _request: None)
 
     def _use_vm(self, datastore: int) -> Iterator[None]:
         site, turns = self._site, itertools.cycle(ROUTINES[datastore])
