@@ -103,8 +103,7 @@ def _find_stranded(context: Context, world: World) -> tuple[str, ...] | Unknown:
         found = context.operations.survey(leader_of(world))
     except OnebatonError as error:
         return Unknown(error.message)
-    kept = context.courier.list_kept()
-    found = [op for op in found if not any(drivers.may_have(op) for drivers in kept)]
+    found = context.courier.without_kept(found)
     return tuple(str(op) for op in found if op.origin in (Origin.FORMER, Origin.OLD))
 
 

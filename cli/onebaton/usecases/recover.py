@@ -12,7 +12,7 @@ from onebaton.views import ReportView
 def recover_operations(context: Context) -> ReportView:
     require_no_clone(context, "the hypervisors")
     context.platform.check()
-    found = context.operations.survey(leader_of(observe(context)))
+    found = context.courier.without_kept(context.operations.survey(leader_of(observe(context))))
     origins = [Origin.FORMER]
     if old := [operation for operation in found if operation.origin is Origin.OLD]:
         for operation in old:

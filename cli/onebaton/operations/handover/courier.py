@@ -14,6 +14,7 @@ from onebaton.model.world import Member, World
 from onebaton.operations.handover.delivery import Delivery
 from onebaton.operations.handover.model import KeptDrivers, Spool
 from onebaton.operations.handover.ports import Drivers
+from onebaton.operations.model import Operation
 from onebaton.operations.ports import Operations
 from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
@@ -71,6 +72,10 @@ class Courier:
 
     def list_kept(self) -> tuple[KeptDrivers, ...]:
         return self.note.load() or ()
+
+    def without_kept(self, operations: Sequence[Operation]) -> list[Operation]:
+        records = self.list_kept()
+        return [op for op in operations if not any(kept.may_have(op) for kept in records)]
 
     def keep(self, leader: Member) -> None:
         """The record comes first: no driver may run unknown to the recovery."""

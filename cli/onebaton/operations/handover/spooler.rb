@@ -93,13 +93,17 @@ class Spooler
     nil
   end
 
-  # The database does not change until a server starts here again.
+  # The database does not change until a server starts here again. Without a complete list, no
+  # result is delivered, and no operation is recovered until the drivers have finished.
   def save_operations
     File.open("#{@spool}/operations.new", 'w') do |file|
-      system('timeout', (120 * @factor).to_s, 'bash', '-euo', 'pipefail', 'stamps.sh', out: file)
+      next unless system('timeout', (120 * @factor).to_s, 'bash', '-euo', 'pipefail', 'stamps.sh', out: file)
+
       file.fsync
       File.rename(file.path, "#{@spool}/operations")
     end
+  rescue SystemCallError => e
+    warn e.message
   end
 
   def collect
