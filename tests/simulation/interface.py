@@ -28,6 +28,7 @@ from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, R
 from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.image import Image
+from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord
 from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
@@ -82,6 +83,7 @@ INPUTS = {
     "file:hypervisors": MaintenanceRecord,
     "file:hypervisors-plan": HostsArtefact,
     "file:recovery": RecoveryRecord,
+    "file:kept-drivers": KeptDrivers,
 }
 #: Marks a key or an option that cannot be left out.
 REQUIRED = " required"

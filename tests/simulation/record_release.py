@@ -14,6 +14,7 @@ from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, die, simulate
 from tests.fakes.simulated.cutover import NEXT
+from tests.fakes.simulated.drivers import UNKNOWN_DRIVERS
 from tests.fakes.simulated.federation import OTHER, OTHER_ZONES
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.single import Single
@@ -163,6 +164,7 @@ def interrupt_recovery(zone: Commands) -> None:
 
     zone.planned()
     zone.cluster.at_point = look
+    zone.cluster.drivers.examination = UNKNOWN_DRIVERS
     zone.killed("rollout")
 
 
