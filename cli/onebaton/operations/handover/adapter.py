@@ -19,45 +19,52 @@ from onebaton.operations.handover.protocol import parse_results
 from onebaton.operations.survey import TIMEOUT_S, read_history, term_of
 from onebaton.zone.api import image_state, lcm_state_name, vm_state_name
 
-_HERE = "operations/handover"
 _PROGRAMS = ("spooler.rb", "driver.rb", "control_groups.rb", "relay.rb", "processes.rb")
 
 
 @dataclass(frozen=True)
 class SshDrivers(NodeAdapter, Drivers):
     def examine(self, host: SshTarget) -> Examination:
-        found = shell.read_pairs(self._ask(host, "examine.sh", "examining oned's drivers"))
+        script = self._script("operations/handover/examine.sh")
+        found = shell.read_pairs(self._ask(host, script, "examining oned's drivers"))
         return Examination(found.get("obstacle", ""), "is_at_vip" in found)
 
     def keep(self, host: SshTarget, spool: str) -> None:
-        files = {name: shell.text_of(f"{_HERE}/{name}") for name in _PROGRAMS}
-        files |= {name: self._script(f"{_HERE}/{name}") for name in ("database.sh", "stamps.sh")}
+        files = {name: shell.text_of(f"operations/handover/{name}") for name in _PROGRAMS}
+        files["database.sh"] = self._script("operations/handover/database.sh")
+        files["stamps.sh"] = self._script("operations/handover/stamps.sh")
         with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w") as archive:
             for name, text in files.items():
                 member = tarfile.TarInfo(name)
                 member.size = len(text.encode())
                 archive.addfile(member, io.BytesIO(text.encode()))
-        self._ask(host, "keep.sh", "keeping oned's drivers", packed.getvalue(), id=spool)
+        script = self._script("operations/handover/keep.sh", id=spool)
+        self._ask(host, script, "keeping oned's drivers", packed.getvalue())
 
     def hold(self, host: SshTarget) -> None:
-        self._ask(host, "tell.sh", "holding the drivers' results", command="hold")
+        script = self._script("operations/handover/tell.sh", command="hold")
+        self._ask(host, script, "holding the drivers' results")
 
     def cancel(self, host: SshTarget) -> None:
-        self._ask(host, "tell.sh", "returning the drivers to oned", command="cancel")
+        script = self._script("operations/handover/tell.sh", command="cancel")
+        self._ask(host, script, "returning the drivers to oned")
 
     def read(self, host: SshTarget, spool: str) -> Spool:
-        script = self._script(f"{_HERE}/read.sh", id=spool)
+        script = self._script("operations/handover/read.sh", id=spool)
         output = read_archive(self.ssh, host, script, "reading the drivers' results")
         return parse_or_raise(host.name, lambda: parse_spool(output.decode(errors="replace")))
 
     def list_running(self, host: SshTarget) -> Sequence[str]:
-        return self._ask(host, "list_running.sh", "looking for running drivers").split()
+        script = self._script("operations/handover/list_running.sh")
+        return self._ask(host, script, "looking for running drivers").split()
 
     def remove(self, host: SshTarget, spool: str) -> None:
-        self._ask(host, "remove.sh", "removing the delivered results", id=spool)
+        script = self._script("operations/handover/remove.sh", id=spool)
+        self._ask(host, script, "removing the delivered results")
 
     def read_stamps(self, leader: Member) -> Stamps:
-        output = self._ask(leader.host, "stamps.sh", "listing running operations")
+        script = self._script("operations/handover/stamps.sh")
+        output = self._ask(leader.host, script, "listing running operations")
         return parse_or_raise(leader.host.name, lambda: parse_stamps(output))
 
     def read_tenure(
@@ -69,12 +76,10 @@ class SshDrivers(NodeAdapter, Drivers):
 
     def deliver(self, leader: Member, parcels: Sequence[Parcel]) -> None:
         stdin = "".join((*map(_format_parcel, parcels), "end\n")).encode()
-        self._ask(leader.host, "deliver.sh", "delivering results", stdin, term=term_of(leader) or 0)
+        script = self._script("operations/handover/deliver.sh", term=term_of(leader) or 0)
+        self._ask(leader.host, script, "delivering results", stdin)
 
-    def _ask(
-        self, host: SshTarget, name: str, what: str, stdin: bytes = b"", /, **parameters: object
-    ) -> str:
-        script = self._script(f"{_HERE}/{name}", **parameters)
+    def _ask(self, host: SshTarget, script: str, what: str, stdin: bytes = b"") -> str:
         return self.ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what).stdout
 
 
