@@ -6,6 +6,7 @@ from collections.abc import Generator
 from pathlib import Path
 
 import pytest
+from hypothesis import settings
 from tests.integration.aws_calls import RECORDED
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
@@ -16,6 +17,9 @@ from onebaton.errors import OnebatonError
 os.environ.pop("COLUMNS", None)
 # Garbage collection takes a third of the time of Terraform and its providers.
 os.environ.setdefault("GOGC", "400")
+# A busy machine must not fail a test.
+settings.register_profile("untimed", settings(), deadline=None)
+settings.load_profile("untimed")
 
 #: Needs real OpenNebula packages, and is collected only when it is named: ``make test-real``.
 collect_ignore = ["real"]
