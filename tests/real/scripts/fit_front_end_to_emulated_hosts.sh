@@ -10,3 +10,5 @@ sed -i -E 's/^( *STATE_VM *=) *[0-9]+/\1 30/; s/^( *MONITOR_VM *=) *[0-9]+/\1 12
 # The agent reports a domain as running for three periods after its end, and oned ignores that for
 # only 30 s.
 sed -i 's/^:times_missing:.*/:times_missing: 0/' /var/lib/one/remotes/etc/im/*/probe_db.conf
+# oned powers off a VM that a full report lacks, also one that has booted while a slow probe ran.
+sed -i -E 's/^( *SYNC_STATE_VM *=) *[0-9]+/\1 86400/' monitord.conf
