@@ -207,7 +207,7 @@ def _parse_work(rows: Mapping[str, Sequence[Sequence[str]]]) -> DriverWork:
     apps = rows.get("app", ())
     return DriverWork(
         frozenset(vms | {stem_of(source) for source in sources if source}),
-        is_creating="" in sources or any(state == _APP_LOCKED for state, _ in apps),
+        is_creating=bool(vms or sources) or any(state == _APP_LOCKED for state, _ in apps),
         known=frozenset(stem_of(row[-1]) for row in (*apps, *rows.get("image", ()))),
     )
 

@@ -96,7 +96,8 @@ def stem_of(path: str) -> str:
 class DriverWork:
     """The entries that drivers may be changing, by their stems. They follow with the results.
 
-    :param is_creating: a driver creates an image or an app, whose name only it knows so far.
+    :param is_creating: a driver may be writing a new image or a temporary file, whose name only
+        it knows.
     :param known: the images and apps that have a name.
     """
 
