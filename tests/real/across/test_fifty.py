@@ -85,7 +85,7 @@ def test_no_operation_is_harmed(site: FileSite, administrator: Administrator, ca
             for fate, found in switch_over(site, administrator, workload).items():
                 subjects[fate].update(found)
             counts = ", ".join(f"{found.total()} {fate}" for fate, found in subjects.items())
-            say(f"leader change {number} took {time.monotonic() - began:.0f} s; so far {counts}")
+            say(f"leader change {number} took {time.monotonic() - began:.0f} s; total: {counts}")
             workload.require_working()
     say(f"the users' operations: {dict(workload.count_outcomes())}")
     require_all_intact(site)

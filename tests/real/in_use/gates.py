@@ -68,7 +68,7 @@ class Gates:
         self._write(f"{name}.open", "failing")
 
     def list_commands(self, pattern: str) -> list[str]:
-        """Those that the drivers have begun on any host so far, and that match."""
+        """The matching commands that the drivers have started on any host."""
         text = "".join(path.read_text() for path in self._find("commands"))
         return [*filter(re.compile(pattern).search, text.splitlines())]
 

@@ -26,7 +26,7 @@ WAIT_S = 600.0
 POLL_S = 1.0
 #: The leader is looked for again this often.
 OBSERVE_S = 30.0
-#: How often a spool is read or delivered in vain before the wait ends.
+#: The wait ends after this many failed attempts to read or to deliver a spool.
 ATTEMPTS = 3
 NAMED = 5
 
@@ -108,7 +108,7 @@ class Courier:
 
     def _read(self, kept: KeptDrivers, world: World) -> Spool | None:
         is_destroyed = kept.host.identity and kept.host not in (node.host for node in world.nodes)
-        if not is_destroyed and len(self.unread.get(kept.id, ())) < ATTEMPTS:
+        if not is_destroyed and not self._is_silent(kept):
             try:
                 spool = self.drivers.read(kept.host, kept.id)
             except OnebatonError as error:
@@ -119,6 +119,9 @@ class Courier:
         if is_destroyed or is_accepted(f"results:{kept.host.name}", self.accepted):
             self._forget(kept)
         return None
+
+    def _is_silent(self, kept: KeptDrivers) -> bool:
+        return len(self.unread.get(kept.id, ())) >= ATTEMPTS
 
     def _pass_on(self, kept: KeptDrivers, spool: Spool, leader: Member) -> None:
         if spool.is_armed:
@@ -151,7 +154,7 @@ class Courier:
 
     def give_up_if_silent(self, kept: KeptDrivers) -> None:
         """For a machine on whose results no VM and no image depends any longer."""
-        if len(self.unread.get(kept.id, ())) >= ATTEMPTS:
+        if self._is_silent(kept):
             self._forget(kept)
 
     def _forget(self, kept: KeptDrivers) -> None:
@@ -197,7 +200,7 @@ class Courier:
 
     def _list_awaited(self, hosts: Collection[SshTarget] | None) -> list[KeptDrivers]:
         found = (kept for kept in self.list_kept() if hosts is None or kept.host in hosts)
-        return [kept for kept in found if len(self.unread.get(kept.id, ())) < ATTEMPTS]
+        return [kept for kept in found if not self._is_silent(kept)]
 
     def _require_time(
         self, run: Run, awaited: Sequence[KeptDrivers], running: str, waited_s: float
@@ -237,7 +240,7 @@ class Courier:
 
 def _list_rows(kept: KeptDrivers, spool: Spool | None) -> Iterator[OperationRow]:
     found = spool or Spool()
-    stamps = (found.stamps or {}).values() if kept.pending is None else kept.pending
+    stamps = kept.list_pending(found)
     answered = {result.subject for result in found.results if result.number not in kept.settled}
     other = "unknown" if spool is None else "running" if spool.is_running else "interrupted"
     for stamp in stamps:

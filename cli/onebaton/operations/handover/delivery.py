@@ -46,7 +46,7 @@ class Delivery:
     def run(self) -> KeptDrivers:
         """Returns the record after it."""
         kept = self.kept
-        pending = (*(self.spool.stamps or {}).values(),) if kept.pending is None else kept.pending
+        pending = kept.list_pending(self.spool)
         results = [result for result in self.spool.results if result.number not in kept.settled]
         if not results and not pending:
             return replace(kept, pending=())

@@ -116,6 +116,9 @@ class KeptDrivers:
     pending: tuple[Stamp, ...] | None = None
     settled: tuple[int, ...] = ()
 
+    def list_pending(self, spool: Spool) -> tuple[Stamp, ...]:
+        return (*(spool.stamps or {}).values(),) if self.pending is None else self.pending
+
     def may_have(self, operation: Operation) -> bool:
         if self.pending is None:
             return operation.kind != "service"
