@@ -122,9 +122,9 @@ class Recovery:
 
     def _without_kept(self, found: Sequence[Operation]) -> list[Operation]:
         """Nothing is done to an operation for which a former leader's driver may yet answer."""
-        free = [op for op in found if op.origin is not Origin.CURRENT]
+        free = former = [op for op in found if op.origin is not Origin.CURRENT]
         for kept in self._courier.list_kept():
-            own = [op for op in free if kept.may_have(op)]
+            own = [op for op in former if kept.may_have(op)]
             free = [op for op in free if op not in own]
             if not own:
                 self._courier.give_up_if_silent(kept)
