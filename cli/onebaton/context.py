@@ -510,7 +510,7 @@ class Context(contextlib.ExitStack):
 
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
         if not self.removal.gives_up_all and self.config.clone is None:
-            self.courier.clear_for_removal([n.host for n in nodes if n.state is NodeState.RUNNING])
+            self.courier.clear_for_removal(nodes)
         self.removal.clear(nodes)
 
     def _find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:

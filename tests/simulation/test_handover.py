@@ -10,6 +10,7 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import nobody_looks
 from tests.fakes.simulated.commands import Commands, commands, die
 from tests.fakes.simulated.drivers import MESSAGES
+from tests.fakes.simulated.operations import STATES
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_operations import CHANGES, begin_at, each_change, make_tool, recovered
 
@@ -173,3 +174,17 @@ def test_a_node_with_running_drivers_is_not_destroyed_even_without_the_record(zo
     zone.store.delete("kept-drivers.json")
     assert zone.run("replace", "z-a1", "--yes") == 4
     assert "drivers still work there" in zone.err
+
+
+def test_an_unreachable_node_that_was_receiving_a_disk_is_kept(zone: Commands, monkeypatch):
+    monkeypatch.setitem(STATES, "epilog", "EPILOG_UNDEPLOY")
+    cluster, machine = zone.cluster, zone.cluster.machines["z-a1"]
+    cluster.cloud.begin("epilog", HOURS)
+    assert zone.run("replace", "z-a1", "--yes") == STILL_RUNNING
+    cluster.clock.sleep(HOURS)
+    machine.reachable = False
+    assert zone.run("replace", "z-a1", "--yes") == 4, zone.err
+    assert "only copy of VM 0" in " ".join(zone.err.split())
+    assert cluster.machines["z-a1"] is machine
+    zone.run("replace", "z-a1", "--yes", "--accept-loss", "results:z-a1")
+    assert cluster.machines["z-a1"] is not machine

@@ -9,12 +9,13 @@ from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, RefusedError
 from onebaton.lists import name_some
 from onebaton.localfiles.mover import Mover
-from onebaton.model.node import SshTarget
+from onebaton.model.losses import offer_losses
+from onebaton.model.node import Node, NodeState, SshTarget
 from onebaton.model.world import Member, World
 from onebaton.operations.handover.delivery import Delivery
 from onebaton.operations.handover.model import KeptDrivers, Spool
 from onebaton.operations.handover.ports import Drivers
-from onebaton.operations.model import Operation
+from onebaton.operations.model import Operation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
@@ -217,10 +218,14 @@ class Courier:
                 f"deliver the results: {run.resume_command}",
             )
 
-    def clear_for_removal(self, hosts: Sequence[SshTarget]) -> None:
+    def clear_for_removal(self, nodes: Sequence[Node]) -> None:
         """Return only if no driver is known to run on these machines, with or without a record."""
-        hosts = [h for h in hosts if not is_accepted(f"results:{h.name}", self.accepted)]
+        nodes = [n for n in nodes if not is_accepted(f"results:{n.host.name}", self.accepted)]
+        hosts = [node.host for node in nodes if node.state is NodeState.RUNNING]
         self.finish(hosts=hosts)
+        for kept in self.list_kept():
+            if any(n.host == kept.host and n.state is not NodeState.VANISHED for n in nodes):
+                self._require_no_arrivals(kept)
         for host, spools in on_each(hosts, self.drivers.list_running).items():
             if not isinstance(spools, OnebatonError) and spools:
                 raise RefusedError(
@@ -228,6 +233,19 @@ class Courier:
                     resolution=f"Wait until its unit onebaton-drivers-{spools[0]} has ended, then "
                     "run the same command again.",
                 )
+
+    def _require_no_arrivals(self, kept: KeptDrivers) -> None:
+        """Until its result is delivered, the database does not place a disk on that machine."""
+        if (run := self.find_run()) is None or (leader := run.observe().leader) is None:
+            return
+        own = filter(kept.may_have, self.operations.list_running(leader))
+        if vms := [op for op in own if isinstance(op, VmOperation) and op.moves_to_front_end]:
+            name = kept.host.name
+            raise RefusedError(
+                f"{name} cannot be read, and may have the only copy of {name_some(vms)}",
+                resolution=f"Start {name}, and run `onebaton recover`. To destroy it all the same, "
+                f"add: {offer_losses([f'results:{name}'])}",
+            )
 
     def describe(self) -> Iterator[OperationRow]:
         """What is left, as the machines have it now. It changes nothing."""
