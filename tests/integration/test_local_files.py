@@ -252,7 +252,7 @@ def test_what_a_driver_changes_follows_with_its_result(two):
         database.rows(ends, what="ending them")
     assert two.run(two.new, "echo */*") == "0/12 1/abc 1/notes"
     two.run(two.old, "rm -r 0/12")
-    two.mover.take_over(two.new, two.old, ["13"])
+    two.mover.take_over(two.new, two.old, ["12", "13"], failed=["12"])
     assert two.run(two.new, "echo */*") == "0/12 0/13 1/abc 1/notes"
     two.mover.take_over(two.new, two.old, ["12", "download"])
     two.assert_equal()

@@ -3,6 +3,7 @@
 import itertools
 import json
 import random
+from dataclasses import replace
 
 import pytest
 from tests.fakes.danger import DiedError
@@ -15,6 +16,7 @@ from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_operations import CHANGES, begin_at, each_change, make_tool, recovered
 
 from onebaton.errors import StepFailedError
+from onebaton.notes import open_notes
 from onebaton.operations.handover.courier import StillRunningError
 
 HOURS, STILL_RUNNING = 7200.0, 75
@@ -141,6 +143,30 @@ def test_an_object_that_has_moved_on_gets_no_result(zone: Commands, is_asked_aga
     request.owner = cloud.tenure if is_asked_again else None
     assert zone.run("recover") == 0, zone.err
     assert ("it has moved on" in zone.err, cloud.performed) == (True, {})
+
+
+def test_results_without_their_list_of_operations_stay_on_the_former_leader(zone: Commands):
+    cluster = zone.cluster
+    cluster.cloud.begin("resize", HOURS)
+    assert zone.run("switchover") == STILL_RUNNING
+    cluster.clock.sleep(HOURS)
+    ((name, spooler),) = cluster.drivers.spoolers.items()
+    spooler.stamps = None
+    zone.run("recover")
+    assert f"stays in z-a1:/var/lib/onebaton/drivers/{name}" in " ".join(zone.err.split())
+    assert ([*cluster.drivers.spoolers], cluster.cloud.performed["deliver 0"]) == ([name], 0)
+
+
+def test_a_silent_machine_is_remembered_if_an_older_spool_lists_its_operations(zone: Commands):
+    cluster = zone.cluster
+    cluster.cloud.begin("migrate", HOURS)
+    assert zone.run("switchover") == STILL_RUNNING
+    note = open_notes(zone.store, zone.store).drivers
+    (kept,) = note.load()
+    note.save((kept, replace(kept, id="later")))
+    cluster.machines["z-a1"].reachable = False
+    assert zone.run("recover", "--yes") == 1
+    assert [one.id for one in note.load()] == [kept.id, "later"]
 
 
 def test_a_result_that_is_not_stored_is_neither_reported_nor_sent_again(zone: Commands):

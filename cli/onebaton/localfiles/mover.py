@@ -80,11 +80,17 @@ class Mover:
                 with self._warning_of_failure(host):
                     self._fetch_needed(self.link(leader, host))
 
-    def take_over(self, leader: SshTarget, former: SshTarget, names: Iterable[str]) -> None:
-        """Repeat on the leader what a former leader's drivers have done to these entries."""
+    def take_over(
+        self, leader: SshTarget, former: SshTarget, names: Iterable[str], failed: Iterable[str] = ()
+    ) -> None:
+        """Repeat on the leader what a former leader's drivers have done to these entries.
+
+        :param failed: the leader keeps its copies of these: their driver may have lost the files.
+        """
         stems = {*map(stem_of, names)}
+        moved = stems - {*map(stem_of, failed)}
         for found in self.fetch(self.link(leader, former), lambda path: stem_of(path) in stems):
-            if gone := [entry for entry in found.list_consumed() if stem_of(entry.name) in stems]:
+            if gone := [entry for entry in found.list_consumed() if stem_of(entry.name) in moved]:
                 self.disks.retire(leader, found.path, gone)
 
     def clear_follower(self, leader: SshTarget, host: SshTarget) -> None:

@@ -145,7 +145,8 @@ class Courier:
         if kept.pending:
             # One result can end the operations of two objects, one after the other.
             self.clock.sleep(2 * POLL_S * self.deadline_factor)
-        self.drivers.remove(kept.host, kept.id)
+        if not kept.has_leftovers:
+            self.drivers.remove(kept.host, kept.id)
         self._forget(kept)
 
     def _report(self, notes: Collection[str]) -> None:

@@ -42,6 +42,7 @@ class Delivery:
     spool: Spool
     notes: dict[int, str] = field(default_factory=dict, init=False)
     problem: OnebatonError | None = field(default=None, init=False)
+    _has_leftovers: bool = field(default=False, init=False)
 
     def run(self) -> KeptDrivers:
         """Returns the record after it."""
@@ -61,7 +62,11 @@ class Delivery:
                 if self.spool.is_running or stamp.subject in (r.subject for r in results):
                     self.operations.perform(self.leader, booted, Once())
         pending = tuple(stamp for stamp in pending if now.get(stamp.subject) == stamp)
-        return replace(kept, pending=pending, settled=(*kept.settled, *self.notes))
+        settled, has_leftovers = (
+            (*kept.settled, *self.notes),
+            kept.has_leftovers or self._has_leftovers,
+        )
+        return replace(kept, pending=pending, settled=settled, has_leftovers=has_leftovers)
 
     def _deliver(
         self, results: Sequence[Result], pending: tuple[Stamp, ...], now: Stamps
@@ -92,10 +97,12 @@ class Delivery:
                 other = now.get(result.subject)
                 ends_other = other is not None and protocol.is_awaited(result, other)
                 is_due = stamp is None and protocol.needs_no_state(result) and not ends_other
-            if not is_due:
+            if not is_due and self.spool.stamps is None:
+                self._leave(result, "the list of operations at the leader change is missing")
+            elif not is_due:
                 self._drop(result, "it has moved on")
             elif not self._fits(result):
-                self._drop(result, f"the result of {self.kept.release} does not fit this release")
+                self._leave(result, f"the result of {self.kept.release} does not fit this release")
             else:
                 yield result
 
@@ -112,8 +119,11 @@ class Delivery:
         names = {name for pair in stamps.items() for name in protocol.list_names(*pair)}
         if not names or self.kept.host == self.leader.host:
             return [*results]
+        failed = {
+            n for r, s in stamps.items() if not r.is_success for n in protocol.list_names(r, s)
+        }
         try:
-            self.mover.take_over(self.leader.host, self.kept.host, names)
+            self.mover.take_over(self.leader.host, self.kept.host, names, failed)
         except OnebatonError as error:
             # One image that does not fit must not keep all other results back.
             if len(results) > 1:
@@ -157,6 +167,11 @@ class Delivery:
 
     def _drop(self, result: Result, reason: str) -> None:
         self.notes[result.number] = f"not delivered: {self._describe(result)}: {reason}"
+
+    def _leave(self, result: Result, reason: str) -> None:
+        self._has_leftovers = True
+        place = f"{self.kept.host.name}:/var/lib/onebaton/drivers/{self.kept.id}"
+        self._drop(result, f"{reason}. The result stays in {place}")
 
     def _find_stamp(self, result: Result) -> Stamp | None:
         """The operation that the result belongs to."""

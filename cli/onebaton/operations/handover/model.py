@@ -107,6 +107,7 @@ class KeptDrivers:
     :param command: which changed the leader.
     :param pending: the operations of the kill that have not ended; ``None`` until they are read.
     :param settled: the numbers of the results that were delivered, or never will be.
+    :param has_leftovers: a result cannot be delivered, although its operation may still wait.
     """
 
     id: str
@@ -115,6 +116,7 @@ class KeptDrivers:
     command: str
     pending: tuple[Stamp, ...] | None = None
     settled: tuple[int, ...] = ()
+    has_leftovers: bool = False
 
     def list_pending(self, spool: Spool) -> tuple[Stamp, ...]:
         return (*(spool.stamps or {}).values(),) if self.pending is None else self.pending
