@@ -8,8 +8,8 @@ from xml.etree.ElementTree import Element, fromstring
 from tests.e2e.running import wait_until
 from tests.kvm.hosts import WITH_TAP_DEVICES
 from tests.real.cloud import TIMEOUT_S
-from tests.real.estate import FRONT_ENDS, HAND_BUILT, Estate
-from tests.real.hand_built import SHARED, configure_zone, start_machines
+from tests.real.estate import FRONT_ENDS, Estate
+from tests.real.hand_built import SHARED, configure_single, configure_zone, start_machines
 from tests.real.images import FILE_HYPERVISOR
 from tests.real.in_use import operations
 from tests.real.in_use.checker import volumes_of
@@ -49,22 +49,30 @@ class FileEstate(Estate):
     image_scripts = (*Estate.image_scripts, FITTING)
 
 
-def build_file_site(estate: FileEstate, packages: Packages) -> None:
+def build_file_site(estate: FileEstate, packages: Packages, size: int = len(FRONT_ENDS)) -> None:
     roles = dict.fromkeys(estate.hypervisor_names, FILE_HYPERVISOR)
-    start_machines(estate, packages, (*FRONT_ENDS, *roles), *WITH_TAP_DEVICES, roles=roles)
+    machines = (*[*FRONT_ENDS][:size], *roles)
+    start_machines(estate, packages, machines, *WITH_TAP_DEVICES, roles=roles)
     configure_file_zone(estate, IMAGES, SYSTEM)
     FileSite(estate).set_up()
+
+
+def build_single_file_site(estate: FileEstate, packages: Packages) -> None:
+    build_file_site(estate, packages, size=1)
 
 
 def configure_file_zone(estate: FileEstate, *shared_datastores: int) -> None:
     for host in estate.hypervisors:
         estate.run_script(host, "install_gates.sh")
-    for address in estate.addresses(HAND_BUILT):
+    for address in (front_ends := estate.running()):
         estate.run_script(address, FITTING)
         estate.run_script(address, "fit_front_end_to_emulated_hosts.sh")
-    configure_zone(estate)
+    if len(front_ends) == 1:
+        configure_single(estate, front_ends[0])
+    else:
+        configure_zone(estate)
     shared = " ".join(map(str, shared_datastores))
-    for address in (*estate.addresses(HAND_BUILT), *estate.hypervisors):
+    for address in (*front_ends, *estate.hypervisors):
         estate.run_script(address, "link_datastores.sh", DATASTORES=shared, SHARED=SHARED)
 
 

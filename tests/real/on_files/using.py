@@ -78,11 +78,14 @@ def wait_for_new_leader(estate: Estate, former: str, command: Running) -> str:
 
 def adopt_as_hosts(administrator: Administrator, version: str) -> None:
     """Adopt the front-ends as the podman hosts of their successors, then bake and rehearse."""
-    front_ends = administrator.estate.addresses(HAND_BUILT)
+    estate = administrator.estate
+    front_ends = estate.addresses(HAND_BUILT)[: estate.size]
     administrator.adopt("--version", version, upgrades_hosts=True)
     administrator.accept_proposals()
     with administrator.edit() as settings:
         assert settings["platform"]["hosts"] == front_ends
+        if estate.own_address:
+            settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
         # The users' VMs take the place of a canary.
         del settings["verify"]
     with ThreadPoolExecutor() as pool:
