@@ -1,6 +1,7 @@
 """Many leader changes under a workload that nothing holds, so that some hit an operation's edge.
 
-``LEADER_CHANGES`` sets their number.
+``LEADER_CHANGES`` sets their number. Users begin no operation while a follower restarts, which
+would double the duration on two processors.
 """
 
 import os
@@ -13,7 +14,7 @@ from tests.e2e.running import wait_until
 from tests.real.across.adoption import move_to_nodes
 from tests.real.across.checker import require_all_intact
 from tests.real.across.workload import NOT_BEGUN, Workload
-from tests.real.administrator import Administrator
+from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
 from tests.real.in_use import operations
 from tests.real.on_files.ledger import checksum_of
 from tests.real.on_files.site import FileSite
@@ -58,7 +59,13 @@ def switch_over(
     site: FileSite, administrator: Administrator, workload: Workload
 ) -> dict[str, set[str]]:
     """Returns the subjects of each fate."""
-    former, outcome = site.estate.leader(), administrator.run("switchover", "--verbose")
+    former = site.estate.leader()
+    with administrator.running("switchover", "--verbose") as command:
+        command.wait_for_line(r"\] done in", timeout_s=COMMAND_TIMEOUT_S)
+        workload.may_begin.set()
+        command.wait_for_line(r"\[[3-9]/\d\] restart", timeout_s=COMMAND_TIMEOUT_S)
+        workload.may_begin.clear()
+        outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
     said = " ".join((outcome.err + outcome.out).split())
     fates = {fate: {*re.findall(pattern, said)} for fate, pattern in FATES.items()}
     assert (outcome.status != 0) == bool(fates[LEFT]), outcome.err

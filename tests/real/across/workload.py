@@ -1,4 +1,4 @@
-"""Users who begin one short operation after the other, on files and on Ceph, and never pause."""
+"""Users who begin one short operation after the other, on files and on Ceph."""
 
 import contextlib
 import itertools
@@ -46,6 +46,8 @@ class Workload:
     def __init__(self, estate: Estate) -> None:
         self._site, self._stop = PatientSite(estate), threading.Event()
         self._users: list[Future] = []
+        #: While it is cleared, users only wait for the operations that they have begun.
+        self.may_begin = threading.Event()
         self.requests: list[Request] = []
         #: Subjects that were left to the operator. Their users give them up.
         self.abandoned: set[str] = set()
@@ -78,7 +80,8 @@ class Workload:
     def _alternate(self, routines: tuple[Iterator[None], ...]) -> None:
         turns = itertools.cycle(routines)
         while not self._stop.is_set():
-            next(next(turns))
+            if self.may_begin.wait(POLL_S):
+                next(next(turns))
 
     def _use_images(self) -> Iterator[None]:
         images = []
