@@ -1,7 +1,7 @@
 """Many leader changes under a workload that nothing holds, so that some hit an operation's edge.
 
 ``LEADER_CHANGES`` sets their number. Users begin no operation while a follower restarts, which
-would double the duration on two processors.
+would slow that restart down on two processors.
 """
 
 import os

@@ -62,10 +62,8 @@ class Delivery:
                 if self.spool.is_running or stamp.subject in (r.subject for r in results):
                     self.operations.perform(self.leader, booted, Once())
         pending = tuple(stamp for stamp in pending if now.get(stamp.subject) == stamp)
-        settled, has_leftovers = (
-            (*kept.settled, *self.notes),
-            kept.has_leftovers or self._has_leftovers,
-        )
+        settled = (*kept.settled, *self.notes)
+        has_leftovers = kept.has_leftovers or self._has_leftovers
         return replace(kept, pending=pending, settled=settled, has_leftovers=has_leftovers)
 
     def _deliver(
