@@ -13,6 +13,9 @@ from onebaton.clone.clone import CONFIG_FILE
 from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
+from onebaton.definition.platform import with_revisions
+from onebaton.definition.records import Definition, Definitions
+from onebaton.definition.unrecorded import UnrecordedNodes
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.federation.api import OneFederation
 from onebaton.federation.master import Master
@@ -34,6 +37,8 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, xmlrpc_endpoint
 from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.configuration import Edited
+from onebaton.node.config.edits import read_edits
 from onebaton.node.cutover.auto_restart import SshAutoRestart
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.databases import SshDatabases
@@ -50,6 +55,7 @@ from onebaton.node.inspection.references import find_references
 from onebaton.node.seeding.seed import Seeding
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
+from onebaton.node.state_copy import StateCopies
 from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
 from onebaton.platform.factory import make_platform
@@ -83,6 +89,7 @@ if TYPE_CHECKING:
     from onebaton.operations.handover.courier import Courier, Run
     from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
+    from onebaton.renewal.adapter import SecretFiles
     from onebaton.rollback.ports import Reversal
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
@@ -136,8 +143,10 @@ class Context(contextlib.ExitStack):
         reviewed = config.accept_loss.get(config.image.version, ())
         return AcceptedLosses.parse(self.options.accepted, reviewed)
 
-    def read_secret(self, source: SecretSource, key: str) -> Secret:
-        return resolve(source, key=key, reporter=self.reporter, aws=self.config.secrets)
+    def read_secret(self, source: SecretSource, key: str, whole: bool = False) -> Secret:
+        return resolve(
+            source, key=key, reporter=self.reporter, aws=self.config.secrets, whole=whole
+        )
 
     @cached_property
     def password(self) -> Secret:
@@ -360,7 +369,7 @@ class Context(contextlib.ExitStack):
     def platform(self) -> Platform:
         platform = self._open_platform()
         platform.guard_removals(self._clear_for_removal)
-        return platform
+        return with_revisions(platform, self.definitions)
 
     def _open_platform(self) -> Platform:
         return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh, self)
@@ -388,6 +397,7 @@ class Context(contextlib.ExitStack):
             seeding=self._choose_seeding(),
             reporter=self.reporter,
             clock=self.clock,
+            sources=self.definitions,
         )
 
     def _choose_seeding(self) -> Seeding:
@@ -486,6 +496,28 @@ class Context(contextlib.ExitStack):
         is_clone = self.config.clone is not None
         return adapter.SshReversal(machines.Machines(self._new_nodes, self.reporter, is_clone))
 
+    # What defines the nodes
+
+    @cached_property
+    def definitions(self) -> Definitions:
+        return Definitions(self.store, self.config, self.read_secret)
+
+    def observe_definition(self, host: SshTarget) -> Definition:
+        return UnrecordedNodes(self.ssh, self.config, self.reporter, self.clock).observe(host)
+
+    def read_edited(self, host: SshTarget) -> Edited:
+        return read_edits(self.ssh, host, [vip.address for vip in self.config.zone.vips])
+
+    @cached_property
+    def secret_files(self) -> "SecretFiles":
+        from onebaton.renewal.adapter import SecretFiles
+
+        return SecretFiles(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
+    def state_copies(self) -> StateCopies:
+        return StateCopies(self.ssh, self.config, self.reporter, self.clock)
+
     # What only one machine has
 
     @cached_property
@@ -502,7 +534,7 @@ class Context(contextlib.ExitStack):
         return RemovalGuard(
             self.mover,
             lambda: self.frontends.configuration,
-            self._find_servers,
+            self.find_servers,
             self._list_added,
             self.accepted.items,
             is_vanished_safe=self.config.platform.kind == "podman",
@@ -513,7 +545,7 @@ class Context(contextlib.ExitStack):
             self.courier.clear_for_removal(nodes)
         self.removal.clear(nodes)
 
-    def _find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:
+    def find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:
         """The leader's machine and those of all servers; without a leader, the running nodes."""
         nodes, solo = self.platform.nodes(), self.config.zone.solo_address
         for endpoint in (self.vip_endpoint, *([self.endpoint(solo)] if solo else [])):

@@ -25,3 +25,10 @@ def name_some(values: Sequence[object], limit: int | None = None, *, total: int 
     """``a, b and 3 more``; ``total`` is their number if only the first ones are given."""
     more = max(total, len(values)) - len(values[:limit])
     return ", ".join(map(str, values[:limit])) + (f" and {more} more" if more else "")
+
+
+def list_changes(before: Iterable[str], after: Iterable[str]) -> list[str]:
+    """Lines of ``key: value`` that were removed (-) and added (+), ordered by key."""
+    old, new = {*before}, {*after}
+    lines = sorted(old ^ new, key=lambda line: (line.partition(":")[0], line in new, line))
+    return [f"{'+' if line in new else '-'} {line}" for line in lines]

@@ -48,6 +48,7 @@ COMMANDS = {
     "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
     "fsck": ("health", "check the database of the running zone, and repair its counters"),
     "logs": ("health", "show oned's logs of all servers, merged by time"),
+    "exec": ("health", "run a command on the leader, such as onevm list"),
     "drift": ("health", "show where the zone differs from its configuration"),
     "support": ("health", "pack what a bug report needs into one archive, without secrets"),
     "destroy": ("zone", "destroy all nodes of the cluster"),

@@ -33,6 +33,7 @@ SHARED_OPTIONS = {
     "doctor": "clone version accept_loss json",
     "drift": "version json",
     "drill": "break_lock",
+    "exec": "clone",
     "finalize": "clone accept_loss break_lock yes json",
     "fsck": "clone break_lock",
     "hypervisors plan": "version accept_loss json",

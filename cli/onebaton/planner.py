@@ -65,6 +65,8 @@ class PlanView:
     hosts: Mapping[str, str] = field(default_factory=dict)
     #: An estimate for the front-ends' steps; ``None`` without a rehearsal.
     duration_s: float | None = None
+    #: How the repository differs from the nodes: lines that begin with - or +.
+    changes: tuple[str, ...] = ()
 
 
 def plan_roll(desired: DesiredState, world: World) -> Plan:
@@ -131,6 +133,9 @@ def _roll_reason(situation: Situation, plan: Plan) -> str:
     old, new = len(situation.old), len(situation.new)
     if not plan.steps:
         return "every server is on the wanted image, and nothing else is left"
+    digest = situation.desired.image.digest
+    if old and all(m.node and m.node.spec.image_digest == digest for m in situation.old):
+        return f"{old} of {old + new} servers have outdated settings or files"
     if old:
         return f"{old} of {old + new} servers are not on the wanted image"
     return f"{new} of {situation.desired.size} servers are on the wanted image, and steps remain"

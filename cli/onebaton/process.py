@@ -120,6 +120,12 @@ def run(
     return completed
 
 
+def attach(argv: Sequence[str]) -> int:
+    """Run an operator's own command with this terminal and no timeout; returns its exit status."""
+    status = subprocess.call(list(argv), env=_environment(None))
+    return status if status >= 0 else 128 - status
+
+
 @dataclass(slots=True)
 class Pipe:
     """A running program whose input or output the caller streams."""

@@ -19,6 +19,7 @@ from onebaton.clone.clone import Clone
 from onebaton.clone.scrub import _Rules
 from onebaton.cloud.baseline import Baseline
 from onebaton.config.load import schema as settings_schema
+from onebaton.definition.records import NodeRecord
 from onebaton.errors import Status
 from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import AREAS, DriftView
@@ -28,6 +29,7 @@ from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, R
 from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.image import Image
+from onebaton.node.config.overlay.model import Applied
 from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord
 from onebaton.planner import PlanView
@@ -84,6 +86,8 @@ INPUTS = {
     "file:hypervisors-plan": HostsArtefact,
     "file:recovery": RecoveryRecord,
     "file:kept-drivers": KeptDrivers,
+    "file:definitions": NodeRecord,
+    "file:overlay": Applied,
 }
 #: Marks a key or an option that cannot be left out.
 REQUIRED = " required"

@@ -146,9 +146,9 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
         assert "ada approves the stage handed-over" in said.err
         assert_rolled(cluster, goal)
         assert len(cluster.elections) == 1
-        # Nothing is left of it, but for its reports, and what `verify` compares with.
+        # All that is left are its reports, the nodes' records, and what `verify` compares with.
         left = [k for k in store.content if not k.startswith(("reports/", "journal/"))]
-        assert left == ["cloud.json"]
+        assert sorted(left) == ["cloud.json", "definitions.json", "state-copy.json"]
         assert len(kept(store)) == 3
         cluster.clock.sleep(5.0)
         assert main(["rollout", *words]) == 0
@@ -544,7 +544,7 @@ def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatc
     cluster = running_zone(desired(3))
     words = ["destroy", "-c", str(make_folder(tmp_path / "z"))]
     left = []
-    monkeypatch.setattr(cluster.platform, "apply", left.append)
+    monkeypatch.setattr(cluster.platform, "apply", lambda desired, _: left.append([*desired]))
     with wired(cluster, store):
         assert main(words) == 2
         assert "this would destroy zone z: z-a1, z-a2, z-a3 and all" in capsys.readouterr().err

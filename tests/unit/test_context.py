@@ -17,7 +17,7 @@ from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
-from onebaton.model.zone import Zone
+from onebaton.model.zone import Server, Zone
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.node.seeding.seed_s3 import SeedInParts
 from onebaton.options import Options
@@ -41,7 +41,7 @@ NEWER = replace(
     built_at="2026-01-02T00:00:00Z",
 )
 PRIOR = CutoverRecord(
-    zone=Zone(0, "z", enabled=True, servers=()),
+    zone=Zone(0, "z", enabled=True, servers=(Server(0, "z-a1", "http://10.0.0.11:2633/RPC2"),)),
     leader_id=0,
     node="z-b1",
     schema=Schema("6.10.0", "6.10.0"),

@@ -12,17 +12,23 @@ from onebaton.adoption.hypervisors import examine_hypervisors
 from onebaton.adoption.image import find_target
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
-from onebaton.adoption.survey import Access, survey_zone
+from onebaton.adoption.survey import Access, ForeignZone, survey_zone, vips_of
 from onebaton.config.inventory import InventoryConfig
+from onebaton.config.overlay import DEFAULT_DIRECTORY, OverlayConfig
 from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
-from onebaton.errors import RefusedError, UsageError
+from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.edits import read_edits
+from onebaton.node.config.overlay.directory import read_overlay, write_overlay
+from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
+from onebaton.parallel import on_all
+from onebaton.plural import plural
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
 from onebaton.zone.api import OneZone, session_of
@@ -88,14 +94,33 @@ def adopt_zone(
         if reasons and platform == "kvm":
             draft.notes.append(f"the front-ends cannot host the new nodes: {explain(reasons[0])}")
         entries = [str(entry.value) for entry in draft.proposals if entry.key == "baked"]
+        changes = out.with_name(DEFAULT_DIRECTORY)
         if not force:
             _require_free(directory, entries)
+        reporter.progress("reading OpenNebula's configuration and hooks")
+        _write_changes(draft, ssh, found, changes)
         _copy_key(draft, ssh, found.host, base, force=force)
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
     is_new_series = version_key(draft.version)[:2] != version_key(installed)[:2]
     return Adopted(draft, module, directory, baked, is_new_series or len(found.zone.servers) == 1)
+
+
+def _write_changes(draft: Draft, ssh: Ssh, found: ForeignZone, directory: Path) -> None:
+    """What is left out is still carried over from machine to machine."""
+    vips = [str(address.ip) for _, address in vips_of(found.machine)]
+    try:
+        before = read_overlay(OverlayConfig(directory=str(directory))) if directory.exists() else {}
+        edits = on_all(found.hosts, partial(read_edits, ssh, vips=vips))
+        overlay, warnings = fetch_edits(before, [ServerFiles(h.name, e) for h, e in edits.items()])
+    except OnebatonError as error:
+        draft.notes.append(f"the configuration was not written to {directory}: {error.summary}")
+        return
+    write_overlay(directory, before, overlay)
+    draft.settings["configuration"] = {"directory": directory.name}
+    draft.notes.append(f"wrote your changes of {plural(len(overlay), 'file')} to {directory}")
+    draft.notes += (f"{warning}; new nodes still inherit it" for warning in warnings)
 
 
 def _require_free(directory: Path, entries: list[str]) -> None:

@@ -9,6 +9,7 @@ from onebaton import shell
 from onebaton.adoption import debian
 from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
+from onebaton.model.secret import SUSPECTED_SECRET
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
 
@@ -86,6 +87,7 @@ class Scan:
 def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:
     script = shell.script(
         "adoption/scan.sh",
+        secret=SUSPECTED_SECRET,
         roots="\n".join(debian.SEARCHED),
         pruned="\n".join(debian.MACHINE_STATE),
         most=MAX_FILES,

@@ -93,8 +93,7 @@ search -type f -size -1025k "${is_new[@]}" -print0 | { grep -z -v -x -F -f "$scr
   sed -z -n '1,5000 p' > "$scratch/small"
 xargs -0 -r "$(digest_program)" -z < "$scratch/small" > "$scratch/digests" 2>/dev/null || true
 sed -z -E 's/^(\w+)  /digest\t\1\t/' "$scratch/digests"
-secret='PRIVATE KEY|://[^/@ ]+:[^/@ ]+@|passw(or)?d|passphrase|auth_?pass|secret|token|credential|authorization'
-secret+='|api.?key|community|(pass|pwd?|\bkey|psk)["'\'']?[[:blank:]]*[=:]|[[:blank:]]-p[^ -]|/hooks?/[^ ]*[0-9]|hooks\.'
+: "${secret:?}"  # a pattern
 xargs -0 -r grep -l -Z -i -E -e "$secret" < "$scratch/small" 2>/dev/null | sed -z 's/^/secret\t/' || true
 xargs -0 -r grep -l -Z -I -e '' < "$scratch/small" 2>/dev/null | sed -z 's/^/text\t/' || true
 # A package's script may copy a file of its own into /etc.

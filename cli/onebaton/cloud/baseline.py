@@ -15,8 +15,8 @@ class Baseline:
     :param ports: TCP ports on which it listened at the virtual IP.
     :param answered: those of them that answered the machine that runs onebaton.
     :param monitored: names of the hypervisors that were on, and that it could log in to.
-    :param digest: of the image of the rollout.
-    :param is_verified: the cloud has worked on that image since.
+    :param digest: the build of the rollout.
+    :param is_verified: the cloud has worked on that build since.
     """
 
     passed: tuple[tuple[str, str], ...] = ()
@@ -29,7 +29,7 @@ class Baseline:
     def is_due(self, world: World) -> bool:
         """Whether a node of the rollout leads, and the cloud has not been seen to work since."""
         node = world.leader.node if world.leader is not None else None
-        return not self.is_verified and node is not None and node.spec.image_digest == self.digest
+        return not self.is_verified and node is not None and node.spec.build == self.digest
 
 
 def baselines(store: Store) -> Note[Baseline]:

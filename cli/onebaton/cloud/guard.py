@@ -22,7 +22,7 @@ from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
 from onebaton.ports import Clock
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.rollout.situation import DesiredState, Situation, stage_of
+from onebaton.rollout.situation import DesiredState, Situation, served_cutover, stage_of
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
@@ -116,7 +116,7 @@ class CloudGuard:
                 self._require_like_leader(desired, itinerary.world, nodes)
                 return True
             # A cut-over destroys nothing, and is verified at its very end.
-            is_due = self.is_due(itinerary.world) and not itinerary.world.kept_servers
+            is_due = self.is_due(itinerary.world) and "cut" not in itinerary.stages
             if is_due:
                 self.verify(itinerary.world, recorder, ctx=replace(self.ctx, watch=watch))
             return is_due
@@ -180,9 +180,7 @@ class CloudGuard:
         if findings.checked:
             self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
         if Situation(desired, world).old_leads:
-            self.note.save(
-                self._with_unverified(replace(baseline, digest=desired.image.digest), world)
-            )
+            self.note.save(self._with_unverified(replace(baseline, digest=desired.build), world))
         self._compared |= dict.fromkeys(nodes, ctx.clock.monotonic())
 
     def _with_unverified(self, baseline: Baseline, world: World) -> Baseline:
@@ -201,7 +199,7 @@ class CloudGuard:
     def has_compared(self, desired: DesiredState) -> bool:
         """Whether new nodes of this unfinished rollout have passed, in this run or an earlier."""
         noted = self.note.load()
-        return noted is not None and noted.digest == desired.image.digest and not noted.is_verified
+        return noted is not None and noted.digest == desired.build and not noted.is_verified
 
     def is_due(self, world: World) -> bool:
         """Whether the cloud has not been verified since the leader changed."""
@@ -232,7 +230,8 @@ class CloudGuard:
         is_due = baseline is not None and baseline.is_due(world)
         if findings.failures:
             kept = "The old machines are kept. " if is_due else ""
-            back = " `onebaton rollback` restores them." if kept and world.kept_servers else ""
+            is_cut = (record := served_cutover(world)) is not None and not record.is_rolled
+            back = " `onebaton rollback` restores them." if kept and is_cut else ""
             raise CloudError(
                 findings.failures, f"{kept}Then: {self.again}.{back} {_offer(findings)}"
             )

@@ -146,7 +146,7 @@ class Answer:
     """
 
     shown: "Shown | str | bytes | Iterator[str] | Callable[[], Shown] | None"
-    ends: Status | OnebatonError | None = None
+    ends: int | OnebatonError | None = None
     empty: str = ""
     is_endless: bool = False
     is_detailed: bool = False
@@ -164,7 +164,7 @@ def _shared_options() -> list[Any]:
     return _shared_command().params
 
 
-def command(app: typer.Typer, words: str) -> Callable[[F], F]:
+def command(app: typer.Typer, words: str, **parsing: bool) -> Callable[[F], F]:
     """Add a command that works on a zone, with the parameters of :func:`_shared` that it takes."""
     names = {"config", "state", "plain", "verbose", *SHARED_OPTIONS[words].split()}
 
@@ -175,14 +175,15 @@ def command(app: typer.Typer, words: str) -> Callable[[F], F]:
 
         def invoke(self, ctx: Any) -> None:  # noqa: ANN401 - its class differs between releases
             given = {option: ctx.params.pop(option) for option in names}
-            _run(ctx.invoke(_shared_command().callback, **given), ctx, super().invoke)
+            _run(ctx.invoke(_shared_command().callback, **given), ctx, super().invoke, words)
 
-    return app.command(words.rsplit(maxsplit=1)[-1], cls=Command)
+    return app.command(words.rsplit(maxsplit=1)[-1], cls=Command, context_settings=parsing)
 
 
-def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> None:
+def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words: str) -> None:
     from onebaton.context import Context
     from onebaton.usecases.series import resolve_series
+    from onebaton.usecases.state_copy import recover_state
 
     def confirm(question: str, word: str) -> None:
         if not given.yes:
@@ -195,6 +196,7 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer]) -> No
             with console.open_reporter(plain=given.plain, verbose=given.verbose) as reporter:
                 options = resolve_series(given.options, reporter)
                 call.obj = closing.enter_context(Context(options, reporter, confirm))
+                recover_state(call.obj, words)
                 answer = invoke(call)
             with contextlib.suppress(*[KeyboardInterrupt] * answer.is_endless):
                 _show(answer, given)

@@ -1,4 +1,4 @@
-"""``status``, ``doctor``, ``drift``, ``verify``, ``fsck``, ``report``, ``logs`` and ``support``."""
+"""The commands that look into a zone: ``status``, ``doctor``, ``drift``, ``exec`` and others."""
 
 from pathlib import Path
 from typing import Annotated, Literal
@@ -135,6 +135,23 @@ def logs(
     """
     lines = usecases.logs.stream_logs(call.obj, node, since, errors=errors, follow=follow)
     return Answer(lines, is_endless=follow)
+
+
+@command(app, "exec", allow_interspersed_args=False)
+def execute(
+    call: Call,
+    words: Annotated[
+        list[str] | None, Argument(metavar="[-- COMMAND...]", help="Default: a shell.")
+    ] = None,
+    *,
+    node: Annotated[str | None, Option(help="On this machine, instead of the leader.")] = None,
+    root: Annotated[bool, Option("--root", help="As root, instead of oneadmin.")] = False,
+) -> Answer:
+    """Run a command on the leader, e.g. `onebaton exec -- onevm list`.
+
+    It gets this terminal and standard input, and has no timeout. The status is the command's.
+    """
+    return Answer(None, usecases.execute.execute(call.obj, words or (), node, as_root=root))
 
 
 @command(app, "support")

@@ -108,7 +108,9 @@ def inventory(
     fetch: Annotated[
         bool,
         Option(
-            "--fetch", help="Also copy the baked files from the servers into inventory.directory."
+            "--fetch",
+            help="Also copy the baked files from the servers into inventory.directory, and "
+            "the edits of OpenNebula's configuration and hooks into configuration.directory.",
         ),
     ] = False,
 ) -> Answer:

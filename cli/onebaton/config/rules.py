@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from onebaton.config.aws import AwsConfig
 from onebaton.config.distributions import named_by_base, system_of_repository
+from onebaton.config.inventory import covers
 from onebaton.config.packages import describe_removal, is_removed
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig, NetworkConfig
@@ -207,6 +208,9 @@ def _base_of_repository(config: ClusterConfig) -> Iterator[Conflict]:
 def _one_fate(config: ClusterConfig) -> Iterator[Conflict]:
     if config.inventory is not None:
         yield from config.inventory.find_second_fates()
+    for path in config.configuration.secret_files if config.configuration else ():
+        if not any(entry and covers(entry, path) for entry in config.fates.carried):
+            yield "configuration.secrets", f"{path} must be in inventory.carried too"
 
 
 def _encryption(config: ClusterConfig) -> Iterator[Conflict]:

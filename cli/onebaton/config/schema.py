@@ -20,6 +20,7 @@ from onebaton.config.distributions import Distribution, named_by_base
 from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
+from onebaton.config.overlay import OverlayConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.types import (
@@ -691,6 +692,8 @@ class ClusterConfig(Section):
     oned: OnedConfig = OnedConfig()
     inventory: InventoryConfig | None = None
     """The fate of each item that the front-ends have and a fresh image lacks."""
+    configuration: OverlayConfig | None = None
+    """Your changes of OpenNebula's configuration, your hooks, and their secrets."""
     verify: VerifyConfig | None = None
     """Cloud checks after a rollout or a restore, and in `onebaton verify`."""
     rollout: RolloutConfig = RolloutConfig()

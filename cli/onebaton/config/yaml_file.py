@@ -315,6 +315,16 @@ class YamlFile:
         return ""
 
 
+def find_syntax_error(text: str) -> tuple[int, str] | None:
+    """The line of the first error in any YAML, and a description that quotes nothing."""
+    try:
+        list(YAML(typ="safe", pure=True).parse(text))
+    except YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        return mark.line + 1 if mark else 1, "this is no valid YAML: check quotes and indentation"
+    return None
+
+
 def _no_break_hint(text: str) -> str:
     """Point to the first no-break space outside comments; text from web pages often has one."""
     for number, line in enumerate(text.split("\n"), start=1):

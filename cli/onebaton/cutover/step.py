@@ -176,6 +176,7 @@ def record_cutover(world: World, step: CutOver) -> CutoverRecord:
         schema=leader.facts.schema,
         version=leader.version,
         image_digest=node.spec.image_digest,
+        revision=node.spec.revision,
         way=step.method,
         phase=CutoverPhase.CUTTING,
         began_at=0.0,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
-from onebaton.model.facts import ConfigChange, Examination, Undecided, Unknown
+from onebaton.model.facts import ConfigChange, Examination, ServedCertificate, Undecided, Unknown
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
@@ -42,6 +42,7 @@ class Checkup:
     :param references: to the front-ends, in their configuration and in the pools.
     :param stranded: the operations that a former leader has left.
     :param rollback_obstacles: why a rollback cannot keep the writes; ``None`` without a cut-over.
+    :param certificates: that each machine served at the time ``checked_at``.
     """
 
     window_s: float
@@ -54,6 +55,8 @@ class Checkup:
     references: tuple[Reference, ...] | Unknown = ()
     stranded: tuple[str, ...] | Unknown = ()
     rollback_obstacles: tuple[Finding, ...] | Unknown | None = None
+    certificates: Mapping[str, Sequence[ServedCertificate] | Unknown] = field(default_factory=dict)
+    checked_at: float = 0.0
 
     @property
     def carried(self) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 Whatever cannot be observed is a difference too: an unreachable machine may be in any state.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
@@ -64,6 +64,8 @@ class DriftInputs:
     :param undecided: additions that are not in the inventory.
     :param has_inventory: the configuration has that section; without it, these are only warnings.
     :param in_maintenance: the error of each hypervisor that an upgrade has left out of service.
+    :param repository: how the nodes differ from what the repository describes.
+    :param compared: the servers whose edits are among those differences.
     """
 
     desired: DesiredState
@@ -81,6 +83,8 @@ class DriftInputs:
     has_inventory: bool = False
     survey: CloudSurvey | Unknown = field(default_factory=CloudSurvey)
     in_maintenance: Mapping[str, str] = field(default_factory=dict)
+    repository: tuple[Deviation, ...] = ()
+    compared: frozenset[str] = frozenset()
 
     @cached_property
     def situation(self) -> Situation:
@@ -252,7 +256,7 @@ def configuration(inputs: DriftInputs) -> Iterator[Deviation]:
         found = inputs.configured.get(member.host.name)
         if isinstance(found, NodeConfiguration):
             yield from _settings(inputs, member, found)
-            yield from _edited(node.spec.name, found)
+            yield from () if node.spec.name in inputs.compared else _edited(node.spec.name, found)
         elif found is not None and member.facts is not None:
             remedy = "Restore ssh access, then check again."
             yield node.spec.name, "files that can be read", found.reason, remedy
@@ -292,7 +296,7 @@ def _edited(name: str, found: NodeConfiguration) -> Iterator[Deviation]:
             f"{statement} as in the image",
             f"{edited if statement in now else 'removed'} by hand",
             "Changes are carried over from the server that a new machine is copied from: make "
-            "this one on all servers, or in a script of image.scripts. Or revert it: the "
+            "this one on all servers, or in configuration.directory. Or revert it: the "
             "image's file is beside it, as oned.conf.onebaton-dist.",
         )
 
@@ -303,7 +307,7 @@ def _outliers(inputs: DriftInputs) -> Iterator[Deviation]:
     for member, node in inputs.own:
         found = inputs.configured.get(member.host.name)
         if isinstance(found, NodeConfiguration):
-            of_image.setdefault(node.spec.image_digest, {})[member.host.name] = found
+            of_image.setdefault(node.spec.build, {})[member.host.name] = found
     for machines in of_image.values():
         files = {name: dict(found.files) for name, found in machines.items()}
         for path, groups in differing(files):
@@ -315,7 +319,7 @@ def _outliers(inputs: DriftInputs) -> Iterator[Deviation]:
 
 def _minority(path: str, groups: list[list[str]], same: str) -> Iterator[Deviation]:
     """Report machines that differ from most others; without a majority, all of them in one row."""
-    remedy = "Put the right one into a script of image.scripts and bake, or"
+    remedy = "Put the right one into configuration.directory, or"
     if len(groups[0]) == len(groups[1]):
         remedy += " `onebaton replace` the other."
         yield path, f"{same} everywhere", against(groups), remedy
@@ -397,12 +401,13 @@ def hypervisors(inputs: DriftInputs) -> Iterator[Deviation]:
 
 
 #: All comparisons in display order, by the names that ``--json`` prints.
-AREAS = {
+AREAS: dict[str, Callable[[DriftInputs], Iterable[Deviation]]] = {
     "members": members,
     "nodes": nodes,
     "images": images,
     "terraform": terraform,
     "configuration": configuration,
+    "repository": lambda inputs: inputs.repository,
     "inventory": inventory,
     "versions": versions,
     "vip": vip,

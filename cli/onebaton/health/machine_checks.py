@@ -1,6 +1,7 @@
 """The doctor's checks of the machines."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 from onebaton.config.inventory import is_accepted
 from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
@@ -13,6 +14,7 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
+from onebaton.lists import grouped
 from onebaton.model.facts import (
     CORRUPTION_REMEDY,
     HOOKS,
@@ -22,6 +24,7 @@ from onebaton.model.facts import (
     Unknown,
 )
 from onebaton.model.finding import Finding, Verdict
+from onebaton.plural import plural
 from onebaton.rollout import gates
 
 #: With less free disk space, a database is about to stop.
@@ -379,6 +382,28 @@ def inventory(case: DoctorInputs) -> Iterator[Finding]:
                 "prints the section with all proposals.",
             )
     yield seen("the inventory is complete")
+
+
+@check("certificates", because="any server may lead, and serve its own copy", blocks=False)
+def certificates(case: DoctorInputs) -> Iterator[Finding]:
+    """No served certificate is about to expire."""
+    served, now = [], case.checkup.checked_at
+    for name, answer in case.checkup.certificates.items():
+        if isinstance(answer, Unknown):
+            yield from unknown([name], answer.reason)
+        else:
+            served += [(one, name) for one in answer]
+    for one, names in grouped(served).items():
+        # certbot renews when a third of the lifetime is left.
+        if one.valid_until - now < min(30 * 86400, (one.valid_until - one.valid_from) / 4):
+            day = f"{datetime.fromtimestamp(one.valid_until, UTC):%Y-%m-%d}"
+            verb = "expires" if one.valid_until > now else "has expired"
+            yield warning(
+                f"the certificate of {one.subject} {verb} on {day}",
+                f"{one.unit} serves it on port {one.port} of {', '.join(names)}",
+                "Renew it, then run `onebaton rollout` (docs/day-two.md).",
+            )
+    yield seen(f"{plural(len(served), 'TLS port')} checked")
 
 
 @check(

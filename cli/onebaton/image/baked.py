@@ -2,20 +2,19 @@
 
 import io
 import os
-import re
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
 from onebaton.config.inventory import InventoryConfig
 from onebaton.errors import ConfigError
+from onebaton.model.secret import PRIVATE_KEY
 
 #: File name in the build directory.
 ARCHIVE = "inventory.tar"
 #: Holds the archive's SHA-256, among an image's configuration files.
 DIGEST_FILE = "usr/share/onebaton/inventory.sha256"
 LIMIT_BYTES = 256 << 20
-_PRIVATE_KEY = re.compile(rb"^-----BEGIN [A-Z ]*PRIVATE KEY", re.MULTILINE)
 
 
 def local_copy(fates: InventoryConfig, path: str) -> Path:
@@ -40,12 +39,12 @@ def pack(fates: InventoryConfig) -> bytes:
 
         for kind, names in {"package": fates.packages, **lists}.items():
             add(kind, "".join(f"{name}\n" for name in sorted(names)).encode())
-        for path, content, mode in _read_files(fates):
+        for path, content, mode in read_files(fates):
             add(f"root{path}", content, mode)
     return packed.getvalue()
 
 
-def _read_files(fates: InventoryConfig) -> Iterator[tuple[str, bytes, int]]:
+def read_files(fates: InventoryConfig) -> Iterator[tuple[str, bytes, int]]:
     problems, size = [], 0
     for path in _list_files(fates):
         file = local_copy(fates, path)
@@ -55,7 +54,7 @@ def _read_files(fates: InventoryConfig) -> Iterator[tuple[str, bytes, int]]:
         except OSError as error:
             problems.append(f"{path}: {file}: {error.strerror}")
             continue
-        if _PRIVATE_KEY.search(content):
+        if PRIVATE_KEY.search(content):
             problems.append(f"{path}: holds a private key; move it to inventory.carried")
         yield path, content, 0o755 if os.access(file, os.X_OK) else 0o644
     if size > LIMIT_BYTES:

@@ -21,6 +21,9 @@ T = TypeVar("T")
 IMAGES = "images/"
 CONFIGURATIONS = "configurations/"
 PACKAGES = "packages/"
+INPUTS = "inputs/"
+#: The entries of one image, with their endings.
+OF_AN_IMAGE = {IMAGES: "json", CONFIGURATIONS: "tar.gz", PACKAGES: "txt", INPUTS: "txt"}
 CHANNELS = "channels/"
 REVOKED = "revoked/"
 #: The command that rewrites a damaged entry, by key prefix.
@@ -112,6 +115,13 @@ class Catalogue:
         lines = (self._store.read(_key(PACKAGES, image.name, "txt")) or b"").decode().splitlines()
         return dict(line.split(" ", 1) for line in lines)
 
+    def inputs(self, image: Image) -> Sequence[str]:
+        """See :mod:`onebaton.image.inputs`; empty if an earlier onebaton baked it."""
+        return (self._store.read(_key(INPUTS, image.name, "txt")) or b"").decode().splitlines()
+
+    def add_inputs(self, image: Image, lines: Sequence[str]) -> None:
+        self._store.write(_key(INPUTS, image.name, "txt"), "\n".join(lines).encode())
+
     def get(self, name: str) -> Image | None:
         return self._image(_key(IMAGES, name))
 
@@ -163,9 +173,8 @@ class Catalogue:
 
     def remove(self, name: str) -> None:
         """Delist an image; no error if it is not listed."""
-        self._store.delete(_key(IMAGES, name))
-        self._store.delete(_key(CONFIGURATIONS, name, "tar.gz"))
-        self._store.delete(_key(PACKAGES, name, "txt"))
+        for key in keys_of(name):
+            self._store.delete(key)
 
     def channels(self) -> tuple[Channel, ...]:
         keys = self._store.keys(CHANNELS)
@@ -220,6 +229,10 @@ class Catalogue:
             about="the entry of the image catalogue",
             resolution=_remedy(key),
         )
+
+
+def keys_of(name: str) -> list[str]:
+    return [_key(kind, name, ending) for kind, ending in OF_AN_IMAGE.items()]
 
 
 def _aliases(image: Image) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from typing import Self
 
 from onebaton.model.facts import LogPosition
 from onebaton.model.image import Schema
+from onebaton.model.node import name_build
 from onebaton.model.zone import Zone
 
 #: For ``onedb`` on a whole database: with 50,000 VMs an upgrade took 160 to 195 s.
@@ -88,6 +89,7 @@ class CutoverRecord:
     :param served_at: when the new generation accepted its first write.
     :param accepted: the values of ``--accept-loss``.
     :param rollback: of one that is being undone, it stays until the old databases are put back.
+    :param is_rolled: a later rollout has begun to replace its new nodes.
     """
 
     zone: Zone
@@ -103,6 +105,12 @@ class CutoverRecord:
     served_at: float | None = None
     accepted: tuple[str, ...] = ()
     rollback: RollbackProgress | None = None
+    revision: int = 0
+    is_rolled: bool = False
+
+    def leads_to(self, build: str) -> bool:
+        """Whether a rollout to this build is this cut-over, and not a later one."""
+        return not self.is_rolled and build == name_build(self.image_digest, self.revision)
 
     @property
     def id(self) -> str:

@@ -188,6 +188,18 @@ class Undecided:
 
 
 @dataclass(frozen=True, slots=True)
+class ServedCertificate:
+    """What a TLS service presents to a client that names no site."""
+
+    port: int
+    unit: str
+    subject: str
+    serial: int
+    valid_from: float
+    valid_until: float
+
+
+@dataclass(frozen=True, slots=True)
 class RaftHook:
     """RAFT_LEADER_HOOK or RAFT_FOLLOWER_HOOK in a machine's ``oned.conf``, by its ``role``.
 

@@ -19,13 +19,25 @@ class SshTarget:
     identity: str = ""
 
 
+def name_build(image_digest: str, revision: int) -> str:
+    """A *build* is what the nodes of one generation have in common: an image, and a revision."""
+    return f"{image_digest}+{revision}" if revision else image_digest
+
+
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
+    """``revision`` distinguishes nodes of one image that have other settings or files."""
+
     name: str
     address: str
     image: str
     image_digest: str
     generation: str
+    revision: int = 0
+
+    @property
+    def build(self) -> str:
+        return name_build(self.image_digest, self.revision)
 
 
 class NodeState(Enum):

@@ -1,4 +1,14 @@
-"""A string that is hidden from ``repr``, ``str``, formats, logs and JSON."""
+"""A string that is hidden from ``repr``, ``str``, formats, logs and JSON; and signs of one."""
+
+import re
+
+PRIVATE_KEY = re.compile(rb"^-----BEGIN [A-Z ]*PRIVATE KEY", re.MULTILINE)
+#: Text that may hold a secret, in any case; for ``re`` and for ``grep -E``.
+SUSPECTED_SECRET = (
+    "PRIVATE KEY|://[^/@ ]+:[^/@ ]+@|passw(or)?d|passphrase|auth_?pass|secret|token|credential"  # noqa: S105 - a pattern
+    "|authorization|api.?key|community|(pass|pwd?|\\bkey|psk)[\"']?[ \t]*[=:]|[ \t]-p[^ -]"
+    "|/hooks?/[^ ]*[0-9]|hooks\\."
+)
 
 
 class Secret:

@@ -14,6 +14,7 @@ from onebaton.node.access.reachability import find_reachable
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import carried
+from onebaton.node.config.inherit import NodeSources
 from onebaton.node.config.secrets import NodeSecrets
 from onebaton.node.config.setup import NodeSetup
 from onebaton.node.inspection.facts import facts_script, parse_facts
@@ -46,6 +47,7 @@ class FrontEndFiles:
 class SshFrontEnds(NodeAdapter, FrontEnds):
     password: Secret | None
     seeding: Seeding
+    sources: NodeSources = field(default_factory=NodeSources)
     _warned: set[ConfigChange] = field(default_factory=set)
 
     @property
@@ -67,7 +69,13 @@ class SshFrontEnds(NodeAdapter, FrontEnds):
     @property
     def configuration(self) -> NodeSetup:
         return NodeSetup(
-            self.ssh, self.config, self.reporter, self.clock, self.password, warned=self._warned
+            self.ssh,
+            self.config,
+            self.reporter,
+            self.clock,
+            self.password,
+            warned=self._warned,
+            sources=self.sources,
         )
 
     def facts(self, host: SshTarget) -> FrontEndFacts:

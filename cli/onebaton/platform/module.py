@@ -9,7 +9,7 @@ import hashlib
 import socket
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
@@ -36,6 +36,7 @@ from onebaton.platform.nodes import (
     Machine,
     TerraformPlatform,
     node_of,
+    variables_of,
 )
 from onebaton.platform.podman import boot_container
 from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
@@ -284,7 +285,7 @@ class ModulePlatform(TerraformPlatform):
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:  # noqa: ARG002 - the subnet is the configured one
         first_boot, is_named = self._first_boot(spec), spec.image_digest.startswith(NAMED)
         return {
-            **asdict(spec),
+            **variables_of(spec),
             "address": first_boot.links[0].address,
             "image": spec.image if is_named else str(self._images / spec.image),
             "place": self.network.places.get(spec.address, 0),

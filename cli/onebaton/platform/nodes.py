@@ -109,7 +109,12 @@ class Inventory:
 def spec_from(labels: Mapping[str, str], prefix: str) -> NodeSpec:
     """Read a node's specification from its labels or tags."""
     keys = ("node", "address", "image", "image-digest", "generation")
-    return NodeSpec(*(labels.get(f"{prefix}{key}", "") for key in keys))
+    name, address, image, digest, generation = (labels.get(f"{prefix}{key}", "") for key in keys)
+    return NodeSpec(name, address, image, digest, generation)
+
+
+def variables_of(spec: NodeSpec) -> dict[str, object]:
+    return {key: value for key, value in asdict(spec).items() if key != "revision"}
 
 
 def address_of(resource: str, name: str) -> str:
@@ -192,7 +197,8 @@ def difference(
         elif machine.subnet != subnets.get(spec.address, ""):
             replace[spec.name] = "its subnet changed"
         elif spec.name in recreate:
-            replace[spec.name] = f"it is {machine.node.state.value}"
+            is_stopped = machine.node.state is NodeState.STOPPED
+            replace[spec.name] = "it is stopped" if is_stopped else "its settings changed"
     return Difference(
         create=tuple(create),
         replace=replace,
@@ -505,7 +511,7 @@ class TerraformPlatform(ABC):
         }
 
     def _describe(self, spec: NodeSpec, subnet: str) -> dict[str, object]:
-        return asdict(spec) | {"subnet_id": subnet}
+        return variables_of(spec) | {"subnet_id": subnet}
 
     def _remove_leftovers(self, inventory: Inventory) -> None:
         for name, identity in inventory.leftovers.items():

@@ -225,7 +225,7 @@ class PodmanPlatform(TerraformPlatform):
         return " ".join(shown.stdout.split()[:2])
 
     def remove_image(self, image: Image) -> None:
-        if not self.image_present(image):
+        if self._local_image_problem(image.name, image.digest):
             return
         done = self.podman.run(["image", "rm", image.name], timeout_s=CHANGE_TIMEOUT_S, check=False)
         # Status 2: the image has children or is used by a container (podman-image-rm(1)).
@@ -303,6 +303,9 @@ class PodmanPlatform(TerraformPlatform):
         )
 
     def _image_problem(self, name: str, digest: str) -> str | None:
+        return self._local_image_problem(name, digest)
+
+    def _local_image_problem(self, name: str, digest: str) -> str | None:
         shown = self.podman.run(["image", "inspect", name], check=False)
         if shown.status != 0:
             return "is not on this machine"

@@ -46,6 +46,8 @@ class CutReport:
         last_cutover, size = served_cutover(self._world), len(self._world.members)
         if last_cutover is None or last_cutover.served_at is None:
             return ()
+        if last_cutover.is_rolled:
+            return (*map(ClosingNote, kept_generation(last_cutover)),)
         method = "offline migration" if last_cutover.is_offline else "held stand-by"
         seconds = last_cutover.served_at - last_cutover.began_at
         took = f"the cut ({method}): {seconds:.1f} s from its beginning to the first write"

@@ -181,6 +181,7 @@ def _plan(view: PlanView, *, verbose: bool) -> Parts:
     yield Line(
         f"{view.from_version or 'unknown'} → {view.to_version}, {view.strategy}: {view.reason}"
     )
+    yield from (Line(change, "green" if change[0] == "+" else "red") for change in view.changes)
     if not view.steps:
         yield Line("nothing to do", "green")
     elif verbose:

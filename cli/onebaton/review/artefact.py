@@ -1,8 +1,8 @@
 """The content of a plan file: the steps and their inputs.
 
-The file has the same field names, so changing one changes the format. It holds no secret: only
-digests of the configuration, and nothing that Terraform calls sensitive. Times are seconds since
-the epoch, in UTC.
+The file has the same field names, so changing one changes the format. It holds no secret: of the
+configuration only digests and the changes for nodes, and nothing that Terraform calls sensitive.
+Times are seconds since the epoch, in UTC.
 """
 
 import json
@@ -169,6 +169,7 @@ class Artefact:
     findings: tuple[PlannedFinding, ...]
     warnings: tuple[str, ...]
     carried: tuple[str, ...] = ()
+    changes: tuple[str, ...] = ()
 
     @property
     def waypoints(self) -> tuple[Waypoint, ...]:
@@ -241,5 +242,5 @@ def plain(artefact: WrittenPlan) -> dict[str, object]:
 
 def essence(artefact: Artefact) -> str:
     """Digest over a plan without its times and without what the doctor found."""
-    passing = {"created_at", "expires_at", "findings"}
+    passing = {"created_at", "expires_at", "findings", *["changes"] * (not artefact.changes)}
     return digest_of({key: value for key, value in plain(artefact).items() if key not in passing})

@@ -52,6 +52,7 @@ def compose(
     preview: Preview,  # of first_nodes
     findings: Sequence[Diagnosis],
     carried: tuple[str, ...] = (),
+    changes: tuple[str, ...] = (),
     warnings: tuple[str, ...] = (),
     created_at: float,
     expires_at: float,
@@ -110,6 +111,7 @@ def compose(
         ),
         warnings=(*view.warnings, *warnings),
         carried=carried,
+        changes=changes,
     )
 
 

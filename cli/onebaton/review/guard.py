@@ -15,6 +15,7 @@ from onebaton.hypervisors.step import hosts_in, is_wave
 from onebaton.model.image import short_name
 from onebaton.model.node import StateIdentity
 from onebaton.model.world import World
+from onebaton.renewal.step import STEP_ID as RENEWAL
 from onebaton.review.artefact import Artefact, ListedServer, Waypoint
 from onebaton.review.compose import waypoint_of
 from onebaton.review.use import Deviation, SingleUse, changed_setup
@@ -112,7 +113,7 @@ def changed_steps(artefact: Artefact, plan: Plan, *, fresh: bool) -> list[Deviat
 
     :param fresh: nothing was applied yet, so they must be the whole plan.
     """
-    planned = [step.id for step in artefact.steps if not is_wave(step.id)]
+    planned = [step.id for step in artefact.steps if not is_wave(step.id) and step.id != RENEWAL]
     needed = [step.id for step in plan.steps]
     if fresh:
         is_planned = needed == planned

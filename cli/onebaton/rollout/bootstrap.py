@@ -209,6 +209,8 @@ class BootstrapFirstServer(Step):
         server_id = facts.server_id
         if facts.database is None:
             ctx.frontends.configuration.apply_inventory((), [host])
+            # There is nothing to inherit, but this applies configuration.directory too.
+            ctx.frontends.configuration.inherit_configuration(host, [host], accepted=())
             ctx.frontends.database.create_database(host)
             ctx.frontends.secrets.set_password(host, *ctx.credentials())
             server_id = None

@@ -110,7 +110,7 @@ class StageBoundaries:
         :raises StepFailedError: if the zone was unhealthy during a soak.
         :raises InterruptedRunError: if the operator asked to stop.
         """
-        route = itinerary(world, plan, self.desired.image.digest)
+        route = itinerary(world, plan, self.desired.build)
         if route.must_continue:
             return Clearance.GO
         if self.check_cloud(route) or any(self._leave(stage, route) for stage in route.over):
@@ -366,8 +366,8 @@ class StageBoundaries:
     def _progress(self) -> Progress:
         """The progress of this rollout; a record of another image is ignored."""
         noted = self.note.load()
-        if noted is None or noted.digest != self.desired.image.digest:
-            return Progress(self.desired.image.digest)
+        if noted is None or noted.digest != self.desired.build:
+            return Progress(self.desired.build)
         return noted
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.image import short_name
-from onebaton.model.node import Node, NodeState, machine_of, node_at
+from onebaton.model.node import Node, NodeState, machine_of, name_build, node_at
 from onebaton.model.world import World
 from onebaton.rollout.situation import DesiredState, Replacement, Strategy, served_cutover
 
@@ -38,6 +38,11 @@ class RolloutRecord:
     strangers: tuple[str, ...] = ()
     lacking: tuple[str, ...] | None = None
     steps: tuple[str, ...] = ()
+    revision: int = 0
+
+    @property
+    def build(self) -> str:
+        return name_build(self.digest, self.revision)
 
 
 def goal_of(
@@ -60,13 +65,14 @@ def goal_of(
         endpoints,
         desired.strategy,
         tuple(dict.fromkeys(strangers)),
+        revision=desired.revision,
     )
 
 
-def nodes_of(digest: str, world: World) -> list[Node]:
-    """Nodes of an image, by name, without those that a cut-over left behind."""
+def nodes_of(build: str, world: World) -> list[Node]:
+    """Nodes of a build, by name, without those that a cut-over left behind."""
     kept = {server.address for server in world.kept_servers}
-    nodes = (node for node in world.nodes if node.spec.image_digest == digest)
+    nodes = (node for node in world.nodes if node.spec.build == build)
     return [node for node in nodes if node.spec.address not in kept]
 
 
@@ -77,9 +83,9 @@ def half_done(goal: RolloutRecord | None, world: World) -> list[Node]:
     """
     if goal is None:
         return []
-    if all(m.node is not None and m.node.spec.image_digest == goal.digest for m in world.members):
+    if all(m.node is not None and m.node.spec.build == goal.build for m in world.members):
         return []
-    return nodes_of(goal.digest, world)
+    return nodes_of(goal.build, world)
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +197,7 @@ def conflicting_rollout(
     nodes = half_done(goal, world)
     if goal is None or not nodes:
         return
-    if goal.digest == desired.image.digest:
+    if goal.build == desired.build:
         if goal.strategy != desired.strategy and "swap" in (goal.strategy, desired.strategy):
             yield Finding(
                 "other-strategy",
@@ -205,6 +211,16 @@ def conflicting_rollout(
     listed = {m.server.address for m in world.members}
     joined = [node.spec.name for node in nodes if node.spec.address in listed]
     outside = [node.spec.name for node in nodes if node.spec.address not in listed]
+    if goal.digest == desired.image.digest:
+        # Nodes outside of the zone are simply replaced.
+        if joined:
+            yield Finding(
+                "other-revision",
+                "the repository has changed during an unfinished rollout",
+                f"{', '.join(joined)} joined with the former settings or files",
+                "Undo that rollout (`onebaton abort`), or finish it from its own commit.",
+            )
+        return
     seen = [
         f"{', '.join(names)} {where}"
         for names, where in ((joined, "in the zone"), (outside, "outside of it"))

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.finding import Finding, refuse_if_any
-from onebaton.model.node import NodeState
+from onebaton.model.node import NodeSpec, NodeState
 from onebaton.model.world import Member, World
 from onebaton.rollout.gates import (
     enabled,
@@ -111,7 +111,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     The old machines are gone, so there is no other rollback. It is safe whichever server leads, and
     however many were swapped.
 
-    :param former: the zone on the image it began with (:func:`former_digest`), even if that is
+    :param former: the zone on the image it began with (:func:`find_former`), even if that is
         older or was revoked; ``given_up`` is set.
     """
     situation = Situation(former, world)
@@ -121,10 +121,10 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     return plan_steps(situation, next_in_roll)
 
 
-def former_digest(given_up: DesiredState, world: World) -> str:
-    """Digest of an unfinished swap's original image, which the unswapped machines still run."""
-    found = {m.node.spec.image_digest for m in world.members if m.node is not None}
-    former = found - {given_up.image.digest}
+def find_former(given_up: DesiredState, world: World) -> NodeSpec:
+    """A node with an unfinished swap's original build, which the unswapped machines still have."""
+    specs = (m.node.spec for m in world.members if m.node is not None)
+    former = {spec.build: spec for spec in specs if spec.build != given_up.build}
     if len(former) != 1:
         image = given_up.image
         raise RefusedError(
@@ -134,13 +134,13 @@ def former_digest(given_up: DesiredState, world: World) -> str:
             details=[*sorted(former)] or ["no machine of the original image is left"],
             resolution=RESUME_ROLLOUT,
         )
-    return former.pop()
+    return former.popitem()[1]
 
 
 def next_in_abort(situation: Situation) -> Choice | None:
     leaving = [member for member in situation.world.members if is_new(member, situation)]
     if not leaving:
-        nodes = nodes_of(situation.desired.image.digest, situation.world)
+        nodes = nodes_of(situation.desired.build, situation.world)
         return destroy_nodes(nodes, "of the abandoned generation")
     # Servers that are down go first, because they weaken the quorum.
     member = min(leaving, key=lambda m: (situation.counts(m), -m.server.id))
@@ -157,12 +157,12 @@ def is_new(member: Member, situation: Situation) -> bool:
     If a run was killed after it destroyed a machine and before it deleted the server, only name and
     address identify it: they belong to a generation without old nodes.
     """
-    digest, node = situation.desired.image.digest, member.node
+    build, node = situation.desired.build, member.node
     if node is not None:
-        return node.spec.image_digest == digest
+        return node.spec.build == build
     if member.facts is not None or situation.counts(member):
         return False
-    others = {n.spec.generation for n in situation.world.nodes if n.spec.image_digest != digest}
+    others = {n.spec.generation for n in situation.world.nodes if n.spec.build != build}
     places = [
         situation.desired.specs(slot) for slot in situation.desired.slots if slot not in others
     ]
@@ -191,7 +191,7 @@ def _against_abort(situation: Situation) -> Iterator[Finding]:
 def not_cut_over(situation: Situation) -> Iterator[Finding]:
     yield from no_cutover_in_progress(situation)
     last_cutover = served_cutover(situation.world)
-    if last_cutover is not None and last_cutover.image_digest == situation.desired.image.digest:
+    if last_cutover is not None and last_cutover.leads_to(situation.desired.build):
         yield Finding(
             "already-cut-over",
             "the zone was cut over, and the new generation serves",
@@ -249,7 +249,7 @@ def old_generation_suffices(situation: Situation) -> Iterator[Finding]:
             node.spec.name
             for node in situation.world.nodes
             if node.spec.address not in listed
-            and node.spec.image_digest != situation.desired.image.digest
+            and node.spec.build != situation.desired.build
             and node.state is NodeState.RUNNING
         ]
         yield Finding(
@@ -399,7 +399,7 @@ def begin_replacement(world: World, name: str) -> Replacement:
             resolution="Roll the zone onto nodes of this cluster: `onebaton rollout`.",
         )
     spec = node.spec
-    return Replacement(spec.name, spec.address, node.instance, spec.image_digest)
+    return Replacement(spec.name, spec.address, node.instance, spec.image_digest, spec.revision)
 
 
 def size_of(world: World, replacement: Replacement) -> int:

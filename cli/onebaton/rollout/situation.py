@@ -1,7 +1,7 @@
 """Compares the observed world with the desired state: which servers are new, old, or down.
 
-* A node is **new** if it runs the desired image under a desired name at that name's address. Every
-  other node, and every member without a node (a zone that was not built by onebaton), is **old**.
+* A node is **new** if it has the desired image and revision, and a desired name at its address.
+  Every other node, and every member without a node (an adopted zone), is **old**.
 * A member **counts** if it was observed healthy and caught up. Unknown is unhealthy.
 * Members and nodes are matched by address.
 * After a cut-over the old generation is **kept**, stopped and masked, until the cut-over is
@@ -19,7 +19,7 @@ from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, LogPosition, PremigrationStage
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
 from onebaton.model.losses import NO_LOSSES, AcceptedLosses
-from onebaton.model.node import Node, NodeSpec, NodeState, node_at
+from onebaton.model.node import Node, NodeSpec, NodeState, name_build, node_at
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server, xmlrpc_endpoint
 from onebaton.views import RehearsalView
@@ -80,6 +80,7 @@ class Replacement:
     address: str
     instance: str
     image_digest: str
+    revision: int = 0
 
 
 @dataclass(frozen=True)
@@ -91,7 +92,7 @@ class DesiredState:
         free for the next.
     :param preferred_timeout_ms: election timeout of the server that is to lead next.
     :param replacement: a machine that counts as old, whatever it runs.
-    :param given_up: digest of the image that an aborted swap leaves; empty otherwise. Its machines
+    :param given_up: the build that an aborted swap leaves; empty otherwise. Its machines
         are swapped even if they are unhealthy.
     :param revoked: why the image must not be used any more; empty if it may.
     :param syncs_hypervisors: their drivers are updated at the end of a rollout.
@@ -113,6 +114,11 @@ class DesiredState:
     syncs_hypervisors: bool = False
     has_web_interface: bool = False
     role: str = "standalone"
+    revision: int = 0
+
+    @property
+    def build(self) -> str:
+        return name_build(self.image.digest, self.revision)
 
     def replaces(self, node: Node | None, address: str = "") -> bool:
         """Whether this is the machine to replace; ``address`` decides if the node is gone."""
@@ -138,7 +144,7 @@ class DesiredState:
         name, digest = self.image.name, self.image.digest
         return {
             slot: tuple(
-                NodeSpec(f"{self.zone}-{slot}{i}", address, name, digest, slot)
+                NodeSpec(f"{self.zone}-{slot}{i}", address, name, digest, slot, self.revision)
                 for i, address in enumerate(addresses[: self.size], start=1)
             )
             for slot, addresses in self.slots.items()
@@ -196,7 +202,7 @@ def is_machine_gone(member: Member) -> bool:
 
 def identity(spec: NodeSpec) -> tuple[str, str, str]:
     """What two specs of the same node have in common, even if its image was renamed."""
-    return spec.name, spec.address, spec.image_digest
+    return spec.name, spec.address, spec.build
 
 
 def served_cutover(world: World) -> CutoverRecord | None:
@@ -274,7 +280,13 @@ class Situation:
 
     @cached_property
     def blocking(self) -> tuple[Node, ...]:
+        """Leftovers in the new nodes' places, and before those exist, of another revision."""
         names = {s.name for s in self.targets}
+        if not any(map(self.node_of, self.targets)):
+            own = (
+                n.spec for n in self.leftovers if n.spec.image_digest == self.desired.image.digest
+            )
+            names |= {spec.name for spec in own if spec.revision != self.desired.revision}
         addresses = {s.address for s in self.targets}
         return tuple(
             n for n in self.leftovers if n.spec.name in names or n.spec.address in addresses
@@ -475,9 +487,9 @@ class Situation:
             return True
         if node is None:
             return False
-        if node.spec.image_digest == self.desired.image.digest:
+        if node.spec.build == self.desired.build:
             return member.facts is not None or member.raft is None
-        return node.spec.image_digest == self.desired.given_up
+        return node.spec.build == self.desired.given_up
 
     @property
     def exceeds_desired_size(self) -> bool:

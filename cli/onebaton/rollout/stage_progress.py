@@ -48,7 +48,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The progress of the rollout to the image ``digest``; a stage has ``ended`` after its hook."""
+    """The progress of the rollout to the build ``digest``; a stage has ``ended`` after its hook."""
 
     digest: str
     entered: tuple[Entered, ...] = ()

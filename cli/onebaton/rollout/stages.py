@@ -88,11 +88,11 @@ class Itinerary:
         return text
 
 
-def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
-    """Find the stage of each remaining step of ``plan``, a rollout to ``image_digest``."""
+def itinerary(world: World, plan: Plan, build: str) -> Itinerary:
+    """Find the stage of each remaining step of ``plan``, a rollout to ``build``."""
     steps, leader, last_cutover = plan.steps, world.leader, world.last_cutover
     node = leader.node if leader is not None else None
-    new_leads = node is not None and node.spec.image_digest == image_digest
+    new_leads = node is not None and node.spec.build == build
     if any(isinstance(step, Swap) for step in steps) or (
         # The last machine that was swapped is rejoining.
         new_leads and any(_brings_back(step, world) for step in steps[:1])
@@ -108,7 +108,7 @@ def itinerary(world: World, plan: Plan, image_digest: str) -> Itinerary:
             remaining = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
             return Itinerary(world, plan, stages, remaining)
     was_cut = last_cutover is not None and last_cutover.state is not CutoverState.FINAL
-    if was_cut and last_cutover is not None and last_cutover.image_digest == image_digest:
+    if was_cut and last_cutover is not None and last_cutover.leads_to(build):
         return Itinerary(world, plan, CUT, (CUT[-1],) * len(works))
     return Itinerary(world, plan, ROLL, _assign(works, ROLL))
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         doctor,
         drift,
         drill,
+        execute,
         finalize,
         fsck,
         hypervisors,

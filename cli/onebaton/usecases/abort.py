@@ -60,19 +60,20 @@ def find_begun(context: Context, world: World) -> DesiredState | None:
     image = context.catalogue.by_digest(record.digest) or replace(
         desired.image, name=record.image, digest=record.digest, version=record.version
     )
-    return replace(desired, image=image, strategy=record.strategy)
+    return replace(desired, image=image, strategy=record.strategy, revision=record.revision)
 
 
 def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
     """The remaining steps; RefusedError if there is no safe way back, or no old image."""
     if begun.strategy != "swap":
         return repair.plan_abort(begun, world)
-    digest = repair.former_digest(begun, world)
-    image = find_present_image(context, digest)
+    former = repair.find_former(begun, world)
+    image = find_present_image(context, former.image_digest)
     if image is None:
         raise RefusedError(
             "the image that the swap began with no longer exists",
-            details=[digest],
+            details=[former.image_digest],
             resolution=repair.RESUME_ROLLOUT,
         )
-    return repair.plan_swap_back(replace(begun, image=image, given_up=begun.image.digest), world)
+    back = replace(begun, image=image, revision=former.revision, given_up=begun.build)
+    return repair.plan_swap_back(back, world)

@@ -15,6 +15,7 @@ from onebaton.errors import UsageError
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
 from onebaton.usecases.observation import observe
+from onebaton.usecases.overlay import fetch_overlay
 
 __all__ = ["Access"]
 
@@ -66,9 +67,12 @@ def _require_bakeable(version: str | None) -> None:
 
 
 def propose_inventory(context: Context, *, fetch: bool) -> Update:
-    hosts = [member.host for member in observe(context).leader_first]
+    world = observe(context)
+    hosts = [member.host for member in world.leader_first]
     directory = context.options.config.absolute().parent
     update = update_section(context.ssh, hosts, context.config, directory, fetch=fetch)
     for path in update.fetched:
         context.reporter.note(f"copied {path}")
+    if fetch:
+        fetch_overlay(context, world)
     return update

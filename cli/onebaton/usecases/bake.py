@@ -7,6 +7,7 @@ from onebaton.config.starter import write_new
 from onebaton.context import Context
 from onebaton.image.bake import PackerBuilder, bake_image
 from onebaton.image.catalogue import PackageRow, changed_packages, list_packages
+from onebaton.image.inputs import list_inputs
 from onebaton.model.image import Image
 from onebaton.platform.factory import make_build
 from onebaton.usecases.change import require_no_clone
@@ -32,7 +33,10 @@ def bake_while_locked(context: Context, *, force: bool) -> Image:
         fates=config.fates,
         login=context.read_secret(login, "image.repository.login") if login else None,
     )
-    return bake_image(packer, context.platform, context.catalogue, reporter, force=force)
+    inputs = list_inputs(config)
+    image = bake_image(packer, context.platform, context.catalogue, reporter, force=force)
+    context.catalogue.add_inputs(image, inputs)
+    return image
 
 
 def rebake(context: Context, out: Path | None) -> tuple[Image, tuple[PackageRow, ...]]:

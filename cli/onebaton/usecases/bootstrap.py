@@ -6,6 +6,7 @@ from onebaton.errors import RefusedError
 from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.observation import observe_zone_or_nodes
+from onebaton.usecases.overlay import check_against_image
 from onebaton.views import ReportView
 
 
@@ -23,6 +24,7 @@ def bootstrap(context: Context) -> ReportView:
                 resolution="Add the zone to its federation by the vendor's guide, then adopt it. "
                 "For a lost zone: onebaton restore",
             )
+        check_against_image(context, change.target.image)
         complete_zone(change)
         version = change.target.image.version
         return change.report(f"zone {context.config.zone.name} bootstrapped on {version}")

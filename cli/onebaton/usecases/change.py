@@ -36,6 +36,7 @@ from onebaton.state.lock import Lock
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.operation_wait import OperationWait
+from onebaton.usecases.state_copy import StateCopy
 from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
 
@@ -71,6 +72,7 @@ class Change:
         self._probes: list[ServerProbe] = []
         self._stops = StopRequests(context.reporter)
         self._is_reporting = False
+        self.state_copy = StateCopy(context)
         self._courier_run = context.run = Run(
             command, self.resume_command, partial(observe, context), lock.require
         )
@@ -135,7 +137,7 @@ class Change:
             if probe is not None:
                 self._probes.append(probe)
                 listeners = (probe, *listeners) if probed == "servers" else listeners
-            listeners = (self.recorder, Forecast(context), *listeners)
+            listeners = (self.recorder, Forecast(context), self.state_copy, *listeners)
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(
@@ -345,8 +347,10 @@ class Change:
 def begin_change(context: Context, command: str) -> Iterator[Change]:
     context.platform.check()
     with context.hold_lock(command) as lock:
+        change = Change(context, lock, command)
         try:
-            yield Change(context, lock, command)
+            with change.state_copy.updating(lock.require):
+                yield change
         finally:
             context.run = None
 

@@ -15,6 +15,7 @@ from onebaton.config.starter import Choices, choose_repository, write_config, wr
 from onebaton.config.types import secrets_in
 from onebaton.context import SystemClock
 from onebaton.image.releases import find_newest
+from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.options import Options
 from onebaton.platform.factory import make_module_platform
 from onebaton.report.console import open_reporter
@@ -59,6 +60,7 @@ def check(options: Options, *, files: bool) -> Iterator[str]:
         options = resolve_series(options, reporter)
         path, version, state = options.config, options.version, options.state
         config = load(path, version=version, state=state, files=files, warn=reporter.warn)
+        read_overlay(config.configuration)
         system = check_base(config, reporter.warn)
         for release in sorted(config.accept_loss.keys() - {config.image.version}):
             reporter.warn(f"accept_loss.{release} has no effect: it is not for image.version")

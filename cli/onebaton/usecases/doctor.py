@@ -13,6 +13,7 @@ from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
 from onebaton.model.references import Reference
 from onebaton.model.world import World
+from onebaton.node.access.answers import query_each
 from onebaton.node.config.configuration import unread
 from onebaton.node.config.oned_conf import hook_of
 from onebaton.operations.model import Origin
@@ -26,7 +27,9 @@ from onebaton.usecases.target import Target
 
 def examine(context: Context, *, window_s: float) -> DoctorView:
     context.platform.check()
-    desired, world = Target(context).desired_or_unbaked, observe(context, with_rate=True)
+    target, world = Target(context), observe(context, with_rate=True)
+    desired = target.desired_or_unbaked
+    desired = target.choose(world) if desired.image.digest else desired
     context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")
     inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
     references, stranded = _find_references(context, world), _find_stranded(context, world)
@@ -35,6 +38,9 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
         upgrade = observe_hosts(context, world, "doctor", desired.image.version)
         inputs = replace(inputs, host_findings=tuple(upgrade.run_preflight(world)))
     checkup = replace(checkup, rollback_obstacles=look_for_obstacles(context, world))
+    hosts = [member.host for member in world.members if member.facts is not None]
+    served = query_each(hosts, context.secret_files.list_served)
+    checkup = replace(checkup, certificates=served, checked_at=context.clock.now())
     rows = diagnose(replace(inputs, checkup=checkup, under_way=context.notes.read_pending()))
     is_blocked = any(row.blocks for row in rows)
     return DoctorView(world.zone.name, desired.image.version, context.clock.now(), is_blocked, rows)
@@ -81,7 +87,11 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     hosts = [member.host for member in world.leader_first if member.facts is not None]
     files = context.catalogue.configuration(desired.image) if desired.image.digest else None
     of_image = review_image(config, files, tuple(host.name for host in hosts))
-    return (*review(context.take_inventory(hosts), config), *of_image)
+    # What has left the repository is meant to go.
+    found, provided = context.take_inventory(hosts), context.definitions.list_provided()
+    foreign = {member.host.name for member in world.members if member.node is None}
+    items = (i for i in found.items if i.id not in provided or not foreign.isdisjoint(i.servers))
+    return (*review(replace(found, items=(*items,)), config), *of_image)
 
 
 def _find_references(context: Context, world: World) -> tuple[Reference, ...] | Unknown:

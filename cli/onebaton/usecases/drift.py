@@ -1,18 +1,27 @@
 """``drift``: where the zone differs from its configuration."""
 
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from onebaton.context import Context
-from onebaton.errors import RefusedError
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health import drift
 from onebaton.hypervisors.record import Records
+from onebaton.lists import grouped, name_some
+from onebaton.model.world import World
+from onebaton.node.config.overlay.fetch import ServerFiles
 from onebaton.node.inspection.facts import Configurations
 from onebaton.usecases.doctor import find_undecided
 from onebaton.usecases.observation import observe, survey_cloud
+from onebaton.usecases.outdated import find_unbaked
+from onebaton.usecases.overlay import add_edits, read_servers
+from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
 
 #: Deadline of a call to an address where no server should answer, in seconds.
 STRANGER_S = 2.0
+NAMED = 10
+_ROLL_OUT = "`onebaton plan` shows the steps, `onebaton rollout` runs them."
 
 
 def find_drift(context: Context) -> drift.DriftView:
@@ -33,11 +42,50 @@ def find_drift(context: Context) -> drift.DriftView:
         context.open_api(STRANGER_S, connect_timeout_s=STRANGER_S / 2),
     )
     undecided = find_undecided(context, desired, world)
+    servers = read_servers(context, world) if config.configuration is not None else []
+    outdated = () if why_unbaked else _list_outdated(context, target, world)
     inputs = replace(
         inputs,
+        repository=(*outdated, *_list_edits(servers), *_list_unrenewed(context, world)),
+        compared=frozenset(server.name for server in servers if server.applied.overlay),
         undecided=undecided,
         has_inventory=config.inventory is not None,
         survey=survey_cloud(context, world, log_in=True),
         in_maintenance={r.name: r.error for r in Records(context.store).hosts.values()},
     )
-    return drift.drift_view(inputs, context.clock.now(), context.notes.read_pending())
+    view = drift.drift_view(inputs, context.clock.now(), context.notes.read_pending())
+    return replace(view, notes=(*view.notes, *_list_unfetched(context, servers)))
+
+
+def _list_outdated(context: Context, target: Target, world: World) -> Iterator[drift.Deviation]:
+    describe = target.compare(world).describe
+    names = grouped((line, m.host.name) for m in world.members for line in describe([m.node]))
+    for line, nodes in names.items():
+        sides = (line[2:], "missing") if line[0] == "+" else ("removed", line[2:])
+        yield ", ".join(nodes), *sides, _ROLL_OUT
+    if context.config.image.channel is None and (found := find_unbaked(context, target)):
+        yield target.image.short, "the repository's files", found.evidence, found.remedy
+
+
+def _list_edits(servers: Sequence[ServerFiles]) -> Iterator[drift.Deviation]:
+    remedy = "Revert the edit, or run `onebaton inventory --fetch` and commit the result."
+    for server in servers:
+        for name, keys in server.list_edits():
+            expected = f"{name_some(keys, NAMED)} as in the repository"
+            yield f"{server.name}:/{name}", expected, "edited by hand", remedy
+
+
+def _list_unrenewed(context: Context, world: World) -> Iterator[drift.Deviation]:
+    try:
+        for step in plan_renewal(context, world).steps:
+            yield "secrets", "the newest on all nodes", f"due: {step}", _ROLL_OUT
+    except OnebatonError as error:
+        yield "secrets", "the newest on all nodes", error.message, error.resolution or ""
+
+
+def _list_unfetched(context: Context, servers: Sequence[ServerFiles]) -> Iterator[str]:
+    """Inherited edits, and settings that an upgrade has migrated, are no drift."""
+    before = context.definitions.wanted.overlay
+    after = add_edits(context, before, servers)[0]
+    if names := sorted(n for n in {*before, *after} if before.get(n) != after.get(n)):
+        yield f"`onebaton inventory --fetch` would update {name_some(names, NAMED)}"

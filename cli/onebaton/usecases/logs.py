@@ -8,7 +8,7 @@ from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.model.node import SshTarget
 from onebaton.node.service.oned_log import LogLine, read_logs
-from onebaton.usecases.observation import find_machines
+from onebaton.usecases.observation import find_machines, select_machines
 
 
 def stream_logs(
@@ -18,13 +18,7 @@ def stream_logs(
         begin = time.time() - duration_s(since) if since is not None else None
     except ValueError as error:
         raise UsageError(f"--since: {error}", resolution="Give another time.") from None
-    machines, warn = find_machines(context), context.reporter.warn
-    chosen = [machine for machine in machines if node in (None, machine.name)]
-    if not chosen:
-        raise UsageError(
-            f"there is no node {node!r}",
-            resolution=f"There are {', '.join(machine.name for machine in machines)}.",
-        )
+    chosen, warn = select_machines(find_machines(context), node), context.reporter.warn
     lines = read_logs(context.ssh, chosen, since=begin, errors=errors, follow=follow, warn=warn)
     yield from format_lines(lines, chosen)
 

@@ -41,7 +41,7 @@ def require_nothing_added(
     if taken is None:
         context.reporter.progress("taking the inventory of the old servers again")
         taken = find_undecided(context, desired, world)
-    old = {m.host.name for m in world.members if not _runs_image(m.node, desired)}
+    old = {m.host.name for m in world.members if not _is_new(m.node, desired)}
     added = [
         found
         for found in taken
@@ -59,5 +59,5 @@ def require_nothing_added(
         )
 
 
-def _runs_image(node: Node | None, desired: DesiredState) -> bool:
-    return node is not None and node.spec.image_digest == desired.image.digest
+def _is_new(node: Node | None, desired: DesiredState) -> bool:
+    return node is not None and node.spec.build == desired.build

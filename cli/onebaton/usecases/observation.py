@@ -1,12 +1,12 @@
 """Observes the zone of a context."""
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
-from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.health.hypervisor_checks import describe_incompatible
 from onebaton.model.facts import Unknown
 from onebaton.model.federation import FederatedZone
@@ -110,6 +110,16 @@ def find_machines(context: Context) -> tuple[SshTarget, ...]:
         return seen
     running = (node.host for node in nodes if node.state is NodeState.RUNNING)
     return tuple(dict.fromkeys([*(machine_of(server, nodes) for server in servers), *running]))
+
+
+def select_machines(machines: Sequence[SshTarget], node: str | None) -> list[SshTarget]:
+    """The one of this name; all without a name."""
+    if chosen := [machine for machine in machines if node in (None, machine.name)]:
+        return chosen
+    raise UsageError(
+        f"there is no node {node!r}",
+        resolution=f"There are {', '.join(machine.name for machine in machines)}.",
+    )
 
 
 def list_endpoints(context: Context) -> tuple[str, ...]:

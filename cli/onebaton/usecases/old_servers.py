@@ -25,7 +25,7 @@ def check_cloud(context: Context, world: World, record: CutoverRecord) -> Sequen
     if context.config.clone is not None:
         return (_unknown("cloud", what, "a clone does not reach the cloud"),)
     baseline, reason = baselines(context.store).load(), "no new database can be read"
-    passed = baseline.passed if baseline and baseline.digest == record.image_digest else ()
+    passed = baseline.passed if baseline and record.leads_to(baseline.digest) else ()
     leader = world.leader if has_new_leader(world, record) else None
     for new in sides.new:
         context.reporter.progress(

@@ -1,7 +1,7 @@
 """Decides what is left of a rollout, and composes that for a review."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import onebaton
@@ -9,6 +9,7 @@ from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
 from onebaton.cutover.duration import estimate_duration
+from onebaton.definition.records import digest_overlay
 from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
 from onebaton.health.host_checks import list_warnings
@@ -19,6 +20,7 @@ from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import Preview, StateIdentity
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
+from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.options import Options
 from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll
@@ -34,6 +36,8 @@ from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
 from onebaton.usecases.host_run import list_host_warnings, observe_hosts
 from onebaton.usecases.observation import observe
+from onebaton.usecases.outdated import Differences, compare_repository
+from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
 
 #: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
@@ -49,6 +53,7 @@ class Decision:
     :param waves: of the hypervisors: before the leader changes, and after the last step.
     :param preflight: what was read on the hypervisors for them.
     :param numbered: the ids of the steps as an earlier plan of this rollout has numbered them.
+    :param renewal: of secrets. It comes first, so that new nodes are copied from current ones.
     """
 
     desired: DesiredState
@@ -59,10 +64,16 @@ class Decision:
     host_warnings: tuple[str, ...] = ()
     preflight: FleetUpgrade | None = None
     numbered: tuple[str, ...] = ()
+    differences: Differences = field(default_factory=Differences)
+    renewal: Plan = field(default_factory=Plan)
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        return (*self.differences.warnings, *self.differences.follow_ups, *self.host_warnings)
 
     @property
     def route(self) -> Itinerary:
-        return itinerary(self.world, self.plan, self.desired.image.digest)
+        return itinerary(self.world, self.plan, self.desired.build)
 
     @property
     def leader_change(self) -> int | None:
@@ -75,7 +86,7 @@ class Decision:
         steps, at = self.plan.transitions, self.leader_change or 0
         early = as_transitions(self.waves[0], steps[at].before if steps else self.world.quorum)
         late = as_transitions(self.waves[1], steps[-1].after if steps else self.world.quorum)
-        return Plan((*steps[:at], *early, *steps[at:], *late))
+        return Plan((*self.renewal, *steps[:at], *early, *steps[at:], *late))
 
     @property
     def numbers(self) -> StepNumbers:
@@ -85,7 +96,8 @@ class Decision:
         view = describe_roll(self.desired, self.world, self.whole_plan)
         numbers = self.numbers
         steps = tuple(replace(row, number=numbers.reach(row.step_id)) for row in view.steps)
-        view = replace(view, steps=steps, warnings=(*view.warnings, *self.host_warnings))
+        view = replace(view, steps=steps, warnings=(*view.warnings, *self.warnings))
+        view = replace(view, changes=self.differences.changes)
         view = replace(view, duration_s=estimate_duration(self.plan, self.desired.cut.rehearsal))
         if self.examined is None:
             return view
@@ -98,20 +110,21 @@ class Decision:
         )
 
 
-def decide(context: Context, desired: DesiredState, world: World) -> Decision:
+def decide(context: Context, target: Target, world: World) -> Decision:
     """Plan what is left of the rollout. Nothing may be changed before these checks have passed.
 
     :raises RefusedError: if another change is unfinished, or if the planner, the platform or the
         doctor finds a reason against the rollout.
     """
-    plan = _plan_steps(context, desired, world)
+    decision = _plan_steps(context, target, world)
+    desired, plan = decision.desired, decision.plan
     nodes = first_nodes(world, plan)
     # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
     if nodes is not None and without_busy_members(desired, world) is not None:
         context.platform.pending(nodes)
     examined, begun = _ask_doctor(context, desired, world, plan), context.notes.rollout.load()
-    numbered = begun.steps if begun and begun.digest == desired.image.digest else ()
-    return Decision(desired, world, plan, examined, numbered=numbered)
+    numbered = begun.steps if begun and begun.build == desired.build else ()
+    return replace(decision, examined=examined, numbered=numbered)
 
 
 def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None = None) -> Decision:
@@ -124,8 +137,8 @@ def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None 
     early, late = list[Wave](), upgrade.plan(world)
     if decision.leader_change is not None:
         is_cut = any(step.restarts_zone for step in decision.plan.steps)
-        # A roll keeps no old front-end.
-        upgrade.goal = upgrade.goal if is_cut else replace(upgrade.goal, defers_front_ends=False)
+        if not is_cut and not world.kept_servers:  # a roll keeps no old front-end
+            upgrade.goal = replace(upgrade.goal, defers_front_ends=False)
         drivers = upgrade.fleet.drivers if leader_of(world).version == release else release
         early, late = late, plan_after(upgrade.goal, upgrade.fleet, late, drivers)
     warnings = list_host_warnings(upgrade, [*early, *late])
@@ -134,19 +147,28 @@ def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None 
 
 def show_plan(context: Context) -> PlanView:
     world = observe(context, with_rate=True)
-    return add_hosts(context, decide(context, Target(context).desired, world)).describe()
+    return add_hosts(context, decide(context, Target(context), world)).describe()
 
 
 def read_settings(options: Options) -> dict[str, str]:
     """The settings in the configuration file now: it may be changed while a rollout runs."""
     config = load(options.config, version=options.version, state=options.state)
-    return settings_of(config, options.config.absolute().parent)
+    settings = settings_of(config, options.config.absolute().parent)
+    if files := digest_overlay(read_overlay(config.configuration)):
+        settings["configuration.files"] = files
+    return settings
 
 
-def _plan_steps(context: Context, desired: DesiredState, world: World) -> Plan:
+def _plan_steps(context: Context, target: Target, world: World) -> Decision:
+    desired = target.choose(world)
     findings = [*context.notes.read_pending().against_rollout(desired, world)]
     refuse_if_any(desired.zone, findings, again="onebaton plan")
-    return plan_roll(desired, world)
+    plan = plan_roll(desired, world)
+    differences = compare_repository(context, target, world, plan)
+    decision = Decision(desired, world, plan, None, differences=differences)
+    if decision.route.must_continue or target.compare(world).is_committed:
+        return decision
+    return replace(decision, renewal=plan_renewal(context, world))
 
 
 def _ask_doctor(
@@ -169,19 +191,21 @@ def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
         preview = platform.preview(nodes) if nodes is not None else Preview(())
         return platform.recorded(), preview
 
-    desired, platform, options = Target(context).desired, context.platform, context.options
-    plan = _plan_steps(context, desired, world)
+    platform, options = context.platform, context.options
+    decision = _plan_steps(context, Target(context), world)
+    desired, plan = decision.desired, decision.plan
     nodes = first_nodes(world, plan)
     with in_background(ask_platform) as asking:
         examined = _ask_doctor(context, desired, world, plan)
         state, preview = asking.result()
     situation, now = Situation(desired, world), context.clock.now()
-    decision = add_hosts(context, Decision(desired, world, plan, examined))
+    decision = add_hosts(context, replace(decision, examined=examined))
     return decision, compose(
         desired,
         world,
         decision.whole_plan,
-        warnings=decision.host_warnings,
+        warnings=decision.warnings,
+        changes=decision.differences.changes,
         onebaton=onebaton.__version__,
         asked=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
         settings=read_settings(options),

@@ -91,13 +91,14 @@ def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenP
 
 def _needs_rehearsal(context: Context) -> bool:
     """A rehearsal is reused only if it is still valid when the plan expires."""
-    desired = Target(context).desired
+    world = observe(context)
+    desired = Target(context).choose(world)
     cut = desired.cut
     if context.notes.rollout.load() is None:
         lifetime_s = min(context.config.plans.max_age_hours * HOUR_S, cut.rehearsal_max_age_s / 2)
         cut = replace(cut, rehearsal_age_s=cut.rehearsal_age_s + lifetime_s)
     try:
-        plan_roll(replace(desired, cut=cut), observe(context))
+        plan_roll(replace(desired, cut=cut), world)
     except BlockedError as error:
         return any(finding.id in NEEDS_REHEARSAL for finding in error.findings)
     return False
@@ -106,7 +107,8 @@ def _needs_rehearsal(context: Context) -> bool:
 def _describe_rollback(decision: Decision, artefact: Artefact) -> str:
     old, desired = schema_of(decision.world), decision.desired
     if artefact.cut_way is None:
-        return "until the hand-over by `abort`; afterwards by a rollout of the former image"
+        later = "reverting the commit" if artefact.changes else "a rollout of the former image"
+        return f"until the hand-over by `abort`; afterwards by {later}"
     if desired.role == "master":
         return "**not possible** once a slave has newer records of this master"
     if desired.role == "slave":

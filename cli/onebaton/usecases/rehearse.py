@@ -16,6 +16,7 @@ from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
 from onebaton.usecases.losses import suggest_settings, suggesting_settings
 from onebaton.usecases.observation import observe
+from onebaton.usecases.overlay import check_against_image
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView
 from onebaton.zone.datastores import read_container_obstacles
@@ -51,7 +52,9 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
         _require_storable(context, retry)
         if context.config.podman_hosts:
             _require_container_storage(context, retry)
-        rehearsal = Rehearsal(ctx, context.migrations, change.target.desired, retry, Stopwatch(ctx))
+        desired = change.target.choose(observe(context))
+        check_against_image(context, desired.image)
+        rehearsal = Rehearsal(ctx, context.migrations, desired, retry, Stopwatch(ctx))
         return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
 
 

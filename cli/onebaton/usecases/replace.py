@@ -112,6 +112,7 @@ def _plan(context: Context, desired: DesiredState, replacement: Replacement, wor
     desired = replace(
         desired,
         image=image,
+        revision=replacement.revision,
         size=size_of(world, replacement),
         strategy="surge",
         replacement=replacement,

@@ -5,6 +5,7 @@ import getpass
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from onebaton.cloud.guard import FRESH_S, CloudGuard
 from onebaton.config.schema import Event
@@ -12,14 +13,17 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
+from onebaton.renewal.step import STEP_ID as RENEWAL
 from onebaton.report.cut import CutReport
 from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, RollbackArtefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
+from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.runner import Runner
+from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change, begin_change
@@ -29,6 +33,7 @@ from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.new_nodes import require_nothing_added, restart_new_nodes
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, add_hosts, decide
+from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.revert import apply_revert
 from onebaton.usecases.review import (
     NoGuard,
@@ -59,21 +64,28 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
     ):
         world, examined_at = observe(context, with_rate=True), context.clock.monotonic()
         guard = guard_plan(context, file, world)
-        decision = decide(context, change.target.desired, world)
+        decision = decide(context, change.target, world)
         decision = replace(decision, plan=guard.decided(world, decision.plan))
         if file is not None:
             decision = replace(decision, numbered=tuple(step.id for step in file.artefact.steps))
+            if RENEWAL not in decision.numbered:
+                decision = replace(decision, renewal=Plan())
         _require_stage(context, decision)
         if _may_wait(decision):
             decision = add_hosts(context, decision, guard.hosts)
         if show_plan is not None and file is None:
             decision = confirm_plan(context, decision, show_plan)
+        change.target.compare(world).record()
         rollout = Rollout(change, decision, guard, examined_at)
+        rollout.renew_secrets(decision.renewal)
         if not rollout.has_work():
             return rollout.report_nothing()
         with rollout.begin():
             if not rollout.take_steps():
                 return rollout.report_pause()
+            if context.config.configuration and context.config.configuration.secrets:
+                # The first nodes have copied their secrets from adopted machines.
+                rollout.renew_secrets(plan_renewal(context, observe(context)))
             rollout.repair_database()
             if not rollout.update_hypervisors():
                 return rollout.report_interruption()
@@ -136,8 +148,7 @@ class Rollout:
         self._change, self._decision, self._guard = change, decision, guard
         self._context = context = change.context
         self._image = image = decision.desired.image
-        restarts_zone = any(step.restarts_zone for step in decision.plan.steps)
-        self._is_cut_over = bool(decision.world.kept_servers) or restarts_zone
+        self._build, self._is_cut_over = decision.desired.build, "cut" in decision.route.stages
         verb = "cut over" if self._is_cut_over else "rolled"
         self._title = f"zone {context.config.zone.name} {verb} to {image.version}"
         self._cut = CutReport(
@@ -146,7 +157,7 @@ class Rollout:
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
-        self._notes: list[str] = []
+        self._notes: list[str] = [*decision.differences.follow_ups]
         self._driver_notes: tuple[str, ...] = ()
         self._hosts, self._are_hosts_due = HostRun(change), context.config.upgrades_hosts
         self._webhook: Notify = lambda _notice: None
@@ -154,7 +165,7 @@ class Rollout:
     def _list_lacking(self) -> tuple[str, ...] | None:
         """What the first plan of this rollout has shown as missing on the new nodes."""
         earlier, examined = self._earlier, self._decision.examined
-        is_resumed = earlier is not None and earlier.digest == self._image.digest
+        is_resumed = earlier is not None and earlier.build == self._build
         if earlier is not None and is_resumed and earlier.lacking is not None:
             return earlier.lacking
         return tuple(found.item for found in examined.checkup.undecided) if examined else None
@@ -162,17 +173,17 @@ class Rollout:
     def has_work(self) -> bool:
         """Steps are left, or an earlier run stopped after its last one."""
         context, decision, cloud = self._context, self._decision, self._change.cloud
-        is_resumed = self._earlier is not None and self._earlier.digest == self._image.digest
+        is_resumed = self._earlier is not None and self._earlier.build == self._build
         progress = context.notes.stages.load()
         if not is_resumed:
             progress = None
             context.notes.stages.forget()
         return (
-            bool(decision.whole_plan.steps)
+            len(decision.whole_plan) > len(decision.renewal)
             or (is_resumed and context.config.upgrades_hosts)
             or (is_resumed and decision.desired.syncs_hypervisors)
             or (cloud is not None and cloud.is_due(decision.world))
-            or is_unfinished(progress, self._image.digest, context.config.stages)
+            or is_unfinished(progress, self._build, context.config.stages)
         )
 
     @contextlib.contextmanager
@@ -180,6 +191,8 @@ class Rollout:
         """Record the rollout, and notify the webhook of its beginning and of a failure."""
         self._guard.take(self._change.run)
         keep_plan_file(self._context)
+        if (cutover := served_cutover(self._decision.world)) and not self._is_cut_over:
+            self._context.notes.cutover.save(replace(cutover, is_rolled=True))
         self._context.notes.rollout.save(self._record)
         with self._context.open_webhook() as self._webhook:
             self._notify("begun", f"begun: {self._title}", ())
@@ -188,6 +201,10 @@ class Rollout:
             except OnebatonError as error:
                 self._notify("failed", error.message, error.details)
                 raise
+
+    def renew_secrets(self, renewal: Plan) -> None:
+        if renewal.steps:
+            self._change.take_steps(partial(plan_renewal, self._context))
 
     def take_steps(self) -> bool:
         """Returns ``False`` if the run stopped between two stages."""
@@ -263,7 +280,9 @@ class Rollout:
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
-        notes = (*self._cut.notes(), *self._decision.host_warnings)
+        notes = (*self._cut.notes(), *self._decision.warnings)
+        if self._decision.renewal.steps:
+            self._title = f"zone {self._context.config.zone.name}: the secrets are renewed"
         return self._change.report(self._title, nothing=notes)
 
     def report_pause(self) -> ReportView:

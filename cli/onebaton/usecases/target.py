@@ -1,18 +1,23 @@
 """Chooses the image for the configured version, and with it the desired state of the zone."""
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 
+from onebaton.adoption.inventory import review_image
 from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
 from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
-from onebaton.errors import RefusedError
+from onebaton.errors import ConfigError, RefusedError
+from onebaton.image.inputs import list_inputs
+from onebaton.lists import list_changes
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
+from onebaton.model.world import World
 from onebaton.rollout.situation import CutoverOptions, DesiredState
+from onebaton.usecases.revision import Revisions
 
 DAY_S = 86400.0
 
@@ -22,6 +27,7 @@ class Target:
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._revisions: Revisions | None = None
 
     @cached_property
     def revoked(self) -> Mapping[str, str]:
@@ -48,7 +54,37 @@ class Target:
 
     @cached_property
     def desired(self) -> DesiredState:
-        return self.desire(self.image)
+        """With the revision that the zone has, or is being rolled to."""
+        digest, begun = self.image.digest, self._context.notes.rollout.load()
+        own = [r.revision for r in self._context.definitions.load() if r.image_digest == digest]
+        revision = begun.revision if begun and begun.digest == digest else max(own, default=0)
+        return replace(self.desire(self.image), revision=revision)
+
+    def choose(self, world: World) -> DesiredState:
+        """With the revision that the repository describes."""
+        return replace(self.desired, revision=self.compare(world).chosen)
+
+    def compare(self, world: World) -> Revisions:
+        self._revisions = self._revisions or Revisions(self._context, self.image, world)
+        return self._revisions
+
+    def list_unbaked(self, image: Image) -> Sequence[str]:
+        """The changes of the repository that an image lacks."""
+        config, catalogue = self._context.config, self._context.catalogue
+        if config.clone is not None:
+            return ()
+        if not (inputs := catalogue.inputs(image)):
+            return [
+                found.item for found in review_image(config, catalogue.configuration(image), ())
+            ]
+        try:
+            return list_changes(inputs, list_inputs(config))
+        except ConfigError as error:
+            return error.details
+
+    @property
+    def is_held_by_cutover(self) -> bool:
+        return _find_held_image(self._context) is not None
 
     @property
     def desired_or_unbaked(self) -> DesiredState:
@@ -92,9 +128,9 @@ class Target:
     def list_candidates(self) -> tuple[Image, ...]:
         """Images of the configured version, in the order in which to try them.
 
-        An unfinished rollout, and a cut-over that is not final, keep their own image, whatever was
-        baked or promoted since. Otherwise it is the channel's image, or the newest that was not
-        revoked. A reviewed plan names its image.
+        An unfinished rollout, and a cut-over that leaves no room for a roll, keep their own image,
+        whatever was baked or promoted since. Otherwise it is the channel's image, or the newest
+        that was not revoked and has the repository's files. A reviewed plan names its image.
         """
         context = self._context
         if (planned := context.options.image_digest) is not None:
@@ -107,12 +143,24 @@ class Target:
                 *(image for image in images if image.digest == promoted),
                 *(image for image in images if image.digest == begun != promoted),
             )
-        ordered = sorted(images, key=lambda i: (i.digest != begun, i.digest in self.revoked))
+        # After a revert, `bake` reuses an earlier image.
+        usable = (image for image in images if image.digest not in self.revoked)
+        fitting = next((image for image in usable if self._fits(image, images)), None)
+        ordered = sorted(
+            images, key=lambda i: (i.digest != begun, i.digest in self.revoked, i != fitting)
+        )
         if images and ordered[0] != images[0]:
-            if ordered[0].digest != begun:
+            if ordered[0].digest != begun and images[0].digest not in self.revoked:
+                reason = "that one was baked from other files"
+            elif ordered[0].digest != begun:
                 reason = f"that one was revoked: {self.revoked[images[0].digest]}"
             context.reporter.note(f"using {ordered[0].short}, not {images[0].short}: {reason}")
         return tuple(ordered)
+
+    def _fits(self, image: Image, candidates: Sequence[Image]) -> bool:
+        if not self._context.catalogue.inputs(image):
+            return image == candidates[0]
+        return not self.list_unbaked(image)
 
 
 def read_revoked(context: Context) -> Mapping[str, str]:
@@ -130,14 +178,23 @@ def _find_unfinished(context: Context) -> tuple[str, str]:
     restore = restore_note(context.store).load()
     if restore is not None and restore.owns(context.platform.nodes()):
         return restore.image_digest, "a restore to it is unfinished"
-    rollout, cutover = context.notes.rollout.load(), context.notes.cutover.load()
+    rollout = context.notes.rollout.load()
     if rollout is not None and any(
-        node.spec.image_digest == rollout.digest for node in context.platform.nodes()
+        node.spec.build == rollout.build for node in context.platform.nodes()
     ):
         return rollout.digest, "the rollout to it is unfinished"
-    if cutover is not None and cutover.state is not CutoverState.FINAL:
-        return cutover.image_digest, "the cut-over to it is not final"
+    if (digest := _find_held_image(context)) is not None:
+        return digest, "the cut-over to it is not final"
     return "", ""
+
+
+def _find_held_image(context: Context) -> str | None:
+    """Of a cut-over that is not final, unless a roll beside its old servers is possible."""
+    record, config = context.notes.cutover.load(), context.config
+    if record is None or record.state is CutoverState.FINAL:
+        return None
+    has_room = config.zone.size > 1 and record.addresses.isdisjoint(config.network.places)
+    return None if has_room and record.state is CutoverState.SERVED else record.image_digest
 
 
 def _find_promoted(context: Context, channel: str) -> str:

@@ -9,10 +9,14 @@ from tests.fakes.desired import ELSEWHERE, SLOTS
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated.cluster import PASSWORD, SOLO, VIP, SimulatedCluster
+from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedStateCopies
 from tests.fakes.store import MemoryStore
 
 from onebaton.adoption.inventory import Inventory
 from onebaton.context import Context
+from onebaton.definition.records import Definition
+from onebaton.definition.settings import list_settings
+from onebaton.node.config.configuration import Edited
 from onebaton.notes import Notes, open_notes
 
 CONFIG = """\
@@ -87,6 +91,9 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "take_inventory": lambda _hosts: Inventory((), {}),
         "find_edits": lambda _new, _old, _since: (),
         "find_references": lambda _hosts: (),
+        "state_copies": SimulatedStateCopies(cluster),
+        "secret_files": NoSecretFiles(),
+        "read_edited": lambda _host: Edited({}, {}, {}),
         **ports,
     }
 
@@ -94,6 +101,9 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         def __init__(self, *given: object) -> None:
             super().__init__(*given)
             self.__dict__.update(ports)
+
+        def observe_definition(self, _host) -> Definition:
+            return Definition(list_settings(self.config), {})
 
         @cached_property
         def notes(self) -> Notes:

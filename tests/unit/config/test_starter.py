@@ -183,7 +183,13 @@ def test_it_holds_every_option_with_a_comment(platform):
     password = "zone.credentials.password"
     others = [name for name in SecretSource.model_fields if name != "file"]
     commented = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
-    commented |= {"backup", "inventory", "image.repository.login", "zone.federation"}
+    commented |= {
+        "backup",
+        "inventory",
+        "configuration",
+        "image.repository.login",
+        "zone.federation",
+    }
     commented |= {"clones.router"}
     # On aws platform.source_ami says it.
     absent = {"image.base"} if platform is AwsConfig else set()

@@ -15,7 +15,14 @@ from onebaton.health import host_checks
 from onebaton.health.check import Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import CHECKS, diagnose
-from onebaton.model.facts import ConfigChange, Examination, RaftHook, Undecided, Unknown
+from onebaton.model.facts import (
+    ConfigChange,
+    Examination,
+    RaftHook,
+    ServedCertificate,
+    Undecided,
+    Unknown,
+)
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeSpec
@@ -50,6 +57,7 @@ class Patient(SeenZone):
     host_findings: tuple[Finding, ...] | None = ()
     stranded: tuple[str, ...] | Unknown = ()
     rollback_obstacles: tuple[Finding, ...] | None = None
+    certificate_days: float = 30.0
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -68,6 +76,8 @@ class Patient(SeenZone):
         return diagnose(self.inputs())
 
     def inputs(self) -> DoctorInputs:
+        until = self.certificate_days * 86400
+        served = ServedCertificate(443, "nginx.service", "cloud", 1, until - 90 * 86400, until)
         checkup = Checkup(
             6.0, self.machines, self.readings, self.transients, self.changes, self.undecided
         )
@@ -76,6 +86,7 @@ class Patient(SeenZone):
             survey=self.survey,
             stranded=self.stranded,
             rollback_obstacles=self.rollback_obstacles,
+            certificates={"z-a1": [served]},
         )
         situation = Situation(self.lab.desired, self.world)
         return DoctorInputs(
@@ -160,6 +171,10 @@ def changed(conflict: str) -> Callable[[Patient], None]:
         p.changes = (ConfigChange("/etc/one/auth/ldap_auth.conf", "changed", conflict),)
 
     return change
+
+
+def serving(*, days_left: float) -> Callable[[Patient], None]:
+    return lambda p: setattr(p, "certificate_days", days_left)
 
 
 def added(*, foreign: bool = False, **more: object) -> Callable[[Patient], None]:
@@ -475,6 +490,8 @@ CASES = [
     ("inventory", added(), W, "/etc/cron.d/purge is not in the inventory"),
     ("inventory", added(foreign=True), B, "/etc/cron.d/purge is not in the inventory"),
     ("inventory", added(foreign=True, problem="other content", is_lost=False), W, "other content"),
+    ("certificates", serving(days_left=20), W, "the certificate of cloud expires"),
+    ("certificates", serving(days_left=-1), W, "has expired"),
     ("topology", on_a2(topology={"remote": "127.0.0.1:6033"}), B, "127.0.0.1:6033"),
     ("encoding", on_a2(encoding="latin1", database_charset="utf8mb4"), B, "DB/ENCODING is latin1"),
     ("secrets", other_secret, B, "onegate_auth: z-a1, z-a3 against z-a2"),

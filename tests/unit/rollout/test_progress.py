@@ -21,7 +21,7 @@ from onebaton.rollout.progress import (
     goal_of,
     half_done,
 )
-from onebaton.rollout.repair import former_digest, plan_abort, plan_swap_back
+from onebaton.rollout.repair import find_former, plan_abort, plan_swap_back
 from onebaton.rollout.situation import DesiredState, Replacement
 
 GOAL = goal_of(desired(3), 1.5)
@@ -182,7 +182,7 @@ def test_the_prompt_shows_what_is_recreated():
 
 def former_of(given_up: DesiredState, world: World) -> str:
     """The digest that is abandoned, once the original one was derived from the machines."""
-    assert former_digest(given_up, world) == "sha256:6.10.0"
+    assert find_former(given_up, world).build == "sha256:6.10.0"
     return given_up.image.digest
 
 
@@ -190,7 +190,7 @@ def test_there_is_nothing_to_swap_back_to_once_every_machine_is_new():
     lab = zone(desired(3, "swap"))
     forward(lab, 9)
     with pytest.raises(RefusedError, match=r"every server runs onebaton/z:6\.10\.5") as refusal:
-        former_digest(lab.desired, lab.observe())
+        find_former(lab.desired, lab.observe())
     assert "onebaton rollout" in str(refusal.value.resolution)
 
 

@@ -148,6 +148,20 @@ class Ssh:
             pipe.locate = partial(shell.locate_failure, script)
             yield pipe
 
+    def attach(self, host: SshTarget, script: str) -> int:
+        """Run a bash script with this process's streams, and its terminal if it has one."""
+        self._connect(host)
+        words = [
+            *_sudo(self._user(host)),
+            "bash",
+            "--norc",
+            "-c",
+            f"{_PRELUDE} LC_ALL=C.UTF-8; {script}",
+        ]
+        terminal = ["-t"] if os.isatty(0) and os.isatty(1) else []
+        options = [*self._options(host), *terminal, "-o", "ControlMaster=no"]
+        return process.attach(["ssh", *options, self._target(host), shlex.join(words)])
+
     def standalone_command(self, timeout_s: float) -> tuple[str, str]:
         """For another program: ssh's command line up to the host, and a root shell to run there."""
         user = self._config.user

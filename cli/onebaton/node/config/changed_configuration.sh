@@ -5,7 +5,8 @@
 #
 # Further files: "mounts" has a line of fstab(5) for each network file system below /var/lib/one;
 # "version" has OpenNebula's; "own-hostname" is there if HOSTNAME of oned.conf names this machine;
-# "addresses" has its own, without the virtual IPs; etc/localtime is there unless the zone is UTC.
+# "addresses" has its own, without the virtual IPs; etc/localtime is there unless the zone is UTC;
+# var/lib/onebaton/overlay.json is there if a node has files of configuration.directory.
 #
 # A machine that onebaton created has the originals in an archive. Elsewhere, packages have them.
 : "${vips:?}"
@@ -89,6 +90,7 @@ cut -d ' ' -f 3- "$scratch/digests" > "$scratch/wanted"
 [ -e "$kept" ] || find_originals
 # The migrators from OpenNebula 6 read it (docs/opennebula.md, "Schema").
 [ ! -e etc/one/sunstone-views.yaml ] || echo etc/one/sunstone-views.yaml >> "$scratch/changed"
+[ ! -e var/lib/onebaton/overlay.json ] || echo var/lib/onebaton/overlay.json >> "$scratch/changed"
 while read -r source place kind _; do
   [[ $place == /var/lib/one/* ]] || continue
   [[ $kind =~ ^(fuse\.)?(nfs|cifs|smb3|ceph|glusterfs|beegfs) || $source =~ ^([^/]*:|//) ]] || continue

@@ -49,6 +49,10 @@ MOVED_SETTINGS = {
 _ON_EVERY_SERVER = ("etc/one/fireedge-server.conf", "host")
 #: Read by the migrators of the next release, which does not ship them.
 FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
+#: onebaton writes other contents on each server.
+PER_SERVER = ("etc/one/prometheus/prometheus.yml",)
+#: On a node: the record of its overlay (``overlay/model.py``).
+APPLIED = "var/lib/onebaton/overlay.json"
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
 
@@ -86,6 +90,7 @@ class Edited:
     :param migrated: files that ``onecfg`` has migrated to the new release.
     :param addresses: the server's own, without the virtual IPs.
     :param time_zone: its ``/etc/localtime``, unless that is UTC.
+    :param applied: the text of :data:`APPLIED`; empty without an overlay.
     """
 
     present: Files
@@ -96,6 +101,7 @@ class Edited:
     migrated: frozenset[str] = frozenset()
     addresses: tuple[str, ...] = ()
     time_zone: File | None = None
+    applied: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +149,7 @@ def read_edited(archive: bytes) -> Edited:
     version = files.pop("version", File(b"")).text.strip()
     addresses = files.pop("addresses", File(b"")).text.split()
     time_zone = files.pop(TIME_ZONE, None)
+    applied = files.pop(APPLIED, File(b"")).text
     if files.pop("own-hostname", None) and (conf := files.get(_ONED_CONF)):
         # Each new node is given its own.
         files[_ONED_CONF] = conf.with_text(oned_conf.without(conf.text, "HOSTNAME"))
@@ -158,6 +165,7 @@ def read_edited(archive: bytes) -> Edited:
         version=version,
         addresses=tuple(addresses),
         time_zone=time_zone,
+        applied=applied,
     )
 
 

@@ -16,6 +16,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
+from onebaton.node.access.ssh import Ssh
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import carried, configuration, inherited, oned_conf
 from onebaton.node.config.configuration import BASIS, File, Files, pack_files, read_files
@@ -23,8 +24,6 @@ from onebaton.parallel import on_all, on_each
 
 #: On a server: a directory for each set of saved files.
 SAVED = "var/lib/onebaton/edits"
-#: onebaton writes other contents on each server.
-_PER_SERVER = ("etc/one/prometheus/prometheus.yml",)
 NAMED = 10
 
 
@@ -45,13 +44,20 @@ def has_edits_of(name: str, original: File | None, edited: File, other: File | N
     return not merged.conflicts and merged.text == texts[-1]
 
 
+def _read_changes(ssh: Ssh, host: SshTarget, vips: str) -> bytes:
+    script = shell.script("node/config/changed_configuration.sh", vips=vips)
+    return read_archive(ssh, host, script, f"reading the configuration files of {host.name}")
+
+
+def read_edits(ssh: Ssh, host: SshTarget, vips: Iterable[str]) -> configuration.Edited:
+    archive = _read_changes(ssh, host, " ".join(vips) or "none")
+    return parse_or_raise(host.name, lambda: configuration.read_edited(archive))
+
+
 @dataclass(frozen=True)
 class NodeEdits(NodeAdapter):
     def read_changes(self, host: SshTarget) -> bytes:
-        script = self._script("node/config/changed_configuration.sh")
-        return read_archive(
-            self.ssh, host, script, f"reading the configuration files of {host.name}"
-        )
+        return _read_changes(self.ssh, host, self._vips)
 
     def save_edits(
         self,
@@ -129,7 +135,8 @@ class NodeEdits(NodeAdapter):
         own = {
             name: file
             for name, file in {**files, **edited.present}.items()
-            if name not in (*_PER_SERVER, *unchanged) and not is_accepted(f"/{name}", accepted)
+            if name not in (*configuration.PER_SERVER, *unchanged)
+            and not is_accepted(f"/{name}", accepted)
             if not inherited.is_inherited(record, name, file)
             if not has_edits_of(name, originals.get(name), file, None)
         }

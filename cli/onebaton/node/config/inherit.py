@@ -5,8 +5,9 @@ from dataclasses import dataclass, field, replace
 
 from onebaton import shell
 from onebaton.config.inventory import is_accepted
-from onebaton.errors import RefusedError, StepFailedError
+from onebaton.errors import ConfigError, RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
+from onebaton.model.finding import refuse_if_any
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
@@ -15,15 +16,37 @@ from onebaton.node.config import configuration, inherited, onecfg
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
 from onebaton.node.config.edits import NodeEdits, has_edits_of
+from onebaton.node.config.overlay.merge import Merge
+from onebaton.node.config.overlay.model import Applied, Overlay
+from onebaton.node.config.overlay.trial import OverlayTrial
 from onebaton.parallel import on_all
 
 ONECFG_TIMEOUT_S = 300.0
+
+
+class NodeSources:
+    """What the repository says of nodes. This one says nothing: they only inherit."""
+
+    def find_overlay(self, _host: SshTarget, /) -> Overlay | None:
+        """``None`` if the node is to have that of its source."""
+        return None
+
+    def list_provided(self) -> Collection[str]:
+        """The items of the inventory that nodes have from their own definitions."""
+        return ()
+
+    def reveal(self, name: str) -> str:
+        raise ConfigError(
+            f"configuration.secrets has no {name}, which the nodes' files refer to",
+            resolution="Keep that secret until a rollout has removed the reference.",
+        )
 
 
 @dataclass(frozen=True)
 class NodeChanges(NodeEdits):
     #: What this run has warned of already.
     warned: set[ConfigChange] = field(default_factory=set, kw_only=True)
+    sources: NodeSources = field(default_factory=NodeSources, kw_only=True)
 
     def changed_configuration(self, host: SshTarget, image: bytes) -> tuple[ConfigChange, ...]:
         edited = self._parse(host.name, self.read_changes(host))
@@ -61,6 +84,12 @@ class NodeChanges(NodeEdits):
         names = ", ".join(target.name for target in targets)
         script = f"cat {configuration.IMAGE_ARCHIVE} 2>/dev/null || true"
         image = read_archive(self.ssh, targets[0], script, f"reading the files of {names}")
+        overlay = self.sources.find_overlay(targets[0])
+        if not image and overlay:
+            raise RefusedError(
+                f"the image of {names} is too old for configuration.directory",
+                resolution="Run `onebaton abort`, then `onebaton bake`.",
+            )
         if not image:
             self.reporter.warn(
                 f"what was changed in configuration files is not carried over to {names}: their "
@@ -68,6 +97,11 @@ class NodeChanges(NodeEdits):
             )
             return
         fresh = parse_or_raise(names, lambda: read_files(image))
+        overlay = Applied.of(edited).overlay if overlay is None else overlay
+        merge = Merge(overlay, origin, edited, fresh, accepted)
+        # A node that only takes the place of another gets the edits as they are.
+        if overlay != merge.applied.overlay:
+            refuse_if_any(self.config.zone.name, [*merge.find_conflicts()], again="onebaton plan")
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
         found = configuration.inherit(edited, fresh, accepted)
@@ -80,8 +114,14 @@ class NodeChanges(NodeEdits):
             )
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)
-        written = on_all(targets, lambda target: self._update(target, files, found.removed, fresh))
+        files = merge.apply(files, self.sources.reveal)
+        removed = [name for name in found.removed if name not in files]
+        written = on_all(targets, lambda target: self._update(target, files, removed, fresh))
+        OverlayTrial(self.ssh, self.config, self.reporter, self.clock).run(
+            overlay, merge.changed, targets[0]
+        )
         updated = {path for paths in written.values() for path in paths}
+        updated -= {f"/{n}" for n in (configuration.APPLIED, *overlay, *merge.applied.overlay)}
         changes = {change.path: change for change in found.changes if not change.conflict}
         for path in sorted(updated):
             change = changes.get(path, f"{path} as the image has it")
@@ -156,7 +196,8 @@ class NodeChanges(NodeEdits):
     def _parse(self, origin: str, archive: bytes) -> Edited:
         """Read an archive. Mounts that the inventory names are left to it."""
         edited, fates = parse_or_raise(origin, lambda: read_edited(archive)), self.config.fates
-        mounts = tuple(line for line in edited.mounts if fates.fate_of(_item(line)) is None)
+        undecided = (line for line in edited.mounts if fates.fate_of(_item(line)) is None)
+        mounts = tuple(m for m in undecided if _item(m) not in self.sources.list_provided())
         return replace(edited, mounts=mounts)
 
 

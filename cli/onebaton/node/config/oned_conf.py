@@ -49,6 +49,8 @@ DEFAULTS = {"DB/CONNECTIONS": "25", "DB/COMPARE_BINARY": "no", "RAFT/LOG_PURGE_T
 class ConfigSyntaxError(StepFailedError):
     """A file that ``oned`` could not read either."""
 
+    line, reason = 0, ""
+
 
 @dataclass(frozen=True, slots=True)
 class Value:
@@ -109,10 +111,12 @@ class _Reader:
 
     def error(self, reason: str) -> ConfigSyntaxError:
         line = self.text.count("\n", 0, self.place) + 1
-        return ConfigSyntaxError(
+        error = ConfigSyntaxError(
             f"{self.file} cannot be read at line {line}: {reason}",
             resolution="Correct the file on the node; oned would not start with it either.",
         )
+        error.line, error.reason = line, reason
+        return error
 
 
 def parse(text: str, *, file: str) -> tuple[Statement, ...]:
@@ -338,10 +342,14 @@ def _attribute_edits(
     if not changed or there.value is not None:
         return None
     if merged.keys() != new.keys():
-        lines = ",\n".join(f"    {key} = {quote(value)}" for key, value in merged.items())
-        return [(there.start, there.end, f"{there.name} = [\n{lines}\n]")]
+        return [(there.start, there.end, format_list(there.name, merged))]
     places = dict(reversed(there.attributes))
     return [(places[k].start, places[k].end, quote(v)) for k, v in merged.items() if v != new[k]]
+
+
+def format_list(name: str, attributes: Mapping[str, str]) -> str:
+    lines = ",\n".join(f"    {key} = {quote(value)}" for key, value in attributes.items())
+    return f"{name} = [\n{lines}\n]"
 
 
 def find_attributes(text: str, *, file: str) -> dict[str, Value]:

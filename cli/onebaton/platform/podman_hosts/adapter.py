@@ -108,6 +108,9 @@ class HostedPodmanPlatform(PodmanPlatform):
                 continue
             is_silent = isinstance(answer, UnavailableError | RefusedError)
             assumed = [container for container in recorded if container.host == host]
+            # A front-end that was just adopted has no podman yet.
+            if not assumed and "podman: command not found" in "".join(answer.details):
+                continue
             if host in self.settings.hosts or not is_silent:
                 self._warn_once(f"the nodes on {host} were not checked: {answer.message}")
                 yield from assumed
@@ -137,6 +140,12 @@ class HostedPodmanPlatform(PodmanPlatform):
         raise UnavailableError(
             f"there is no machine {machine}",
             resolution="Run the same command again to re-create the machine.",
+        )
+
+    def _image_problem(self, name: str, digest: str) -> str | None:
+        problem = self._local_image_problem(name, digest)
+        return (
+            None if problem and self._images.find_holder(digest, self.settings.hosts) else problem
         )
 
     # Where new nodes go
@@ -217,7 +226,9 @@ class HostedPodmanPlatform(PodmanPlatform):
     def _prepare_machines(self) -> None:
         images = (((m.spec.image, m.spec.image_digest), host) for host, m in self._new.values())
         for (name, digest), hosts in grouped(images).items():
-            self._images.send(name, digest, hosts)
+            is_here = self._local_image_problem(name, digest) is None
+            holder = None if is_here else self._images.find_holder(digest, self.settings.hosts)
+            self._images.send(name, digest, hosts, holder)
         for container in self._former:
             self._remove_if_replaced(container)
 

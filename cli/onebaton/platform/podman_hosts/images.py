@@ -40,8 +40,19 @@ class HostImages:
     def _name(self, digest: str) -> str:
         return f"{self._repository}:{digest.removeprefix('sha256:')[:12]}"
 
-    def send(self, name: str, digest: str, hosts: Iterable[str]) -> None:
-        """Send an image to those of the hosts that lack it; ``digest`` is its id."""
+    def find_holder(self, digest: str, hosts: Iterable[str]) -> SshTarget | None:
+        script = shlex.join(["podman", "image", "exists", digest])
+        ask = partial(self.ssh.run, script=script, what="looking for the image")
+        answers = on_each([*map(target_of, hosts)], ask).items()
+        return next((host for host, done in answers if not isinstance(done, OnebatonError)), None)
+
+    def send(
+        self, name: str, digest: str, hosts: Iterable[str], holder: SshTarget | None = None
+    ) -> None:
+        """Send an image to those of the hosts that lack it; ``digest`` is its id.
+
+        :param holder: the host to take it from, if this machine lacks it.
+        """
         tag = shlex.join(
             ["podman", "tag", digest, self._name(digest), f"{self._repository}:latest"]
         )
@@ -54,10 +65,7 @@ class HostImages:
         # /tmp may be in memory. A file without a name is gone even if this run is killed.
         with tempfile.TemporaryFile(dir="/var/tmp") as file:
             archive = Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
-            self.podman.run(
-                ["save", "--quiet", "--output", str(archive), digest.removeprefix("sha256:")],
-                timeout_s=IMPORT_TIMEOUT_S * self.ssh.deadline_factor,
-            )
+            self._save(digest.removeprefix("sha256:"), holder, archive)
             size = archive.stat().st_size
             load = partial(self._load, archive, digest, sent.__setitem__)
             with in_background(partial(on_all, [*sent], load)) as running:
@@ -69,6 +77,24 @@ class HostImages:
                     self.reporter.progress(f"sending the image ({size >> 20} MiB): {states}")
             running.result()
         self.reporter.note(f"sent {short_name(name)} to {', '.join(host.name for host in sent)}")
+
+    def _save(self, image: str, holder: SshTarget | None, archive: Path) -> None:
+        timeout_s = TRANSFER_TIMEOUT_S * self.ssh.deadline_factor
+        if holder is None:
+            self.podman.run(
+                ["save", "--quiet", "--output", str(archive), image], timeout_s=timeout_s
+            )
+            return
+        script, what = (
+            shlex.join(["podman", "save", "--quiet", image]),
+            f"fetching the image from {holder.name}",
+        )
+        with self.ssh.pipe(holder, script, stdin=False, timeout_s=timeout_s) as pipe:
+            with archive.open("wb") as file:
+                while chunk := pipe.stdout.read(32 << 20):
+                    file.write(chunk)
+                    self.reporter.progress(f"{what}: {file.tell() >> 20} MiB")
+            pipe.finish(timeout_s=timeout_s, what=what)
 
     def _load(
         self, archive: Path, digest: str, report: Callable[[SshTarget, int], None], host: SshTarget

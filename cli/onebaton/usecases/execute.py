@@ -1,0 +1,26 @@
+"""``exec``: run a command on the leader or on another machine, with this terminal."""
+
+import shlex
+from collections.abc import Sequence
+
+from onebaton import shell
+from onebaton.context import Context
+from onebaton.errors import UnavailableError
+from onebaton.usecases.observation import find_machines, select_machines
+
+
+def execute(context: Context, words: Sequence[str], node: str | None, *, as_root: bool) -> int:
+    """Returns the command's exit status."""
+    host = select_machines(find_machines(context), node)[0] if node else context.find_servers()[0]
+    if host is None:
+        names = ", ".join(machine.name for machine in find_machines(context))
+        raise UnavailableError(
+            "no leader answers at the virtual IP with zone.credentials",
+            resolution=f"Name a machine with --node: {names}.",
+        )
+    command = shlex.join(words or ["bash", "--login"])
+    if not as_root:
+        command = (
+            f"{shell.script('node/access/oneadmin.sh')}as_driver --chdir /var/lib/one -- {command}"
+        )
+    return context.ssh.attach(host, command)

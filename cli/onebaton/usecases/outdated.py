@@ -1,0 +1,69 @@
+"""Why the nodes are outdated, and what keeps a rollout from bringing them up to date."""
+
+from dataclasses import dataclass
+
+from onebaton.context import Context
+from onebaton.lists import list_changes, name_some
+from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.world import World
+from onebaton.rollout.gates import FINALIZE_OR_UNDO
+from onebaton.rollout.plan import Plan
+from onebaton.usecases.overlay import check_against_image, find_conflicts, read_servers
+from onebaton.usecases.target import Target
+
+NAMED = 10
+_DRIVERS, _HOOKS = " /var/lib/one/remotes/", " /var/lib/one/remotes/hooks/"
+_SYNC = (
+    "the hypervisors have copies of the changed files in /var/lib/one/remotes. After the rollout, "
+    "run `onebaton exec -- onehost sync --force`"
+)
+_LATER = "the repository has changed during this rollout, which finishes first. Then run another"
+
+
+@dataclass(frozen=True, slots=True)
+class Differences:
+    """``changes`` begin with - for what the servers have, and with + for what new nodes get.
+
+    :param follow_ups: what the operator has to do after the rollout.
+    """
+
+    changes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    follow_ups: tuple[str, ...] = ()
+
+
+def compare_repository(context: Context, target: Target, world: World, plan: Plan) -> Differences:
+    """Raises an error if the plan cannot apply the repository, or would overwrite an edit."""
+    revisions, image = target.compare(world), target.image
+    nodes = [member.node for member in world.members if member.node is not None]
+    if revisions.is_committed:
+        return Differences(follow_ups=(_LATER,) * revisions.is_superseded)
+    warnings, refusals, follow_ups = check_against_image(context, image), [], []
+    if (unbaked := find_unbaked(context, target)) is not None:
+        # A channel or an option may name an image of an earlier commit.
+        is_chosen = context.config.image.channel or context.options.version
+        if plan.steps or is_chosen or context.notes.rollout.load():
+            follow_ups.append(f"{unbaked.what}: {unbaked.evidence}. {unbaked.remedy}")
+        else:
+            refusals.append(unbaked)
+    if plan.steps and context.config.configuration is not None:
+        refusals += dict.fromkeys(find_conflicts(context, image, read_servers(context, world)))
+    refuse_if_any(context.config.zone.name, refusals, again="onebaton plan")
+    changes, catalogue = revisions.describe(nodes), context.catalogue
+    for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):
+        if (former := catalogue.by_digest(digest)) and (inputs := catalogue.inputs(former)):
+            changes += (*list_changes(inputs, catalogue.inputs(image) or inputs),)
+    if any(line.startswith(_DRIVERS, 1) and not line.startswith(_HOOKS, 1) for line in changes):
+        follow_ups.append(_SYNC)
+    return Differences(changes, tuple(warnings) if plan.steps else (), tuple(follow_ups))
+
+
+def find_unbaked(context: Context, target: Target) -> Finding | None:
+    image = target.image
+    if not (changes := target.list_unbaked(image)):
+        return None
+    remedy = f"A bake is needed: {context.options.command_line('bake')}"
+    if target.is_held_by_cutover:
+        remedy = f"{FINALIZE_OR_UNDO} {remedy}"
+    what = f"the image {image.short} differs from the repository"
+    return Finding("bake-needed", what, name_some(changes, NAMED), remedy)

@@ -1,0 +1,82 @@
+"""Compares ``configuration.directory`` with the servers' files, and fetches their edits into it."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from onebaton.context import Context
+from onebaton.errors import OnebatonError
+from onebaton.model.finding import Finding
+from onebaton.model.image import Image
+from onebaton.model.world import Member, World
+from onebaton.node.config.configuration import Files, read_files
+from onebaton.node.config.overlay import directory
+from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
+from onebaton.node.config.overlay.merge import Merge
+from onebaton.node.config.overlay.model import Overlay
+from onebaton.parallel import on_each
+
+
+def read_servers(context: Context, world: World) -> list[ServerFiles]:
+    """The leader first. A server that cannot be read is left out, with a warning."""
+    members = {member.host: member for member in world.leader_first if member.facts is not None}
+    found = []
+    for host, edited in on_each([*members], context.read_edited).items():
+        if isinstance(edited, OnebatonError):
+            context.reporter.warn(f"the files of {host.name} were not compared: {edited.message}")
+        else:
+            found.append(ServerFiles(host.name, edited, read_own_image(context, members[host])))
+    return found
+
+
+def read_own_image(context: Context, member: Member) -> Files:
+    image = context.catalogue.by_digest(member.node.spec.image_digest) if member.node else None
+    return read_image_files(context, image) if image is not None else {}
+
+
+def read_image_files(context: Context, image: Image) -> Files:
+    archive = context.catalogue.configuration(image)
+    return read_files(archive) if archive else {}
+
+
+def check_against_image(context: Context, image: Image) -> list[str]:
+    """Raises ConfigError with file and line; returns warnings."""
+    if (settings := context.config.configuration) is None:
+        return []
+    overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
+    directory.check_overlay(settings, overlay, fresh)
+    return [*directory.list_unknown_settings(overlay, fresh)]
+
+
+def find_conflicts(
+    context: Context, image: Image, servers: Sequence[ServerFiles]
+) -> Iterator[Finding]:
+    overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
+    for server in servers if fresh else ():
+        merge = Merge(overlay, server.name, server.edited, fresh, context.accepted.items)
+        yield from merge.find_conflicts()
+
+
+def add_edits(
+    context: Context, overlay: Overlay, servers: Sequence[ServerFiles]
+) -> tuple[Overlay, list[str]]:
+    """A file that the inventory names is left to it."""
+    names = {name for server in servers for name in server.edited.present}
+    return fetch_edits(
+        overlay, servers, [n for n in names if context.config.fates.fate_of(f"/{n}")]
+    )
+
+
+def fetch_overlay(context: Context, world: World) -> None:
+    if (settings := context.config.configuration) is None:
+        context.reporter.note(
+            "to fetch OpenNebula's configuration and hooks too, add `configuration: {}` to "
+            f"{context.options.config}"
+        )
+        return
+    place = Path(settings.directory)
+    before = directory.read_overlay(settings) if place.exists() else {}
+    after, warnings = add_edits(context, before, read_servers(context, world))
+    for path in directory.write_overlay(place, before, after):
+        context.reporter.note(f"{'wrote' if path.exists() else 'removed'} {path}")
+    for warning in warnings:
+        context.reporter.warn(warning)

@@ -1,0 +1,109 @@
+"""Compares the nodes with the repository, and chooses the revision that a rollout leads to."""
+
+import contextlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from onebaton.context import Context
+from onebaton.definition.difference import describe_difference, only_declares_more
+from onebaton.definition.records import Definition, find_record
+from onebaton.errors import ConfigError
+from onebaton.lists import grouped
+from onebaton.model.image import Image
+from onebaton.model.node import Node, NodeState
+from onebaton.model.world import World
+from onebaton.parallel import on_each
+
+
+@dataclass
+class Revisions:
+    context: Context
+    image: Image
+    world: World
+
+    @cached_property
+    def _present(self) -> Mapping[Node, Definition]:
+        """Without the nodes that are kept for a rollback, and those of which nothing is known."""
+        definitions, records = self.context.definitions, self.context.definitions.load()
+        found = {node: definitions.read(find_record(records, node)) for node in self._nodes}
+        running = (n for n in self._nodes if found[n] is None and n.state is NodeState.RUNNING)
+        hosts = [node.host for node in running if node.spec.name not in self.world.unseen]
+        seen = on_each(hosts, self.context.observe_definition)
+        answers = ((node, known or seen.get(node.host)) for node, known in found.items())
+        return {node: answer for node, answer in answers if isinstance(answer, Definition)}
+
+    @cached_property
+    def _nodes(self) -> list[Node]:
+        kept = {server.address for server in self.world.kept_servers}
+        return [node for node in self.world.nodes if node.spec.address not in kept]
+
+    @cached_property
+    def _groups(self) -> dict[int, list[Node]]:
+        """The nodes of the image, by revision."""
+        own = (node for node in self._nodes if node.spec.image_digest == self.image.digest)
+        return grouped((node.spec.revision, node) for node in own)
+
+    @cached_property
+    def _begun(self) -> list[Node]:
+        """The new nodes of an unfinished rollout to the image."""
+        record = self.context.notes.rollout.load()
+        is_own = record is not None and record.digest == self.image.digest
+        return self._groups.get(record.revision, []) if record and is_own else []
+
+    @property
+    def _old_leads(self) -> bool:
+        leader = self.world.leader
+        return leader is not None and leader.node not in self._begun and not self.world.cutting
+
+    @property
+    def is_committed(self) -> bool:
+        """The leader is changing or has changed: the zone is completed before anything else."""
+        members = self.world.members
+        is_whole = len(members) >= self.context.config.zone.size and self.world.quorum.holds
+        is_complete = is_whole and all(member.node in self._begun for member in members)
+        return bool(self._begun) and not self._old_leads and not is_complete
+
+    @property
+    def is_superseded(self) -> bool:
+        """The repository differs from the unfinished rollout's nodes, or is invalid by now."""
+        with contextlib.suppress(ConfigError):
+            return bool(self.describe(self._begun))
+        return True
+
+    @cached_property
+    def _can_update(self) -> bool:
+        """New nodes get further declared items in place, before the leader changes."""
+        present = (self._present[node] for node in self._begun if node in self._present)
+        is_open = bool(self._begun) and self._old_leads
+        return is_open and all(only_declares_more(one, self._wanted) for one in present)
+
+    @property
+    def _wanted(self) -> Definition:
+        return self.context.definitions.wanted
+
+    @cached_property
+    def chosen(self) -> int:
+        if self.is_committed or self._can_update:
+            return self._begun[0].spec.revision
+        serving = {m.node.spec.revision for m in self.world.members if m.node is not None}
+        fitting = (number for number, nodes in self._groups.items() if not self.describe(nodes))
+        own = (
+            node.spec for node in self.world.nodes if node.spec.image_digest == self.image.digest
+        )
+        unused = 1 + max((spec.revision for spec in own), default=-1)
+        return max(fitting, key=lambda number: (number in serving, number), default=unused)
+
+    def describe(self, nodes: Iterable[Node | None]) -> tuple[str, ...]:
+        """How the repository differs from these nodes."""
+        present = [self._present[node] for node in nodes if node and node in self._present]
+        lines = (line for one in present for line in describe_difference(one, self._wanted))
+        return tuple(dict.fromkeys(lines))
+
+    def record(self) -> None:
+        """Store what was observed, and what the rollout is about to add. It needs the lock."""
+        definitions, records = self.context.definitions, self.context.definitions.load()
+        for node, present in () if self.is_committed else self._present.items():
+            now = self._wanted if self._can_update and node in self._begun else present
+            if definitions.read(find_record(records, node)) != now:
+                definitions.record(node, now)
