@@ -55,7 +55,8 @@ nav:
   - Operate:
       - Troubleshooting: troubleshooting.md
       - Doctor and drift: health.md
-      - Maintenance: day-two.md
+      - Day-two operations: day-two.md
+      - Configuration and hooks: configuration.md
       - Staging clones: clones.md
       - Backup and restore: backups.md
   - Automate:
