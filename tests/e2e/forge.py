@@ -192,8 +192,9 @@ def open_forge(system: str, lab: Lab, directory: Path) -> Iterator[Forge]:
     own = r": (state|backups|ssh_key|\w+_password)\b"
     text = re.sub(own, rf": {lab.folder}/\1", (lab.folder / "cluster.yaml").read_text())
     (config := checkout / "cluster.yaml").write_text(text)
-    if (lab.folder / "files").exists():
-        shutil.copytree(lab.folder / "files", checkout / "files")
+    for name in ("files", "opennebula"):
+        if (lab.folder / name).exists():
+            shutil.copytree(lab.folder / name, checkout / name)
     git(checkout, "init", "--initial-branch=main")
     git(checkout, "remote", "add", "origin", f"http://127.0.0.1/{REPOSITORY}.git")
     written = run([lab.command()[0], "init", str(config), "--pipeline", system])

@@ -18,7 +18,7 @@ NAME, NET = "acceptance", "10.201.78"
 DIRECTORY = ROOT / ".cache" / "real"
 LOGS = DIRECTORY / "logs"
 #: The parts of onebaton's state that describe baked images.
-CATALOGUE = ("images", "configurations", "packages", "disks")
+CATALOGUE = ("images", "configurations", "packages", "inputs", "disks")
 
 Build = Callable[[Estate, Packages], None]
 
@@ -90,7 +90,14 @@ def _forget_hosts(directory: Path) -> None:
 
 def _clear_previous_run(directory: Path, logs: Path) -> None:
     state = [path for path in directory.glob("state/*") if path.name not in CATALOGUE]
-    for path in (*state, directory / ".onebaton", directory / "backups", directory / "files", logs):
+    for path in (
+        *state,
+        directory / ".onebaton",
+        directory / "backups",
+        directory / "files",
+        directory / "opennebula",
+        logs,
+    ):
         if path.is_dir():
             shutil.rmtree(path)
         else:

@@ -1,0 +1,10 @@
+"""The cloud on file storage, for each file of tests in this directory."""
+
+import pytest
+from tests.real.day_two.repository import Repository
+from tests.real.on_files.conftest import estate, site, zone  # noqa: F401 - fixtures
+
+
+@pytest.fixture(scope="module")
+def repository(administrator, site, zone) -> Repository:  # noqa: F811 - fixtures
+    return Repository(administrator, site, zone)
