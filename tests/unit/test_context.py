@@ -41,7 +41,7 @@ NEWER = replace(
     built_at="2026-01-02T00:00:00Z",
 )
 PRIOR = CutoverRecord(
-    zone=Zone(0, "z", enabled=True, servers=(Server(0, "z-a1", "http://10.0.0.11:2633/RPC2"),)),
+    zone=Zone(0, "z", enabled=True, servers=(Server(0, "z-a1", "http://10.77.10.11:2633/RPC2"),)),
     leader_id=0,
     node="z-b1",
     schema=Schema("6.10.0", "6.10.0"),
