@@ -7,7 +7,7 @@ key or bad tag, and takes 45 % longer.
 
 import io
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -37,6 +37,8 @@ SHOWN_ERRORS = 100
 #: ``${NAME}``; ``$${`` stands for ``${`` itself. The bound keeps the search linear.
 _VARIABLE = re.compile(r"\$(\$\{)|\$\{([^}]{0,256})\}")
 _VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+#: Such a value is a string with or without quotes, also for Ruby.
+_PLAIN_TEXT = re.compile(r"(?i)(?!(yes|no|true|false|on|off|null)$)([a-z/$]|\d+\.\d+\.)")
 #: The line number of a value from the command line.
 _COMMAND_LINE = 0
 
@@ -323,6 +325,21 @@ def find_syntax_error(text: str) -> tuple[int, str] | None:
         mark = getattr(error, "problem_mark", None)
         return mark.line + 1 if mark else 1, "this is no valid YAML: check quotes and indentation"
     return None
+
+
+def is_same_yaml(one: str, other: str) -> bool:
+    """Whether two valid texts differ only in their layout."""
+    try:
+        return [*_list_events(one)] == [*_list_events(other)]
+    except YAMLError:
+        return False
+
+
+def _list_events(text: str) -> Iterator[tuple[object, ...]]:
+    for event in YAML(typ="safe", pure=True).parse(text):
+        value, anchor, tag = (getattr(event, name, None) for name in ("value", "anchor", "tag"))
+        is_text = value is not None and bool(event.style or _PLAIN_TEXT.match(value))
+        yield type(event), value, anchor, tag, is_text
 
 
 def _no_break_hint(text: str) -> str:

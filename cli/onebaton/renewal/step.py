@@ -9,7 +9,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.node.config.configuration import File, Files
 from onebaton.node.config.overlay.model import STATEMENTS, Overlay, syntax_of
-from onebaton.node.config.overlay.syntax import REFERENCE, Reveal, matches
+from onebaton.node.config.overlay.syntax import REFERENCE, Reveal
 from onebaton.renewal import certificates
 from onebaton.rollout.steps.step import Step, StepContext
 
@@ -58,7 +58,7 @@ def insert_secrets(
         syntax, text = syntax_of(name, is_shipped=name in image), files[name].text
         present = syntax.read(text)
         for key, value in syntax.read_changes(overlay[name].text, {}).items():
-            if value and matches(value, present.get(key)):
+            if value and syntax.matches(value, present.get(key)):
                 new = syntax.insert_secrets(value, reveal)
                 text = text if new == present[key] else syntax.write(text, key, new)
         yield name, files[name].with_text(text).content

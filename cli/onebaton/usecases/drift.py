@@ -60,9 +60,13 @@ def find_drift(context: Context) -> drift.DriftView:
 def _list_outdated(context: Context, target: Target, world: World) -> Iterator[drift.Deviation]:
     describe = target.compare(world).describe
     names = grouped((line, m.host.name) for m in world.members for line in describe([m.node]))
-    for line, nodes in names.items():
-        sides = (line[2:], "missing") if line[0] == "+" else ("removed", line[2:])
-        yield ", ".join(nodes), *sides, _ROLL_OUT
+    files = grouped(((line[2:].partition(": ")[0], *at), line) for line, at in names.items())
+    for (subject, *nodes), lines in files.items():
+        wanted, present = (
+            name_some([line.partition(": ")[2] for line in lines if line[0] == sign], NAMED)
+            for sign in "+-"
+        )
+        yield ", ".join(nodes), f"{subject}: {wanted or 'removed'}", present or "missing", _ROLL_OUT
     if context.config.image.channel is None and (found := find_unbaked(context, target)):
         yield target.image.short, "the repository's files", found.evidence, found.remedy
 

@@ -69,7 +69,7 @@ def test_a_setting_a_hook_and_a_volume(
     ("name", "text", "status", "message"),
     [
         (ONED, 'TM_MAD = [ EXECUTABLE = "missing" ]\n', FAILED, "oned"),
-        ("etc/one/oneflow-server.conf", ":core_auth: missing\n", REFUSED, "opennebula-flow"),
+        ("etc/one/oneflow-server.conf", ":core_auth: x509\n", REFUSED, "opennebula-flow"),
     ],
     ids=["oned", "oneflow"],
 )

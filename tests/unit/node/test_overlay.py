@@ -10,6 +10,7 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import ConfigError
 from onebaton.node.config.configuration import APPLIED, BASIS, Edited, File, inherit
 from onebaton.node.config.overlay import directory
+from onebaton.node.config.overlay.blocks import Blocks
 from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
 from onebaton.node.config.overlay.merge import Merge
 from onebaton.node.config.overlay.model import Entry, syntax_of
@@ -202,6 +203,22 @@ def test_what_is_not_fetched_is_named(line, other, reason):
     machines = [Machine().edit(FLOW, "# The server", text) for text in (line, other)]
     overlay, (warning,) = fetch_edits({}, [ServerFiles("fe", one.edited) for one in machines])
     assert (overlay, reason in warning, "hunter2" in warning) == ({}, True, False)
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "is_same"),
+    [
+        (":a:\n  - x\n  - 'y'", ":a:\n- x\n- y", True),
+        (":a: '10.0.0.1'", ":a: 10.0.0.1", True),
+        (":a: [x, y]", ":a: [y, x]", False),
+        (":a: 'no'", ":a: no", False),
+        (":a: ':x'", ":a: :x", False),
+        (":a: '1'", ":a: 1", False),
+        (":a: [", ":a: x", False),
+    ],
+)
+def test_the_layout_of_yaml_is_no_edit(one, other, is_same):
+    assert Blocks().matches(one, other) is is_same
 
 
 def test_a_fetch_keeps_comments_and_changes_that_are_not_rolled_out():

@@ -4,7 +4,7 @@ import json
 import re
 import shlex
 
-from onebaton.config.yaml_file import find_syntax_error
+from onebaton.config.yaml_file import find_syntax_error, is_same_yaml
 from onebaton.node.config.overlay.syntax import (
     MINUS,
     REFERENCE,
@@ -57,6 +57,12 @@ class Blocks(Syntax):
             if error := (1, f"{name} is set twice") if name in seen else _find_error(block[0]):
                 raise InvalidLineError(line + error[0], error[1])
             seen.add(name)
+
+    def matches(self, wanted: str | None, found: str | None) -> bool:
+        """``onecfg`` writes YAML with its own indentation and quotes."""
+        if super().matches(wanted, found):
+            return True
+        return bool(wanted and found and not _is_variable(wanted) and is_same_yaml(wanted, found))
 
     def _mark_removed(self, value: str) -> str:
         return MINUS + value

@@ -24,7 +24,6 @@ from onebaton.node.config.overlay.syntax import (
     Key,
     Syntax,
     Values,
-    matches,
 )
 
 _CONFIGURATION = re.compile(r"(etc/one|var/lib/one/remotes/etc)/.*(\.conf|\.ya?ml|rc)")
@@ -63,7 +62,9 @@ class ServerFiles:
         syntax, stock, present = self.read(name)
         expected = {**stock, **read_changes(syntax, self.applied.overlay.get(name), stock)}
         keys = sorted({**present, **expected}, key=lambda key: key.attribute != "NAME")
-        return {k: present.get(k) for k in keys if not matches(expected.get(k), present.get(k))}
+        return {
+            k: present.get(k) for k in keys if not syntax.matches(expected.get(k), present.get(k))
+        }
 
     def list_edits(self) -> Iterator[tuple[str, list[Key]]]:
         """The settings of each file that were edited since onebaton has written it."""
@@ -94,7 +95,7 @@ def fetch_edits(
             former = {**stock, **read_changes(syntax, server.applied.overlay.get(name), stock)}
             wanted = {**stock, **read_changes(syntax, result.get(name), stock)}
             for key, value in server.find_differences(name).items():
-                if matches(wanted.get(key), value):
+                if syntax.matches(wanted.get(key), value):
                     continue
                 problem = _find_obstacle(servers, name, key, value)
                 if server.applied.overlay and wanted.get(key) != former.get(key):

@@ -24,7 +24,7 @@ from onebaton.node.config.overlay.model import (
     read_values,
     syntax_of,
 )
-from onebaton.node.config.overlay.syntax import REFERENCE, Key, Reveal, Values, matches
+from onebaton.node.config.overlay.syntax import REFERENCE, Key, Reveal, Values
 
 
 @dataclass(frozen=True)
@@ -128,11 +128,11 @@ class _FileMerge:
         return self.wanted.get(key, ...) != self.former.get(key, ...)
 
     def _is_present(self, key: Key) -> bool:
-        return matches(self.targets[key], self.present.get(key))
+        return self.syntax.matches(self.targets[key], self.present.get(key))
 
     def _is_conflict(self, key: Key) -> bool:
         present, stock = self.present.get(key), self.stock.get(key)
-        if self._is_present(key) or matches(self.former.get(key, stock), present):
+        if self._is_present(key) or self.syntax.matches(self.former.get(key, stock), present):
             return False
         is_edited = digest_value(present) != self._merge.applied.expect(self.name, key, self.stock)
         return is_edited or (self._is_changed(key) and present != stock)

@@ -68,20 +68,19 @@ class Syntax(ABC):
     def _mark_removed(self, value: str) -> str:
         return value
 
+    def matches(self, wanted: str | None, found: str | None) -> bool:
+        """Whether two values are equal, except for the secrets that the first refers to."""
+        if wanted is None or found is None or not REFERENCE.search(wanted):
+            return wanted == found
+        parts = re.split(rf"[\"']?{REFERENCE.pattern}[\"']?", wanted)[::2]
+        return re.fullmatch(".*".join(map(re.escape, parts)), found) is not None
+
     def insert_secrets(self, value: str, reveal: Reveal) -> str:
         return REFERENCE.sub(lambda found: reveal(found[1]), value)
 
 
 def hide_minus(changes: str) -> str:
     return re.sub(r"(?m)^-(?=:?\w[\w -]*[=:])", MINUS, changes)
-
-
-def matches(wanted: str | None, found: str | None) -> bool:
-    """Whether two values are equal, except for the secrets that the first refers to."""
-    if wanted is None or found is None or not REFERENCE.search(wanted):
-        return wanted == found
-    parts = re.split(rf"[\"']?{REFERENCE.pattern}[\"']?", wanted)[::2]
-    return re.fullmatch(".*".join(map(re.escape, parts)), found) is not None
 
 
 def append(text: str, lines: str) -> str:
