@@ -92,6 +92,7 @@ def test_each_thing_that_was_added_gets_a_fate(inventory):
         "/etc/systemd/system/tides.timer": "baked",
         "/usr/local/bin/report": "baked",
         "/usr/local/share/ca-certificates/own.crt": "baked",
+        "/etc/ssl/site.pem": "carried",
         "/opt/large": "dropped?",
         "/var/lib/one/groups.yaml": "carried",
         "/var/lib/one/datastores/1": "declared",

@@ -159,7 +159,9 @@ class Files:
 
     @cached_property
     def _public_texts(self) -> frozenset[str]:
-        return frozenset(self.scan.names("text")) - frozenset(self.scan.names("secret"))
+        """A server's certificate is carried like its key, so that its renewal needs no bake."""
+        names = self.scan.names
+        return frozenset(names("text")).difference(names("secret"), names("certificate"))
 
     def _is_plain(self, entries: list[Entry]) -> bool:
         """Whether these are small, public text files of root, which git preserves exactly."""

@@ -18,7 +18,7 @@ TIMEOUT_S = 300.0
 MAX_FILES = 200_000
 #: How many fields these kinds of records have; the last one is a path, and may hold tabs.
 _FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2, "needs": 3}
-_WHOLE = ("target", "secret", "text", "directory", "bound", "local", "patched")
+_WHOLE = ("target", "secret", "certificate", "text", "directory", "bound", "local", "patched")
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,6 +95,8 @@ xargs -0 -r "$(digest_program)" -z < "$scratch/small" > "$scratch/digests" 2>/de
 sed -z -E 's/^(\w+)  /digest\t\1\t/' "$scratch/digests"
 : "${secret:?}"  # a pattern
 xargs -0 -r grep -l -Z -i -E -e "$secret" < "$scratch/small" 2>/dev/null | sed -z 's/^/secret\t/' || true
+xargs -0 -r grep -l -Z -e '^-----BEGIN CERTIFICATE-' < "$scratch/small" 2>/dev/null |
+  grep -z -v -e /ca-certificates/ -e /ca-trust/ | sed -z 's/^/certificate\t/' || true
 xargs -0 -r grep -l -Z -I -e '' < "$scratch/small" 2>/dev/null | sed -z 's/^/text\t/' || true
 # A package's script may copy a file of its own into /etc.
 if has_dpkg; then

@@ -20,6 +20,7 @@ printf '[Timer]\nOnCalendar=daily\n[Install]\nWantedBy=timers.target\n' >/etc/sy
 systemctl enable --quiet tides.timer
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=own -keyout /dev/null \
     -out /usr/local/share/ca-certificates/own.crt 2>/dev/null
+cp /usr/local/share/ca-certificates/own.crt /etc/ssl/site.pem
 useradd --uid 1500 backups
 setsid python3 -m http.server --directory /srv 9999 </dev/null &>/dev/null &
 
