@@ -1,6 +1,7 @@
 """The cloud on file storage, for each file of tests in this directory."""
 
 import pytest
+from tests.real.across.adoption import move_to_nodes
 from tests.real.day_two.repository import Repository
 from tests.real.on_files.conftest import estate, site, zone  # noqa: F401 - fixtures
 
@@ -8,3 +9,8 @@ from tests.real.on_files.conftest import estate, site, zone  # noqa: F401 - fixt
 @pytest.fixture(scope="module")
 def repository(administrator, site, zone) -> Repository:  # noqa: F811 - fixtures
     return Repository(administrator, site, zone)
+
+
+@pytest.fixture(scope="module")
+def on_nodes(administrator) -> None:
+    move_to_nodes(administrator)

@@ -7,7 +7,6 @@ import json
 import shutil
 
 import pytest
-from tests.real.across.adoption import move_to_nodes
 from tests.real.administrator import Administrator
 from tests.real.day_two.repository import WRITES_HZ, Repository
 from tests.real.estate import HAND_BUILT
@@ -19,10 +18,14 @@ from tests.real.packages import FIRST
 pytestmark = pytest.mark.timeout(2400)
 
 
-def test_a_newer_image_is_rolled_out(repository: Repository, administrator: Administrator):
-    move_to_nodes(administrator)
-    administrator.onebaton("bake", "--force")
-    repository.roll_out("a roll before finalize")
+@pytest.fixture(scope="module", autouse=True)
+def _on_a_newer_image(repository: Repository, administrator: Administrator, on_nodes):
+    """A kept lab may have done that."""
+    record = json.loads((administrator.estate.folder / "state/cutover.json").read_text())
+    nodes = json.loads((administrator.estate.folder / "state/definitions.json").read_text())
+    if record["image_digest"] == nodes[-1]["image_digest"]:
+        administrator.onebaton("bake", "--force")
+        repository.roll_out("a roll before finalize")
 
 
 def test_the_control_machine_is_lost(administrator: Administrator):

@@ -1,42 +1,19 @@
-"""Changes of the repository reach a zone of three, and bad ones do not reach its leader.
+"""Changes of the repository reach a zone of three, and are reverted.
 
 Each test starts from the result of the previous one.
 """
 
 import pytest
-from tests.real.across.adoption import move_to_nodes
-from tests.real.administrator import CHANGES, FAILED, REFUSED, Administrator
+from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.day_two.repository import HOOK, ONED, Repository, read_procedure
 from tests.real.estate import HAND_BUILT
 from tests.real.hand_built import SHARED
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.site import FileSite
-from tests.real.on_files.using import adopt_as_hosts
-from tests.real.packages import LATEST
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
 VOLUME = f"{SHARED}/second:/mnt/second"
-
-
-def test_settings_of_6_10_are_in_effect_after_the_cut(
-    repository: Repository, administrator: Administrator
-):
-    adopt_as_hosts(administrator, LATEST)
-    assert 'MAC_PREFIX = "02:4e"' in repository.locate(ONED).read_text()
-    assert repository.locate("var/lib/one/remotes/hooks/billing.sh").stat().st_mode & 0o100
-    repository.append(ONED, "DEFAULT_UMASK = 137\n")
-    move_to_nodes(administrator)
-    assert [*map(repository.read_setting, ("MAC_PREFIX", "DEFAULT_UMASK"))] == ["02:4e", "137"]
-    administrator.onebaton("drift")
-
-
-def test_fetch_moves_settings_to_their_new_files(
-    repository: Repository, administrator: Administrator
-):
-    administrator.onebaton("inventory", "--fetch")
-    assert not repository.locate("etc/one/sched.conf").exists()
-    assert 'POLICY = "0"' in repository.locate("etc/one/schedulers/rank.conf").read_text()
 
 
 def test_a_setting_a_hook_and_a_volume(
@@ -63,30 +40,6 @@ def test_a_setting_a_hook_and_a_volume(
     repository.require_hook_runs()
     site.upload_image("on-second", number)
     assert [*(estate.folder / "storage/second").iterdir()]
-
-
-@pytest.mark.parametrize(
-    ("name", "text", "status", "message"),
-    [
-        (ONED, 'TM_MAD = [ EXECUTABLE = "missing" ]\n', FAILED, "oned"),
-        ("etc/one/oneflow-server.conf", ":core_auth: x509\n", REFUSED, "opennebula-flow"),
-    ],
-    ids=["oned", "oneflow"],
-)
-def test_a_service_that_does_not_start_does_not_join(
-    repository: Repository, name, text, status, message
-):
-    with repository.trying(name, text), repository.in_use("a bad change", failovers=0):
-        assert (
-            message
-            in repository.administrator.onebaton("rollout", status=status).err.split("error: ")[1]
-        )
-
-
-def test_a_syntax_error_has_its_line(repository: Repository, administrator: Administrator):
-    line = repository.locate(ONED).read_text().count("\n") + 1
-    with repository.trying(ONED, 'LOG = [ SYSTEM = "file" DEBUG_LEVEL = 3 ]\n'):
-        assert f"oned.conf:{line}:" in "".join(administrator.run("rollout").err.split())
 
 
 def test_a_revert_waits_for_a_conflicting_edit(

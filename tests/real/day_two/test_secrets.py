@@ -5,18 +5,12 @@ import ssl
 
 import pytest
 from tests.fakes.certificates import issue
-from tests.real.across.adoption import move_to_nodes
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.day_two.repository import Repository, read_procedure
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
 PATHS = ("/etc/ssl/certs/cloud.pem", "/etc/ssl/private/cloud.key")
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _on_nodes(administrator: Administrator):
-    move_to_nodes(administrator)
 
 
 def write_pair(repository: Repository, age_days: float) -> str:
