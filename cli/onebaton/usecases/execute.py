@@ -20,7 +20,5 @@ def execute(context: Context, words: Sequence[str], node: str | None, *, as_root
         )
     command = shlex.join(words or ["bash", "--login"])
     if not as_root:
-        command = (
-            f"{shell.script('node/access/oneadmin.sh')}as_driver --chdir /var/lib/one -- {command}"
-        )
+        command = shell.script("node/access/run_command.sh", words=command)
     return context.ssh.attach(host, command)
