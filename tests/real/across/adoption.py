@@ -17,4 +17,5 @@ def move_to_nodes(administrator: Administrator) -> None:
         settings.setdefault("rollout", {})["probe"] = {"enabled": False}
     if estate.leader() in estate.addresses(HAND_BUILT):
         administrator.onebaton("rollout")
-    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
+    generation = "b" if estate.leader() in estate.addresses("b") else "a"
+    wait_whole(estate, generation, timeout_s=TIMEOUT_S)
