@@ -230,7 +230,7 @@ class YamlFile:
             mark = error.problem_mark or error.context_mark
             problem = error.problem or error.context or "cannot be understood"
             line = mark.line + 1 if mark else 1
-            self.errors.add((line, "", f"this is not YAML: {problem}{_no_break_hint(text)}"))
+            self.errors.add((line, "", f"this is not YAML: {problem}{no_break_hint(text)}"))
         except (YAMLError, ValueError, OverflowError):  # the latter two: an escape beyond Unicode
             self.errors.add((1, "", "this is not YAML: it contains forbidden characters"))
         except AssertionError:  # how the library refuses a version
@@ -342,7 +342,7 @@ def _list_events(text: str) -> Iterator[tuple[object, ...]]:
         yield type(event), value, anchor, tag, is_text
 
 
-def _no_break_hint(text: str) -> str:
+def no_break_hint(text: str) -> str:
     """Point to the first no-break space outside comments; text from web pages often has one."""
     for number, line in enumerate(text.split("\n"), start=1):
         if "\xa0" in line.partition("#")[0]:

@@ -21,6 +21,8 @@ from tests.real.zone import Zone
 
 ONED, HOOK = "etc/one/oned.conf", "var/lib/one/remotes/hooks/audit.sh"
 WRITES_HZ = 2.0
+#: This cloud has no image datastore on the leader's own disk.
+ABSENT = ("local-persistent",)
 
 
 def read_procedure(heading: str, number: int = 0) -> str:
@@ -83,7 +85,7 @@ class Repository:
     def in_use(self, what: str, *, failovers: int) -> Iterator[None]:
         """Clients write during the block, and users work if the leader changes."""
         former = self.generation
-        users = working(self.site) if failovers else contextlib.nullcontext()
+        users = working(self.site, absent=ABSENT) if failovers else contextlib.nullcontext()
         with self.zone.under_writes(what, vip_hz=WRITES_HZ), users:
             yield
         self.zone.verify(self.generation, LATEST, led_by=[former] + [self.generation] * failovers)

@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 from tests.real.administrator import Administrator
-from tests.real.day_two.repository import WRITES_HZ, Repository
+from tests.real.day_two.repository import ABSENT, WRITES_HZ, Repository
 from tests.real.estate import HAND_BUILT
 from tests.real.images import PODMAN
 from tests.real.on_files.checker import require_intact
@@ -45,7 +45,7 @@ def test_replace(repository: Repository, administrator: Administrator):
 
 def test_roll_back(repository: Repository, administrator: Administrator):
     zone, generation = repository.zone, repository.generation
-    with zone.under_writes("rollback", vip_hz=WRITES_HZ), working(repository.site):
+    with zone.under_writes("rollback", vip_hz=WRITES_HZ), working(repository.site, absent=ABSENT):
         administrator.onebaton("rollback", "--yes")
     zone.verify(HAND_BUILT, FIRST, led_by=[generation, HAND_BUILT])
     require_intact(repository.site)

@@ -4,6 +4,7 @@ Each test starts from the result of the previous one.
 """
 
 import pytest
+from tests.e2e.forge import open_forge
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.day_two.repository import HOOK, ONED, Repository, read_procedure
 from tests.real.estate import HAND_BUILT
@@ -13,6 +14,7 @@ from tests.real.on_files.site import FileSite
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
+SETTING = "SESSION_EXPIRATION_TIME = 600"
 VOLUME = f"{SHARED}/second:/mnt/second"
 
 
@@ -32,7 +34,7 @@ def test_a_setting_a_hook_and_a_volume(
         settings["platform"]["volumes"].append(VOLUME)
         link = {"path": f"/var/lib/one/datastores/{number}", "target": "/mnt/second"}
         settings["inventory"]["declared"]["links"].append(link)
-    expected = {f"+ platform.volumes: {VOLUME}", f"+ /{ONED}: SESSION_EXPIRATION_TIME = 600"}
+    expected = {f"+ platform.volumes: {VOLUME}", f"+ /{ONED}: {SETTING}"}
     assert expected <= {*repository.list_changes()}
     assert VOLUME in administrator.onebaton("drift", "--json", status=CHANGES).out
     repository.roll_out("a setting, a hook and a volume")
@@ -42,16 +44,25 @@ def test_a_setting_a_hook_and_a_volume(
     assert [*(estate.folder / "storage/second").iterdir()]
 
 
-def test_a_revert_waits_for_a_conflicting_edit(
-    repository: Repository, administrator: Administrator, site: FileSite
+def test_a_conflicting_edit_is_refused(repository: Repository, administrator: Administrator):
+    edit = "onebaton exec --root -- sed -i '/^SESSION_EXP/ s/600/700/' /etc/one/oned.conf"
+    repository.sh(edit)
+    with repository.trying(ONED, "MAX_CONN = 20\n"):
+        assert "SESSION_EXPIRATION_TIME" in administrator.onebaton("rollout", status=REFUSED).err
+    repository.sh(edit.replace("600/700", "700/600"))
+
+
+def test_a_pull_request_reverts_the_setting_and_the_hook(
+    repository: Repository, administrator: Administrator, site: FileSite, tmp_path
 ):
-    file, edit = repository.locate(ONED), "sed -i '/^SESSION_EXP/ s/600/700/' /etc/one/oned.conf"
-    file.write_text(file.read_text().replace("SESSION_EXPIRATION_TIME = 600\n", ""))
-    repository.locate(HOOK).unlink()
-    repository.sh(f"onebaton exec --root -- {edit}")
-    assert "SESSION_EXPIRATION_TIME" in administrator.onebaton("rollout", status=REFUSED).err
-    repository.sh(f"onebaton exec --root -- {edit.replace('600/700', '700/600')}")
-    repository.roll_out("a revert")
+    with open_forge("github", site.estate, tmp_path) as forge:
+        for root in (forge.checkout / "opennebula", repository.locate("")):
+            (root / ONED).write_text((root / ONED).read_text().replace(f"{SETTING}\n", ""))
+            (root / HOOK).unlink()
+        assert forge.push(), forge.log
+        assert SETTING in forge.comment().replace("\\", "")
+        with repository.in_use("a revert by pull request", failovers=1):
+            assert forge.merge(), forge.log
     assert repository.read_setting("SESSION_EXPIRATION_TIME") == "900"
     repository.sh(f"onebaton exec -- test -e /{HOOK}", status=1)
     administrator.onebaton("drift")

@@ -246,6 +246,8 @@ def check(tmp_path, name, text):
         (ONED, "LOG = 3", ":2: LOG must be a list"),
         (ONED, "VM_MAD = [ KEEP = no ]", ":2: VM_MAD needs its NAME"),
         (ONED, "MANAGER_TIMER = soon", ":2: MANAGER_TIMER must be a number"),
+        (ONED, "MANAGER_TIMER =", ":2: MANAGER_TIMER must be a number"),
+        (ONED, "A\xa0= 1", ":2: a value is missing"),
         (ONED, "A = ${secret:y}", ":2: configuration.secrets has no y"),
         (FLOW, ":log:\n  :a: 1\n   :b: 2", ":4: this is no valid YAML"),
         (FLOW, ":host 1", ":2: this is no setting"),
@@ -261,6 +263,7 @@ def test_an_error_has_its_file_and_line(tmp_path, name, text, problem):
         check(tmp_path, name, f"# ours\n{text}\n")
     (detail,) = refusal.value.details
     assert detail.startswith(f"{tmp_path / name}{problem}")
+    assert ("no-break space" in detail) == ("\xa0" in text)
 
 
 def test_a_misspelt_setting_gets_a_warning(tmp_path):

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from onebaton.config.overlay import OverlayConfig
+from onebaton.config.yaml_file import no_break_hint
 from onebaton.errors import ConfigError, writing
 from onebaton.model.secret import PRIVATE_KEY
 from onebaton.node.config.configuration import Files
@@ -114,7 +115,7 @@ def _list_errors(directory: Path, overlay: Overlay, image: Files) -> Iterator[st
         try:
             syntax.check(entry.text, read_values(syntax, image.get(name)))
         except InvalidLineError as error:
-            yield "{}:{}: {}".format(directory / name, *error.args)
+            yield "{}:{}: {}".format(directory / name, *error.args) + no_break_hint(entry.text)
 
 
 def _refuse(problems: Sequence[str]) -> None:
