@@ -247,7 +247,7 @@ def check(tmp_path, name, text):
         (ONED, "VM_MAD = [ KEEP = no ]", ":2: VM_MAD needs its NAME"),
         (ONED, "MANAGER_TIMER = soon", ":2: MANAGER_TIMER must be a number"),
         (ONED, "MANAGER_TIMER =", ":2: MANAGER_TIMER must be a number"),
-        (ONED, "A\xa0= 1", ":2: a value is missing"),
+        (ONED, "A\xa0= 1", ":2: NAME = is missing"),
         (ONED, "A = ${secret:y}", ":2: configuration.secrets has no y"),
         (FLOW, ":log:\n  :a: 1\n   :b: 2", ":4: this is no valid YAML"),
         (FLOW, ":host 1", ":2: this is no setting"),

@@ -3,6 +3,6 @@
 : "${words:?}"  # quoted for a shell
 source oneadmin.sh
 
-# Some of OpenNebula's commands read only files, and root owns what /dev/stdin refers to.
+# Otherwise root owns what /dev/stdin refers to.
 for stream in /proc/$$/fd/{0,1,2}; do [ ! -p "$stream" ] || chown oneadmin "$stream"; done
 eval "as_driver --chdir /var/lib/one -- $words"
