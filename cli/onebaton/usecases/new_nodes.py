@@ -1,6 +1,7 @@
 """Right before the leader changes: the new nodes get what the old ones have gained meanwhile."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from functools import partial
 
 from onebaton.config.inventory import is_accepted
@@ -38,10 +39,11 @@ def require_nothing_added(
     :param taken: an inventory that is still current.
     """
     context = change.context
+    members = tuple(member for member in world.members if not _is_new(member.node, desired))
     if taken is None:
         context.reporter.progress("taking the inventory of the old servers again")
-        taken = find_undecided(context, desired, world)
-    old = {m.host.name for m in world.members if not _is_new(m.node, desired)}
+        taken = find_undecided(context, desired, replace(world, members=members))
+    old = {member.host.name for member in members}
     added = [
         found
         for found in taken

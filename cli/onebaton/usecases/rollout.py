@@ -222,7 +222,8 @@ class Rollout:
         was_due, self._are_hosts_due = self._are_hosts_due, False
         if was_due:
             is_current = self._is_examination_current(PREFLIGHT_VALID_S)
-            self._require_nothing_added(world, is_current=is_current)
+            if self._decision.waves[0]:  # a refusal should come before the waves
+                self._require_nothing_added(world, is_current=is_current)
             seen = self._decision.preflight if is_current else None
             self._hosts.prepare(self._image.version, self._guard.hosts, seen, world)
         return was_due
