@@ -23,7 +23,7 @@ def _on_a_newer_image(repository: Repository, administrator: Administrator, on_n
     """A kept lab may have done that."""
     record = json.loads((administrator.estate.folder / "state/cutover.json").read_text())
     nodes = json.loads((administrator.estate.folder / "state/definitions.json").read_text())
-    if record["image_digest"] == nodes["note"][-1]["image_digest"]:
+    if record["prior"]["image_digest"] == nodes["note"][-1]["image_digest"]:
         administrator.onebaton("bake", "--force")
         repository.roll_out("a roll before finalize")
 
