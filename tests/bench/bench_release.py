@@ -47,7 +47,8 @@ def export(commit: str) -> Path:
 
 def use(source: Path) -> None:
     """Later commands run this source."""
-    os.environ["PYTHONPATH"] = os.pathsep.join([str(source / "cli"), os.environ["PYTHONPATH"]])
+    paths = [str(source / "cli"), os.environ.get("PYTHONPATH")]
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
 
 
 def adopt_without_checks(administrator: Administrator) -> None:

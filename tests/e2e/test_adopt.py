@@ -49,7 +49,8 @@ def adopt(old: ForeignZone) -> str:
     for place in (".onebaton", "state"):
         # The machines of an earlier run had the same names, and other ssh host keys.
         (folder / place / "known_hosts").unlink(missing_ok=True)
-    shutil.rmtree(folder / "files", ignore_errors=True)
+    for name in ("files", "opennebula"):
+        shutil.rmtree(folder / name, ignore_errors=True)
     path = folder / "cluster.yaml"
     done = run(
         [

@@ -31,8 +31,8 @@ def _on_a_newer_image(repository: Repository, administrator: Administrator, on_n
 def test_the_control_machine_is_lost(administrator: Administrator):
     for image in json.loads(administrator.onebaton("images", "list", "--json").out):
         PODMAN.run(["image", "rm", "--ignore", image["name"]], timeout_s=120)
-    for name in ("state", ".onebaton"):
-        shutil.rmtree(administrator.estate.folder / name)
+    shutil.rmtree(administrator.estate.folder / "state")
+    shutil.rmtree(administrator.estate.folder / ".onebaton", ignore_errors=True)
     assert "nothing to do" in administrator.onebaton("plan").out
 
 
