@@ -157,6 +157,7 @@ test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts;
 # The tests share one zone, so the first failure ends the run.
 test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL, TESTS=files)
 	@$(BIN)/python -m tests.real.packages
+	@$(SETUP) runners
 	@$(BIN)/pytest $(TESTS) --exitfirst --verbose --durations 0 --durations-min 20
 
 bench: setup ## Run the benchmarks
