@@ -24,6 +24,8 @@ MOST_RUNS = 3
 #: The image brings a file of this name too, with another content.
 MISFIT = "/etc/one/standin.conf"
 ACCEPTED = ("--accept-loss", MISFIT)
+#: The lab has no name server that would answer.
+NO_DNS = "#!/bin/sh\nsed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf\n"
 #: Prints what the owner of the old machines had changed.
 CHANGED = """
 grep -o 'AUTHN *= *"ldap' /etc/one/oned.conf
@@ -51,6 +53,7 @@ def adopt(old: ForeignZone) -> str:
         (folder / place / "known_hosts").unlink(missing_ok=True)
     for name in ("files", "opennebula"):
         shutil.rmtree(folder / name, ignore_errors=True)
+    (folder / "no-dns.sh").write_text(NO_DNS)
     path = folder / "cluster.yaml"
     done = run(
         [
@@ -68,7 +71,7 @@ def adopt(old: ForeignZone) -> str:
     for before, after in (
         (f"version: {OLD}", f"version: {NEW}"),
         ("file:/srv/packages", str(standin_repository())),
-        ("  packages: [", "  scripts: [shorter.sh]\n  packages: ["),
+        ("  packages: [", "  scripts: [shorter.sh, no-dns.sh]\n  packages: ["),
         ("# - unit:harbour.service", "- unit:harbour.service"),
         # The stand-in monitors no host, so none would pass its upgrade.
         ("hypervisors:\n  upgrade: true\n", ""),
@@ -156,9 +159,6 @@ def test_an_empty_datastore_stops_the_rollout(old: ForeignZone):
 
 def test_an_unresolvable_hypervisor_stops_the_rollout(old: ForeignZone):
     names = f'"{old.address(HYPERVISOR)} {HYPERVISOR}"'
-    # No name server is asked: the lab has none that would answer.
-    for address in old.lab.addresses("a"):
-        old.lab.sh(address, "sed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf")
     config = dropping(old.lab, names, f"host:{HYPERVISOR}")
     said = require_stopped(old, f"hypervisor:{HYPERVISOR}", config)
     assert "Could not resolve hostname quay" in said
@@ -235,14 +235,12 @@ def test_the_adopted_zone_is_rolled(old: ForeignZone):
 
 def test_what_is_added_to_its_own_nodes_is_a_warning_and_drift(old: ForeignZone):
     lab, job = old.lab, "/etc/cron.d/tides"
-    for address in lab.addresses("a"):
-        lab.sh(address, "sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf")
     lab.sh(lab.addresses("a")[1], f"echo '@daily root true' > {job}")
     found = json.loads(lab.onebaton("doctor", "--json", "--window", "0", capture=True))["rows"]
     added = [row for row in found if row["check"] == "inventory" and job in row["what"]]
     assert [row["verdict"] for row in added] == ["warning"]
     drift = json.loads(lab.onebaton("drift", "--json", status=CHANGES, capture=True))["rows"]
-    places = {row["place"] for row in drift if "nsswitch" not in row["place"]}
+    places = {row["place"] for row in drift}
     assert places == {f"harbour-a2: {job}"}
 
 
