@@ -564,8 +564,7 @@ class Context(contextlib.ExitStack):
         inventory = self.take_inventory(hosts)
         for name, why in inventory.unread.items():
             self.mover.warn(f"only OpenNebula's own files on {name} were checked for edits: {why}")
-        provided = self.definitions.list_provided()
-        return [path for path in list_edited_paths(inventory, self.config) if path not in provided]
+        return list_edited_paths(inventory, self.config)
 
     # The operator's own systems
 
