@@ -32,10 +32,10 @@ SECRET_KEY = "s3cret-only-for-tests"
 def give_keys(patch: pytest.MonkeyPatch, folder: Path) -> None:
     """The service's keys in the environment, and no other settings of AWS."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
-        patch.delenv(name)
+        if name != "AWS_EC2_METADATA_DISABLED":
+            patch.delenv(name)
     patch.setenv("AWS_CONFIG_FILE", str(folder / "no-config"))
     patch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(folder / "no-keys"))
-    patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     patch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     patch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
 

@@ -115,3 +115,7 @@ def test_ssh_starts_only_for_an_allowed_host(tmp_path, host, is_blocked):
     done = run(HERE / "bin/ssh", "alias", TEST_NETWORK_SSH=str(fake))
     assert (done.returncode, bool(done.stdout)) == ((255, False) if is_blocked else (0, True))
     assert (REPORT in NETWORK.take_report()) == is_blocked
+
+
+def test_boto3_asks_no_metadata_service_between_tests():
+    assert os.environ["AWS_EC2_METADATA_DISABLED"] == "true"
