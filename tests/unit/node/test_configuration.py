@@ -5,6 +5,7 @@ import hashlib
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.cases import read_case
 
 from onebaton.errors import UnavailableError
 from onebaton.node.config.configuration import (
@@ -214,3 +215,14 @@ def test_services_move_from_every_own_address_to_the_virtual_ip():
     moved = move_services(files, ("192.0.2.5", "172.16.100.1"), "192.0.2.100")
     assert moved[gate].text == files[gate].text.replace("172.16.100.1", "192.0.2.100")
     assert moved[web].text == "host: 0.0.0.0\none_xmlrpc: 'http://192.0.2.100:2633'\n"
+
+
+def test_a_logo_is_kept_although_the_release_adds_a_paragraph_below_it():
+    own = read_case("logo-refuses-the-plan/sunstone-views.yaml")
+    original, added = (
+        own.replace("logo: company", "# logo: own"),
+        "# An icon:\n# favicon: a\n\n# Who",
+    )
+    assert merge_lines(original, own, original.replace("# Who", added)) == own.replace(
+        "# Who", added
+    )

@@ -286,7 +286,15 @@ _Hunk = tuple[int, int, tuple[str, ...]]
 def merge_lines(original: str, one: str, other: str) -> str | None:
     """Apply the changes of both texts; ``None`` if they conflict in the same or adjacent lines."""
     lines = original.splitlines(keepends=True)
-    ours, theirs = _hunks(lines, one), _hunks(lines, other)
+    # A block that was added or removed beside equal lines, such as blank ones, has several places.
+    for is_late in (False, True):
+        ours, theirs = (_hunks(lines, text, is_late=is_late) for text in (one, other))
+        if (merged := _apply_hunks([*lines], ours, theirs)) is not None:
+            return merged
+    return None
+
+
+def _apply_hunks(lines: list[str], ours: Sequence[_Hunk], theirs: Sequence[_Hunk]) -> str | None:
     for begin, end, _ in (found for found in ours if found not in theirs):
         if any(begin <= last and first <= end for first, last, _ in theirs):
             return None
@@ -295,11 +303,16 @@ def merge_lines(original: str, one: str, other: str) -> str | None:
     return "".join(lines)
 
 
-def _hunks(lines: Sequence[str], changed: str) -> list[_Hunk]:
+def _hunks(lines: Sequence[str], changed: str, *, is_late: bool) -> list[_Hunk]:
+    """With ``is_late``, each takes the last place that leaves a line before the next change."""
     new = changed.splitlines(keepends=True)
     matcher = SequenceMatcher(None, lines, new, autojunk=False)
-    return [
-        (begin, end, tuple(new[first:last]))
-        for kind, begin, end, first, last in matcher.get_opcodes()
-        if kind != "equal"
-    ]
+    hunks, changes = [], matcher.get_opcodes()
+    equal_after = [end - begin for _, begin, end, _, _ in changes[1:]]
+    for (kind, begin, end, first, last), equal in zip(changes, [*equal_after, 1], strict=False):
+        text, start, stop = (new, first, last) if kind == "insert" else (lines, begin, end)
+        room = equal - 1 if is_late and kind in ("insert", "delete") else 0
+        by = next((n for n in range(room) if text[start + n] != text[stop + n]), room)
+        if kind != "equal":
+            hunks.append((begin + by, end + by, tuple(new[first + by : last + by])))
+    return hunks
