@@ -68,6 +68,7 @@ resource "terraform_data" "node" {
       MEMORY_MIB      = var.memory_mib
       VOLUMES         = join("\n", var.volumes)
       AUTHORIZED_KEYS = var.authorized_keys
+      ARCHIVE         = var.archive
       HOST            = try(self.input.host, "")
       PROGRAM         = try(var.machines[each.key].program, "")
       RUNTIME         = try(var.machines[each.key].runtime, "")

@@ -46,6 +46,12 @@ variable "authorized_keys" {
   type        = string
 }
 
+variable "archive" {
+  description = "Further files that each new node has at its first boot: a tar archive, in base64."
+  type        = string
+  default     = ""
+}
+
 variable "hosts" {
   description = "The host of each node, by its name. Without any, the nodes run on this machine."
   type        = map(string)

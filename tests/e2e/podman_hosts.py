@@ -1,6 +1,7 @@
 """Containers as podman hosts, and a zone of the stand-in on two of them."""
 
 import contextlib
+import os
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,6 +19,8 @@ HOST = Role("podman-host", ("podman", "runc"), ())
 HOSTS = {"host1": 51, "host2": 52}
 #: The hosts' mount of the shared storage, and where the lab provides that.
 SHARED, EXPORTS = "/mnt/shared", "/srv/exports"
+#: The directory of another podman for the hosts, with ``bin/podman``.
+PODMAN_PREFIX = os.environ.get("PODMAN_PREFIX", "")
 ADD_OPERATOR = """
 useradd --create-home --password '*' deploy
 mv /root/.ssh /home/deploy/ && chown -R deploy: /home/deploy
@@ -102,13 +105,17 @@ class HostedLab(Lab):
                 [
                     *("run", "--detach", "--name", host, "--hostname", host, "--systemd=always"),
                     *("--network", self.network, "--ip", address, *as_podman_host(address)),
-                    *("--volume", f"{self.folder / 'exports'}:{EXPORTS}", image, "/sbin/init"),
+                    *("--volume", f"{self.folder / 'exports'}:{EXPORTS}"),
+                    *([f"--volume={PODMAN_PREFIX}:{PODMAN_PREFIX}:ro"] if PODMAN_PREFIX else []),
+                    *(image, "/sbin/init"),
                 ],
                 timeout_s=120,
             )
             wait_for_boot(host)
             run_script(host, ENABLE_SSH, PUBLIC_KEY=(self.folder / "ssh_key.pub").read_text())
             run_script(host, ADD_OPERATOR)
+            if PODMAN_PREFIX:
+                run_script(host, 'ln -sf "$PREFIX/bin/podman" /usr/bin', PREFIX=PODMAN_PREFIX)
             self.connect_storage(host)
         disable_hairpin(self.network)
         run_script(next(iter(self.hosts)), SCRIPTS / "create_bridge.sh", BRIDGE="br0", PORT="eth0")

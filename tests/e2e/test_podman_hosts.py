@@ -99,7 +99,7 @@ def test_a_roll_across_two_hosts_loses_nothing(lab: HostedLab):
     for host in lab.hosts:
         assert len({*run_script(host, "podman images --quiet").split()}) == 1
         left = "podman volume ls --quiet; ls /etc/onebaton/nodes /etc/systemd/system | grep hosted"
-        assert len(run_script(host, left).split()) == 5 * len(list_nodes(host))
+        assert len(run_script(host, left).split()) == 7 * len(list_nodes(host))
 
 
 @pytest.mark.parametrize("host", [BRIDGED, PLAIN])
@@ -141,6 +141,8 @@ def test_a_node_has_limits_and_rotates_its_logs(lab: HostedLab):
         "/var/lib/mysql",
         "/var/lib/one",
         "/var/log/one",
+        "/var/log/journal",
+        "/tmp",
     }
     run_script(node, "systemctl is-active logrotate.timer && systemctl start logrotate.service")
 
@@ -195,7 +197,7 @@ def test_the_disks_and_logs_of_a_removed_container_outlast_its_replacement(lab: 
     node, _ = find_node(lab, PLAIN)
     vm = "/var/lib/one/datastores/0/12"
     run_script(node, f"mkdir -p {vm}; echo disk > {vm}/disk.0; echo log > /var/log/one/12.log")
-    volumes = run_script(PLAIN, "podman volume ls --quiet | grep -v database | xargs").strip()
+    volumes = run_script(PLAIN, "podman volume ls --quiet | grep -E 'files|logs' | xargs").strip()
     run_script(PLAIN, f"systemctl stop onebaton-node-{node}; podman container prune --force")
     wait_until("a leader", lab.leader)
     lab.onebaton("replace", node, "--yes")
@@ -279,5 +281,7 @@ def test_destroy_leaves_nothing_on_the_hosts(lab: HostedLab):
     lab.onebaton("destroy", "--yes")
     left = "ip link; findmnt; podman volume ls; ls /etc/systemd/system /etc/onebaton/nodes"
     for host in lab.hosts:
-        assert run_script(host, f"({left}) | grep -E 'vethob|onebaton-|hosted-' || true") == ""
+        assert (
+            run_script(host, f"({left}) | grep -E 'vethob|libpod-|onebaton-|hosted-' || true") == ""
+        )
         assert (list_nodes(host), run_script(host, f"ls {SHARED}")) == ([], "of-first\n")

@@ -7,9 +7,11 @@ from onebaton.config.kvm import KvmConfig, KvmInterface
 from onebaton.config.podman import (
     HOST_SETTINGS,
     PRIVILEGED_PACKAGES,
+    HostVolume,
     PodmanConfig,
     PodmanInterface,
     PodmanLink,
+    find_covered,
 )
 from onebaton.config.rules import Conflict, duplicates, entries
 from onebaton.config.schema import ClusterConfig
@@ -90,7 +92,7 @@ def _container_limits(config: ClusterConfig, platform: PodmanConfig) -> Iterator
     if not platform.hosts:
         return
     volumes = entries("platform.volumes", platform.volumes)
-    yield from duplicates((key, volume.partition(":")[2]) for key, volume in volumes)
+    yield from duplicates((key, HostVolume.parse(volume).mount_point) for key, volume in volumes)
     for key, mount in entries("inventory.declared.mounts", config.fates.declared.mounts):
         volume = f"{mount.path}:{mount.path}"
         yield key, f"a container cannot mount: mount it on the hosts, and add the volume {volume}"
@@ -99,12 +101,20 @@ def _container_limits(config: ClusterConfig, platform: PodmanConfig) -> Iterator
             yield key, f"{entry} cannot work in a container: drop it, and leave it on the hosts"
 
 
+def _volume_places(_config: ClusterConfig, platform: PodmanConfig) -> Iterator[Conflict]:
+    for key, volume in entries("platform.volumes", platform.volumes):
+        if own := find_covered(HostVolume.parse(volume).mount_point):
+            remedy = "choose a mount point such as /var/lib/one/datastores"
+            yield key, f"would share {own}, of which each node needs its own: {remedy}"
+
+
 PODMAN_RULES: tuple[Callable[[ClusterConfig, PodmanConfig], Iterator[Conflict]], ...] = (
     _podman_hosts,
     _podman_links,
     _address_counts,
     _interface_addresses,
     _container_limits,
+    _volume_places,
 )
 KVM_RULES: tuple[Callable[[ClusterConfig, KvmConfig], Iterator[Conflict]], ...] = (
     _bridge_options,

@@ -1,14 +1,31 @@
 """The section ``platform`` of ``cluster.yaml`` for ``kind: podman``."""
 
-from typing import Literal, Self
+from posixpath import normpath
+from typing import Literal, NamedTuple, Self
 
 from pydantic import Field, model_validator
 
 from onebaton.config.hypervisors import HostSshConfig
+from onebaton.config.inventory import is_below
 from onebaton.config.kvm import InterfaceAddresses, Mtu, Vlan
 from onebaton.config.types import DeviceName, HostName, Many, Section, Volume
 
 HOSTED_MEMORY_MIB = 4096
+#: Where FireEdge and the drivers put the files that users upload.
+UPLOADS = "/var/tmp"  # noqa: S108 - on a node
+
+
+class HostVolume(NamedTuple):
+    """An entry of ``platform.volumes``."""
+
+    directory: str
+    mount_point: str
+    is_read_only: bool
+
+    @classmethod
+    def parse(cls, entry: str) -> Self:
+        directory, mount_point, *options = entry.split(":")
+        return cls(directory, normpath(f"/{mount_point.lstrip('/')}"), options == ["ro"])
 
 
 class PodmanInterface(Section):
@@ -50,12 +67,12 @@ class PodmanConfig(Section):
     """Memory limit of a node, in MiB. With `hosts`, the default is 4096."""
     volumes: Many[Volume] = ()
     """Directories of the hosts that all nodes share, as DIRECTORY:MOUNT_POINT, because containers
-    cannot mount network file systems. Clones do not get them."""
+    cannot mount network file systems. Append :ro for a read-only one. Clones and a rehearsal's
+    node do not get them."""
 
     @property
-    def mounts(self) -> list[tuple[str, str]]:
-        """The directory and the mount point of each volume."""
-        return [volume.partition(":")[::2] for volume in self.volumes]
+    def mounts(self) -> list[HostVolume]:
+        return [*map(HostVolume.parse, self.volumes)]
 
     @model_validator(mode="after")
     def _memory_on_hosts(self) -> Self:
@@ -70,3 +87,15 @@ PodmanLink = PodmanConfig | PodmanInterface
 HOST_SETTINGS = ("ssh", "bridge", "macvlan", "vlan", "mtu", "interfaces")
 #: Packages that need the kernel's file servers, mounts or block devices.
 PRIVILEGED_PACKAGES = ("autofs", "multipath-tools", "nfs-kernel-server", "open-iscsi")
+#: What two servers would overwrite for each other, and what the image has to provide.
+_OWN_DIRECTORIES = (
+    *("/var/lib/mysql", "/var/lib/onebaton", "/var/lib/one/.one", "/var/lib/one/remotes"),
+    *("/etc/one", "/etc/onebaton", "/etc/mysql", "/usr/bin", "/usr/lib/one", "/run/one"),
+)
+
+
+def find_covered(mount_point: str) -> str:
+    """A node's own directory that a volume at this mount point would cover; empty if none."""
+    if is_below(mount_point, "/var/lib/mysql"):
+        return "/var/lib/mysql"
+    return next((own for own in _OWN_DIRECTORIES if is_below(own, mount_point)), "")

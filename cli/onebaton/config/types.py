@@ -207,7 +207,7 @@ _DURATION = "must be a number of minutes, hours, days or weeks, such as 90m, 12h
 _DEVICE = "must be the name of a network interface, such as eth0"
 _PACKAGE = "must be the name of a Debian package; its version is image.version"
 _HOOK_WORD = "must contain no spaces, quotes or backslashes, which oned does not pass on"
-_VOLUME = "must be two absolute paths joined by a colon, such as /srv/images:/mnt"
+_VOLUME = "must be two absolute paths joined by a colon, such as /srv/images:/mnt or /srv:/srv:ro"
 _PARAMETER = "must be the name of a parameter, such as /cloud/oneadmin, or its ARN"
 _MANAGER_NAME = "must be the name or ARN of a secret, optionally followed by #KEY"
 _REGION = "must be the name of a region, such as eu-central-1"
@@ -228,7 +228,7 @@ HostName = Annotated[str, _match(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$", _HOST)]
 DatabaseName = Annotated[str, _DATABASE, Field(max_length=64)]
 DatabaseUser = Annotated[str, _DATABASE, Field(max_length=32)]
 HookWord = Annotated[str, _match(r'^[^\s"\\]+$', _HOOK_WORD)]
-Volume = Annotated[str, _match(r"^/[^:,\n]*:/[^:,\n]+$", _VOLUME)]
+Volume = Annotated[str, _match(r"^/[^:,\n]*:/[^:,\n]+(:r[ow])?$", _VOLUME)]
 Duration = Annotated[str, _match(r"^[1-9]\d{0,4}[mhdw]$", _DURATION)]
 ParameterName = Annotated[str, _match(r"^[A-Za-z0-9_.:/-]{1,2048}$", _PARAMETER)]
 SecretName = Annotated[

@@ -64,7 +64,7 @@ def _flatten(key: str, value: object) -> Iterator[str]:
 def list_items(config: ClusterConfig) -> tuple[str, ...]:
     """The items of the inventory that these settings give a node."""
     platform = config.platform
-    mounts = [place for _, place in platform.mounts] if isinstance(platform, PodmanConfig) else []
+    mounts = [v.mount_point for v in platform.mounts] if isinstance(platform, PodmanConfig) else []
     mounts += [share.path for share in platform.shares] if isinstance(platform, KvmConfig) else []
     servers = (f"nameserver:{server}" for server in config.network.nameservers)
     return (*config.fates.declarations, *(f"mount:{place}" for place in mounts), *servers)

@@ -4,9 +4,8 @@ import json
 import re
 from base64 import b64decode
 from collections.abc import Iterator
-from posixpath import normpath
 
-from onebaton.config.podman import PodmanConfig
+from onebaton.config.podman import HostVolume, PodmanConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import DECLARED, list_settings
@@ -44,9 +43,11 @@ def _is_met(line: str, rows: Rows) -> bool:
     key, _, value = line.partition(": ")
     match key.removeprefix(DECLARED):
         case "platform.volumes":
-            return [normpath(value.partition(":")[2])] in rows["mount"]
+            return [HostVolume.parse(value).mount_point] in rows["mount"]
         case "mounts" | "platform.shares":
             return [json.loads(value)["path"]] in rows["mount"]
+        case "firewall":
+            return bool(_decode(rows, "firewall.nft"))
         case "links":
             return [json.loads(value)[part] for part in ("path", "target")] in rows.get("link", ())
         case "hosts" | "routes" | "nameservers" | "search" | "time_servers":

@@ -10,6 +10,6 @@ done
 while IFS= read -r path; do
   [ ! -L "$path" ] || printf 'link\t%s\t%s\n' "$path" "$(readlink "$path")"
 done <<< "$links"
-for file in declared.sh overlay.json; do
+for file in declared.sh firewall.nft overlay.json; do
   printf '%s\t%s\n' $file "$(base64 -w 0 /var/lib/onebaton/$file 2>/dev/null)"
 done

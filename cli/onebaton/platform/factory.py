@@ -40,6 +40,7 @@ def make_platform(
         common: dict[str, Any] = {
             "network": config.network,
             "settings": settings,
+            "deadline_factor": config.deadline_factor,
             "podman": Podman(config.local_directory / "podman"),
             **_common_arguments(config, reporter, clock),
         }

@@ -394,6 +394,9 @@ class TerraformPlatform(ABC):
     def recorded(self) -> StateIdentity | None:
         return self._terraform.recorded()
 
+    def isolate_new_nodes(self, archive: bytes) -> None:  # noqa: B027 - a VM is isolated over ssh
+        """See ``Platform.isolate_new_nodes``."""
+
     def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
         self._guard = guard
 

@@ -3,6 +3,7 @@
 The nodes run on this machine, unless ``podman_hosts/`` places them on others.
 """
 
+import base64
 import contextlib
 import json
 import os
@@ -185,15 +186,19 @@ class PodmanPlatform(TerraformPlatform):
     """Nodes of one cluster in podman. If ``fenced``, their network has no egress."""
 
     kind = "podman"
-    _apply_s = APPLY_TIMEOUT_S
 
     network: schema.NetworkConfig
     settings: PodmanConfig
     podman: Podman
     fenced: bool = False
+    deadline_factor: float = 1.0
 
     def __post_init__(self) -> None:
+        self._apply_s, self._archive = APPLY_TIMEOUT_S * self.deadline_factor, b""
         self._network = DesiredNetwork(self.cluster, self.network.subnet, self.fenced)
+
+    def isolate_new_nodes(self, archive: bytes) -> None:
+        self.settings, self._archive = self.settings.model_copy(update={"volumes": ()}), archive
 
     def _environment(self) -> dict[str, str]:
         return {**self.podman.env, "PODMAN": self.podman.program}
@@ -251,7 +256,7 @@ class PodmanPlatform(TerraformPlatform):
             self._wait_booted(
                 trial,
                 image.name,
-                timeout_s=BOOT_TIMEOUT_S,
+                timeout_s=BOOT_TIMEOUT_S * self.deadline_factor,
                 interval_s=0.3,
                 resolution="Bake again, or inspect the image with `podman run --systemd=always`.",
             )
@@ -264,6 +269,7 @@ class PodmanPlatform(TerraformPlatform):
     def _variables(self) -> dict[str, object]:
         return {
             "authorized_keys": self.authorized_key,
+            "archive": base64.b64encode(self._archive).decode(),
             "network": self._network.name,
             "subnet": str(self._network.subnet),
             "internal": self._network.fenced,

@@ -62,9 +62,12 @@ if [ "${MEMORY_MIB:-0}" -gt 0 ]; then
 fi
 
 if [ -n "${HOST:-}" ]; then
-    set -- "--volume=onebaton-database-$INSTANCE:/var/lib/mysql"
-    for volume in "files-$INSTANCE:/var/lib/one" "logs-$INSTANCE:/var/log/one"; do
-        case $OPTIONS in *":${volume#*:}:"*) ;; *) set -- "$@" "--volume=onebaton-$volume" ;; esac
+    set --
+    # Without volumes, podman would keep the journal and /tmp in memory.
+    for volume in database:/var/lib/mysql files:/var/lib/one logs:/var/log/one \
+        journal:/var/log/journal tmp:/tmp; do
+        case $OPTIONS in *":${volume#*:}:"*) continue ;; esac
+        set -- "$@" "--volume=onebaton-${volume%:*}-$INSTANCE:${volume#*:}"
     done
     # podman wants the sources to exist now; the unit mounts them at each start.
     mkdir -p "$RUNTIME"
@@ -77,7 +80,9 @@ if [ -n "${HOST:-}" ]; then
 $OPTIONS
 OPTIONS
 else
-    set -- --network "$NETWORK" --ip "$ADDRESS"
+    # The settings of the image's sysctl.d, which a container may not write itself.
+    set -- --network "$NETWORK" --ip "$ADDRESS" \
+        --sysctl net.ipv4.tcp_syn_retries=1 --sysctl net.ipv4.tcp_retries2=6
 fi
 while IFS= read -r volume; do
     [ -z "$volume" ] || set -- "$@" --volume "$volume"
@@ -86,11 +91,9 @@ ${VOLUMES:-}
 VOLUMES
 
 # NET_ADMIN and NET_RAW are for the hook that takes the virtual address and announces it.
-# The kernel's settings are those of the image's sysctl.d, which a container may not write itself.
 # shellcheck disable=SC2086 # no argument at all without a limit
 made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
     --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares "$@" \
-    --sysctl net.ipv4.tcp_syn_retries=1 --sysctl net.ipv4.tcp_retries2=6 \
     --label "onebaton.cluster=$CLUSTER" \
     --label "onebaton.node=$NODE" \
     --label "onebaton.instance=$INSTANCE" \
@@ -106,6 +109,7 @@ mkdir "$files/onebaton"
 printf 'NODE_NAME=%s\n' "$NODE" >"$files/onebaton/first-boot.env"
 printf '%s\n' "$AUTHORIZED_KEYS" >"$files/onebaton/authorized_keys"
 "$podman" cp "$files/onebaton" "$made:/etc/"
+[ -z "${ARCHIVE:-}" ] || echo "$ARCHIVE" | base64 -d | "$podman" cp - "$made:/"
 
 if [ -n "${HOST:-}" ]; then
     printf '127.0.0.1\tlocalhost\n::1\tlocalhost\n%s\t%s\n' "$ADDRESS" "$NODE" >"$files/hosts"

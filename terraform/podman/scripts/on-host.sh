@@ -11,7 +11,7 @@ status=0
     # In braces, nothing runs unless all has arrived.
     echo '{'
     for name in HOST CLUSTER NODE INSTANCE ADDRESS IMAGE IMAGE_DIGEST GENERATION MEMORY_MIB \
-        AUTHORIZED_KEYS PROGRAM RUNTIME OPTIONS; do
+        AUTHORIZED_KEYS ARCHIVE PROGRAM RUNTIME OPTIONS; do
         printf "%s='%s'\n" $name "$(printenv $name | sed "s/'/'\\\\''/g")"
     done
     printf 'remove_instance() (\nINSTANCE=$1\n%s\n)\n' "$(cat scripts/remove-node.sh)"

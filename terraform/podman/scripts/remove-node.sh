@@ -15,15 +15,22 @@ if [ -n "$unit" ]; then
     systemctl disable --quiet --now "${unit##*/}"
     systemctl reset-failed "${unit##*/}" 2>/dev/null || true
     rm -f "$own.sh" "$own.replaced" "$unit"
+    if order=$(grep -lsx "# onebaton.instance=$INSTANCE" /etc/systemd/system/libpod-*.scope.d/onebaton.conf); then
+        rm -r "${order%/*}"
+    fi
     systemctl daemon-reload
 fi
 
 "$podman" ps --all --quiet --no-trunc --filter "label=onebaton.instance=$INSTANCE" |
     while read -r container; do
-        "$podman" rm --force --volumes --time 0 "$container"
+        "$podman" stop --time 0 "$container" >/dev/null || true
+        "$podman" rm --force --volumes "$container"
     done
 [ -n "${HOST:-}" ] || exit 0
-"$podman" volume rm --force "onebaton-database-$INSTANCE"
+remove_volume() {
+    ! "$podman" volume exists "onebaton-$1-$INSTANCE" || "$podman" volume rm --force "onebaton-$1-$INSTANCE"
+}
+for kind in database journal tmp; do remove_volume $kind; done
 
 # onebaton marks a node once its disks, images and logs are on the leader. If it could not reach
 # the node, or files have arrived since, the volume has the only copy, and stays.
@@ -33,8 +40,8 @@ logs=$(locate logs) || logs=/nonexistent
 set -- -type f
 [ ! -e "$files/.onebaton-released" ] || set -- "$@" -cnewer "$files/.onebaton-released"
 if [ -z "$(find "$logs" -maxdepth 1 -name '[0-9]*.log' "$@" -print -quit 2>/dev/null)" ]; then
-    "$podman" volume rm --force "onebaton-logs-$INSTANCE"
+    remove_volume logs
 fi
 if [ -z "$(find "$files/datastores" -name '.*' -prune -o "$@" -print -quit 2>/dev/null)" ]; then
-    "$podman" volume rm --force "onebaton-files-$INSTANCE"
+    remove_volume files
 fi

@@ -9,7 +9,7 @@ cat >"/etc/systemd/system/$unit" <<UNIT
 [Unit]
 Description=OpenNebula front-end $NODE
 Wants=network-online.target
-After=network-online.target remote-fs.target time-sync.target
+After=network-online.target remote-fs.target time-sync.target dbus.service
 RequiresMountsFor=$storage
 StartLimitIntervalSec=0
 
@@ -26,13 +26,18 @@ RestartPreventExitStatus=78
 [Install]
 WantedBy=multi-user.target
 UNIT
-mkdir -p "${own%/*}"
+# podman gives the container a scope of its own. Without an order, the host's shutdown stops that
+# scope at once, and kills the node's database.
+# shellcheck disable=SC2154 # create-node.sh sets it
+order=/etc/systemd/system/libpod-$made.scope.d/onebaton.conf
+mkdir -p "${own%/*}" "${order%/*}"
+printf '# onebaton.instance=%s\n[Unit]\nBefore=%s\n' "$INSTANCE" "$unit" >"$order"
 rm -f "$own.replaced"
 printf '%s\n' "$PROGRAM" >"$own.sh"
 systemctl enable --quiet "$unit"
 # The image, the container and the unit have to outlast a loss of power.
 sync --file-system "$storage"
-sync "$own.sh" "${own%/*}" "/etc/systemd/system/$unit" /etc/systemd/system/multi-user.target.wants
+sync "$order" "$own.sh" "${own%/*}" "/etc/systemd/system/$unit" /etc/systemd/system/multi-user.target.wants
 systemctl start "$unit"
 until [ -e "$RUNTIME/started" ]; do
     if ! systemctl is-active --quiet "$unit"; then

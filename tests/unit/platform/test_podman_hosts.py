@@ -2,6 +2,7 @@
 
 import json
 import os
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -148,3 +149,9 @@ def test_a_silent_host_is_reported_although_no_node_is_recorded_there():
     platform = make_platform(["one"], {"one": UnavailableError("no route")}, None)
     assert not platform.nodes()
     assert platform._warnings == {"the nodes on one were not checked: no route"}
+
+
+def test_timeout_factor_scales_the_creation_of_a_node():
+    ssh = SimpleNamespace(standalone_command=lambda timeout_s: ("ssh", f"timeout {timeout_s:g}"))
+    platform = replace(make_platform(["one"], {}, None), ssh=ssh, deadline_factor=3)
+    assert platform._environment()["PODMAN_SHELL"] == "timeout 2700"

@@ -26,7 +26,10 @@ storage_mib=50000
 temporary_mib=50000
 selinux=no
 booleans_off=
-firewalld=no
+hypervisor=no
+storage_device=/dev/sdb
+temporary_device=/dev/sda
+owner:0=9869|9869|750|oneadmin
 device:eno1=macvlan|1500|0|bond0
 device:bond0=macvlan|1500|0|
 device:br0=bridge|9000|0|
@@ -48,6 +51,9 @@ def find(lines: str, settings: dict, replaced: int = 0) -> list:
     ("lines", "settings"),
     [
         ("", {}),
+        ("podman=3.4.4\nstorage_mib=9000\nowner:0=0|0|755|root", {}),
+        ("volume:0=local|xfs||/", {"volumes": ["/srv/one:/var/tmp"]}),
+        ("volume:0=local|xfs||/", {"volumes": ["/srv/one:/srv/one:ro"]}),
         ("podman=5.10.0-rhel", {"macvlan": "bond0"}),
         ("podman=4.10.1", {"bridge": "ovs0", "vlan": 7}),
         ("address:10.1.0.5/24=br0", {"interfaces": [FURTHER | {"mtu": 9000}]}),
@@ -67,9 +73,9 @@ def test_a_suitable_host_passes(lines, settings):
         ("systemd=no", {}, "no-systemd", "use the platform kvm"),
         ("namespaces=no", {}, "no-namespaces", "use the platform kvm"),
         ("limits_memory=no", {}, "no-memory-controller", "cgroup_disable"),
-        ("podman=4.2.0", {}, "podman-version", "it has 4.2.0"),
-        ("podman=6.0.0", {}, "podman-version", "4.3 to 5.x"),
-        ("podman=\noffered=3.4.4", {}, "podman-version", "its repositories have 3.4.4"),
+        ("podman=3.3.1", {}, "podman-version", "it has 3.3.1"),
+        ("podman=6.0.0", {}, "podman-version", "3.4 to 5.x"),
+        ("podman=\noffered=3.0.1", {}, "podman-version", "its repositories have 3.0.1"),
         ("podman=\noffered=4.9.3", {}, "packages-missing", "`apt-get install podman`"),
         (
             "podman=\nmanager=dnf\nmissing=arping",
@@ -81,6 +87,8 @@ def test_a_suitable_host_passes(lines, settings):
         ("MemTotal=8000", {}, "memory-for-both", "8192 MiB"),
         ("MemAvailable=4000", {}, "memory", "4096 MiB are needed"),
         ("storage_mib=8000", {}, "disk-space", "/var/lib/containers/storage on fe1"),
+        ("storage_mib=9000\nstorage_device=/dev/sda", {}, "disk-space", "11264 MiB are needed"),
+        ("volume:0=denied|||/srv", {}, "volume-denied", "the volume /srv:/srv"),
         ("temporary_mib=100", {}, "disk-space", "tmp on fe1"),
         ("", {"bridge": "br9"}, "interface-missing", "no interface br9"),
         ("", {"interfaces": [FURTHER]}, "interface-missing", "an address in 10.1.0.0/24"),
@@ -107,8 +115,9 @@ def test_each_problem_is_one_refusal(lines, settings, cause, text):
     assert text in str(problem)
 
 
-def test_firewalld_is_a_warning():
-    assert [(p.id, p.blocks) for p in find("firewalld=yes", {})] == [("firewalld", False)]
+@pytest.mark.parametrize("owner", ["1001|1001|755|oneadmin", "1001|1001|750|UNKNOWN"])
+def test_another_owner_of_a_volume_is_a_warning(owner):
+    assert [(p.id, p.blocks) for p in find(f"owner:0={owner}", {})] == [("volume-owner", False)]
 
 
 def test_a_replacement_gets_the_memory_of_its_predecessor():

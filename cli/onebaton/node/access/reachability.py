@@ -1,10 +1,19 @@
 """Tests which addresses and ports a machine reaches."""
 
+import contextlib
+import socket
 from collections.abc import Iterable
 
 from onebaton import shell
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+
+
+def is_own_address(address: str) -> bool:
+    with contextlib.suppress(OSError), socket.socket() as unused:
+        unused.bind((address, 0))
+        return True
+    return False
 
 
 def find_reachable(

@@ -58,9 +58,11 @@ own_kinds=(ext2 ext3 ext4 xfs btrfs zfs overlay)
 # kinds are shared storage, and so is a container's volume: a directory of its host. A node's own
 # volume is not.
 is_own_disk() {
-  local path=$1 kind target root
-  while [ ! -e "${path:-/}" ]; do path=${path%/*}; done
-  read -r kind target root < <(findmnt -r -n -o FSTYPE,TARGET,FSROOT -T "$path/." | tail -n 1) || return
+  local path kind target root
+  # With root_squash, root may see no more than the mount point. A final slash starts an automount.
+  path=$(realpath -m -- "$1")
+  while [ ! -d "$path/" ]; do path=${path%/*}; done
+  read -r kind target root < <(findmnt -r -n -o FSTYPE,TARGET,FSROOT -T "${path:-/}" | tail -n 1) || return
   [[ " ${own_kinds[*]} " == *" $kind "* ]] || return 1
   [[ $target == / || $root == / || $root == */onebaton-files-*/_data ]] || ! systemd-detect-virt --container --quiet
 }

@@ -61,7 +61,7 @@ class HostedPodmanPlatform(PodmanPlatform):
         self._new: dict[str, tuple[str, HostedMachine]] = {}
 
     def _environment(self) -> dict[str, str]:
-        login, shell = self.ssh.standalone_command(APPLY_TIMEOUT_S)
+        login, shell = self.ssh.standalone_command(self._apply_s)
         hosts = " ".join(self.settings.hosts)
         return {"PODMAN_HOSTS": hosts, "PODMAN_SSH": login, "PODMAN_SHELL": shell}
 

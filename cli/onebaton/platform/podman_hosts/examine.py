@@ -29,8 +29,8 @@ class HostExaminer:
     network: NetworkConfig
     port: int
     router: UplinkConfig | None = None
-    #: Hosts and addresses whose probe has succeeded in this run.
-    _reached: set[tuple[str, str]] = field(default_factory=set)
+    #: The warnings of each host and address whose probe has succeeded in this run.
+    _reached: dict[tuple[str, str], list[Finding]] = field(default_factory=dict)
 
     def examine(
         self, new: Mapping[NodeSpec, str], running: Mapping[str, str]
@@ -65,12 +65,19 @@ class HostExaminer:
             return facts, problems
         # The addresses of a clone's nodes exist only behind their router.
         for spec in () if self.router else specs:
-            if spec.address not in replaced and (host, spec.address) not in self._reached:
-                machine = HostedMachine(self.settings, self.network, spec, facts)
-                problems += (found := [*probe_address(self.ssh, host, machine, self.port)])
-                if not found:
-                    self._reached.add((host, spec.address))
+            if spec.address not in replaced:
+                problems += self._probe(
+                    host, HostedMachine(self.settings, self.network, spec, facts)
+                )
         return facts, problems
+
+    def _probe(self, host: str, machine: HostedMachine) -> list[Finding]:
+        if (place := (host, machine.spec.address)) in self._reached:
+            return self._reached[place]
+        found = [*probe_address(self.ssh, host, machine, self.port)]
+        if not any(problem.blocks for problem in found):
+            self._reached[place] = found
+        return found
 
 
 def _no_access(host: str, error: OnebatonError) -> Finding:

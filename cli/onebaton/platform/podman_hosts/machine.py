@@ -1,7 +1,7 @@
 """Describes a node to its podman host: its interfaces, its unit's program, and its container."""
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Interface
 
@@ -31,7 +31,6 @@ class HostedMachine:
     def describe(self, created_at: float) -> dict[str, object]:
         """The node's entry in the module's variable ``machines``."""
         runtime = f"{RUNTIME}/{self.spec.name}"
-        directories = self.facts.directories
         sysctls = part("packer", "files/etc/sysctl.d/90-onebaton.conf").read_text()
         # A former leader then passes clients on to the next. It must not connect two networks.
         sysctls += f"net.ipv4.ip_forward = {int(not self.settings.interfaces)}\n"
@@ -42,14 +41,14 @@ class HostedMachine:
             runtime=runtime,
             links="\n".join(self._list_links(created_at)),
             gateway=self.network.gateway_address,
-            volumes="\n".join(f"{p}:{directories[p].mount_point}" for p, _ in self.settings.mounts),
+            volumes="\n".join(self._list_volumes()),
             sysctls=sysctls,
             is_replaced=guard.read_text(),
             router=self._router_script(self.router) if self.router else "",
         )
         return {"program": program, "runtime": runtime, "options": [*self._list_options(runtime)]}
 
-    def probe_script(self, wait_s: int) -> str:
+    def probe_script(self, wait_s: int, host_ports: Iterable[int]) -> str:
         """Its MAC address has the earliest time, so no node takes it for its successor."""
         return shell.script(
             "platform/podman_hosts/probe.sh",
@@ -58,6 +57,7 @@ class HostedMachine:
             gateway=self.network.gateway_address,
             own_address=self.spec.address,
             wait_s=wait_s,
+            host_ports=" ".join(map(str, host_ports)),
         )
 
     def _router_script(self, router: UplinkConfig) -> str:
@@ -84,8 +84,14 @@ class HostedMachine:
         yield from ("--no-hosts", "--http-proxy=false")
         yield from (f"--dns={server}" for server in self.network.nameservers)
         yield from ("--log-driver=k8s-file", "--log-opt=max-size=10mb", f"--pids-limit={MAX_TASKS}")
-        for number, (_, mount_point) in enumerate(self.settings.mounts):
-            yield f"--volume={runtime}/volume{number}:{mount_point}:rslave"
+        for number, volume in enumerate(self.settings.mounts):
+            yield f"--volume={runtime}/volume{number}:{volume.mount_point}:rslave"
+
+    def _list_volumes(self) -> Iterator[str]:
+        """The lines of the parameter ``volumes`` of ``volumes.sh``."""
+        for directory, _, is_read_only in self.settings.mounts:
+            access = "ro" if is_read_only else "rw"
+            yield f"{directory}:{access}:{self.facts.directories[directory].mount_point}"
 
     def _list_links(self, created_at: float) -> Iterator[str]:
         first = IPv4Interface((self.spec.address, self.network.subnet.prefixlen))

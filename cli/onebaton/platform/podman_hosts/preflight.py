@@ -6,16 +6,18 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
-from onebaton.config.podman import PodmanConfig, PodmanLink
+from onebaton.config.podman import UPLOADS, HostVolume, PodmanConfig, PodmanLink
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
 from onebaton.platform.podman_hosts.survey import Device, Directory, HostFacts
 from onebaton.plural import plural
 
-OLDEST_PODMAN, NEWEST_MAJOR = (4, 3), 5
+OLDEST_PODMAN, NEWEST_MAJOR = (3, 4), 5
 #: ``podman load`` keeps the image's archive in /var/tmp.
 ARCHIVE_MIB = 3072
+#: oneadmin's uid and gid in OpenNebula's packages.
+ONEADMIN = 9869
 #: The id of the finding that one command removes.
 PACKAGES_MISSING = "packages-missing"
 _PACKAGES = {
@@ -62,8 +64,9 @@ class Preflight:
         yield from self._check_link(self.settings, self.subnet)
         for link in self.settings.interfaces:
             yield from self._check_link(link, link.addresses.a[0].network)
-        for path, directory in self.facts.directories.items():
-            yield from self._check_volume(path, directory)
+        for volume in self.settings.mounts:
+            yield from self._check_volume(volume, self.facts.directories[volume.directory])
+            yield from self._check_owner(volume.directory)
         if self.facts.enforces_selinux:
             yield from self._check_selinux()
 
@@ -89,9 +92,9 @@ class Preflight:
         if version and not OLDEST_PODMAN <= numbers < (NEWEST_MAJOR + 1,):
             yield _podman(
                 "podman-version",
-                f"{self.name} needs podman 4.3 to 5.x",
+                f"{self.name} needs podman 3.4 to 5.x",
                 f"it has {version}" if facts.podman else f"its repositories have {version}",
-                "Debian 12 and 13, Ubuntu 24.04, and RHEL 8.8 to 10 have such a version. "
+                "Debian 12 and 13, Ubuntu 22.04 and 24.04, and RHEL 8.8 to 10 have such a version. "
                 f"{_OTHER_PLATFORM}",
             )
         elif facts.podman_error:
@@ -118,10 +121,11 @@ class Preflight:
 
     def _check_disk(self) -> Iterator[Finding]:
         facts = self.facts
-        for path, free_mib, needed_mib in (
-            (facts.storage, facts.storage_mib, self.added * LEAST_DISK_GIB * 1024),
-            ("/var/tmp", facts.temporary_mib, ARCHIVE_MIB),  # noqa: S108 - only measured
-        ):
+        nodes_mib = self.added * LEAST_DISK_GIB * 1024
+        needs = [(facts.storage, facts.storage_mib, nodes_mib + ARCHIVE_MIB * facts.has_one_disk)]
+        if not facts.has_one_disk:
+            needs.append(("/var/tmp", facts.temporary_mib, ARCHIVE_MIB))  # noqa: S108 - only measured
+        for path, free_mib, needed_mib in needs:
             if free_mib < needed_mib:
                 yield Requirement.POOL.unmet(
                     "disk-space",
@@ -165,17 +169,10 @@ class Preflight:
                 f"its MTU is {device.mtu}, and `mtu` is {link.mtu}",
                 "Lower or remove `mtu`.",
             )
-        if self.facts.has_firewalld:
-            yield _network(
-                "firewalld",
-                f"firewalld on {self.name} does not protect the nodes on {device.name}",
-                "they have their own network stack",
-                "Filter in the network, or bake nftables rules. With macvlan, a node reaches its "
-                "host in firewalld's default zone: allow ssh there.",
-                blocks=False,
-            )
 
-    def _check_volume(self, path: str, directory: Directory) -> Iterator[Finding]:
+    def _check_volume(self, volume: HostVolume, directory: Directory) -> Iterator[Finding]:
+        path = volume.directory
+        is_shared = len(self.settings.hosts) > 1 and volume.mount_point != UPLOADS
         remedy = "Mount the shared storage there, or correct platform.volumes."
         if directory.state == "missing":
             evidence = "it does not exist, or its file server does not answer"
@@ -183,10 +180,34 @@ class Preflight:
         elif directory.state == "unmounted":
             what = f"{directory.mount_point} is not mounted on {self.name}"
             yield _mounts("volume-unmounted", what, f"/etc/fstab lists it for {path}", remedy)
-        elif directory.state == "local" and len(self.settings.hosts) > 1:
+        elif directory.state == "denied":
+            above = directory.mount_point
+            yield _mounts(
+                "volume-denied",
+                f"root on {self.name} cannot pass {path} to a node",
+                f"it has no permission to enter {above}, as with root_squash",
+                f"Use the volume {above}:{above}, with a link in inventory.declared.links.",
+            )
+        elif directory.state == "local" and is_shared and not volume.is_read_only:
             what = f"{path} on {self.name} is not shared with the other hosts"
             evidence = f"it is on the local {directory.file_system} at {directory.mount_point}"
             yield _mounts("volume-local", what, evidence, remedy)
+
+    def _check_owner(self, path: str) -> Iterator[Finding]:
+        """An ACL or a script of the image may give access, so the node's own check decides."""
+        owner = self.facts.owners.get(path)
+        if owner is None or owner.uid == ONEADMIN:
+            return
+        may_enter = owner.mode & (0o010 if owner.gid == ONEADMIN else 0o001)
+        if owner.user == "oneadmin" or not may_enter:
+            yield _mounts(
+                "volume-owner",
+                f"oneadmin on the nodes may have no access to {path} on {self.name}",
+                f"its owner has the uid {owner.uid}, its mode is {owner.mode:04o}, and "
+                f"OpenNebula's packages give oneadmin the uid {ONEADMIN}",
+                "Change the owner, or change oneadmin's uid with a script in image.scripts.",
+                blocks=False,
+            )
 
     def _check_selinux(self) -> Iterator[Finding]:
         needed = {"container_manage_cgroup"}

@@ -1,6 +1,7 @@
 """Proves that another machine reaches a new MAC address on a podman host."""
 
 import contextlib
+import re
 import socket
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -10,13 +11,14 @@ from onebaton.config.schema import UplinkConfig
 from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
-from onebaton.node.access.reachability import find_reachable
+from onebaton.node.access.reachability import find_reachable, is_own_address
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.parallel import has_ended, in_background
 from onebaton.platform.podman_hosts.machine import HostedMachine
 from onebaton.platform.podman_hosts.survey import target_of
 
 WAIT_S = 10
+SSH_PORT = 22
 #: Includes the forward delay of a bridge, and other probes of the same host.
 TIMEOUT_S = 180.0
 
@@ -27,12 +29,23 @@ def probe_address(ssh: Ssh, host: str, machine: HostedMachine, port: int) -> Ite
     """Give the host the node's address for some seconds, and connect to a port there."""
     address = machine.spec.address
     witness, connect = _choose_witness(ssh, host, machine, port)
-    script, is_answered = machine.probe_script(WAIT_S if witness else 0), False
+    script, is_answered = machine.probe_script(WAIT_S if witness else 0, (SSH_PORT, port)), False
     run = partial(ssh.run, target_of(host), script, timeout_s=TIMEOUT_S, what=f"probing {address}")
     with in_background(run) as running:
         while not has_ended(running, timeout_s=0.3):
             is_answered |= connect()
-    result, _, holder = running.result().stdout.strip().rpartition("\n")[2].partition(" ")
+    output = running.result().stdout
+    result, _, holder = output.strip().rpartition("\n")[2].partition(" ")
+    if blocked := re.findall(r"^blocked (\d+)$", output, re.MULTILINE):
+        yield _network(
+            "host-filtered",
+            f"the firewall of {host} blocks its node {machine.spec.name}",
+            f"{address} gets no connection to port {' and '.join(blocked)} of the host",
+            f"Allow the nodes' addresses on any interface, e.g. with `ufw allow from {address}`: "
+            "with macvlan, they arrive on vethob… A node needs ssh to a host that is a hypervisor, "
+            "and in a roll the API of an old server.",
+            blocks=machine.facts.is_hypervisor and str(SSH_PORT) in blocked,
+        )
     if result == "taken" or any(str(own.ip) == address for own in machine.facts.addresses):
         yield _network(
             "address-in-use",
@@ -78,18 +91,11 @@ def _choose_witness(
 ) -> tuple[str, Callable[[], bool]]:
     """A machine other than the host, and its attempt to connect; no name if there is none."""
     place = machine.spec.address, port
-    if not all(_is_own_address(str(address.ip)) for address in machine.facts.addresses):
+    if not all(is_own_address(str(address.ip)) for address in machine.facts.addresses):
         return "this machine", partial(_is_refused, place)
     other = next((name for name in machine.settings.hosts if name != host), "")
     ask = partial(find_reachable, ssh, target_of(other), [place], connect_timeout_s=1)
     return other, lambda: bool(other and ask(timeout_s=SHORT_TIMEOUT_S))
-
-
-def _is_own_address(address: str) -> bool:
-    with contextlib.suppress(OSError), socket.socket() as unused:
-        unused.bind((address, 0))
-        return True
-    return False
 
 
 def _is_refused(place: tuple[str, int]) -> bool:

@@ -30,12 +30,25 @@ class Device:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """The source of a volume; ``state`` is ``shared``, ``local``, ``unmounted`` or ``missing``."""
+    """The source of a volume.
+
+    :param state: ``shared``, ``local``, ``unmounted``, ``missing``, or ``denied`` to root.
+    """
 
     state: str
     file_system: str
     selinux_label: str
     mount_point: str
+
+
+@dataclass(frozen=True, slots=True)
+class Ownership:
+    """Of a directory; ``user`` is the host's name for the uid."""
+
+    uid: int
+    gid: int
+    mode: int
+    user: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +58,7 @@ class HostFacts:
     :param podman: its version; empty if it is not installed.
     :param offered_podman: then the version that apt would install, if that is known.
     :param storage: podman's directory; ``storage_mib`` are free there.
+    :param has_one_disk: that directory and ``/var/tmp`` are on the same file system.
     :param addresses: the name of the device of each address.
     """
 
@@ -63,12 +77,14 @@ class HostFacts:
     storage: str
     storage_mib: int
     temporary_mib: int
+    has_one_disk: bool
     enforces_selinux: bool
     booleans_off: frozenset[str]
-    has_firewalld: bool
+    is_hypervisor: bool
     devices: Mapping[str, Device]
     addresses: Mapping[IPv4Interface, str]
     directories: Mapping[str, Directory]
+    owners: Mapping[str, Ownership]
 
     def find_device(self, link: PodmanLink, subnet: IPv4Network) -> Device | None:
         """The configured device, or else the one with the host's address in the subnet."""
@@ -83,7 +99,7 @@ def target_of(host: str) -> SshTarget:
 def survey_host(
     ssh: Ssh, host: str, settings: PodmanConfig, *, has_router: bool = False
 ) -> HostFacts:
-    directories = [directory for directory, _ in settings.mounts]
+    directories = [volume.directory for volume in settings.mounts]
     script = shell.script(
         "platform/podman_hosts/survey.sh",
         directories="\n".join(directories),
@@ -116,9 +132,10 @@ def parse_facts(output: str, directories: list[str]) -> HostFacts:
         storage=values["storage"],
         storage_mib=int(values["storage_mib"]),
         temporary_mib=int(values["temporary_mib"]),
+        has_one_disk=values["storage_device"] == values["temporary_device"],
         enforces_selinux=values["selinux"] == "yes",
         booleans_off=frozenset(values["booleans_off"].split()),
-        has_firewalld=values["firewalld"] == "yes",
+        is_hypervisor=values["hypervisor"] == "yes",
         devices={
             name: Device(name, kind, int(mtu), can_tag == "1", master)
             for name, kind, mtu, can_tag, master in list_rows("device:")
@@ -126,5 +143,9 @@ def parse_facts(output: str, directories: list[str]) -> HostFacts:
         addresses={IPv4Interface(address): name for address, name in list_rows("address:")},
         directories={
             directories[int(number)]: Directory(*fields) for number, *fields in list_rows("volume:")
+        },
+        owners={
+            directories[int(number)]: Ownership(int(uid), int(gid), int(mode, 8), user)
+            for number, uid, gid, mode, user in list_rows("owner:")
         },
     )

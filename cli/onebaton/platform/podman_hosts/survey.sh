@@ -6,11 +6,11 @@ source ../../node/inspection/datastores.sh
 
 yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
 has() { command -v "$1" >/dev/null; }
-# free_mib PATH: of the nearest directory that exists.
-free_mib() {
-  local path=$1
+# print_space KEY PATH: the device and the free space of the nearest directory that exists.
+print_space() {
+  local path=$2
   while [ ! -e "${path:-/}" ]; do path=${path%/*}; done
-  df -P -m "${path:-/}" | awk 'END { print $4 }'
+  df -P -m "${path:-/}" | awk -v key="$1" 'END { print key "_device=" $1; print key "_mib=" $4 }'
 }
 
 echo "hostname=$HOSTNAME"
@@ -39,12 +39,12 @@ elif has apt-cache; then
   echo "offered=$(apt-cache policy podman | sed -n -E 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p')"
 fi
 echo "storage=$storage"
-echo "storage_mib=$(free_mib "$storage")"
-echo "temporary_mib=$(free_mib /var/tmp)"
+print_space storage "$storage"
+print_space temporary /var/tmp
 
 yes_or_no selinux grep -x 1 /sys/fs/selinux/enforce
 echo "booleans_off=$(getsebool -a 2>/dev/null | awk '$3 == "off" { printf "%s ", $1 }' || true)"
-yes_or_no firewalld systemctl is-active firewalld.service
+yes_or_no hypervisor test -d /var/tmp/one/im
 
 # A hypervisor has an interface for each VM.
 switches=" $(ovs-vsctl --timeout=5 list-br 2>/dev/null | xargs || true) "
@@ -65,12 +65,17 @@ number=0
 while IFS= read -r directory; do
   [ -n "$directory" ] || continue
   state=missing kind='' label='' mount_point=''
-  if timeout -s KILL $((10 * DEADLINE_FACTOR)) test -d "$directory/."; then
+  # The final slash starts an automount, and needs no permission on the directory (root_squash).
+  if said=$(LC_ALL=C timeout -s KILL $((10 * DEADLINE_FACTOR)) stat -c '%u|%g|%a|%U' "$directory/" 2>&1); then
+    echo "owner:$number=$said"
     directory=$(realpath "$directory")
     mount_point=$(findmnt -l -n -o TARGET -T "$directory" | tail -n 1)
     kind=$(findmnt -l -n -o FSTYPE -T "$directory" | tail -n 1)
     label=$(stat -c %C "$directory" 2>/dev/null || true)
     if is_own_disk "$directory"; then state=local; else state=shared; fi
+  elif [[ $said == *'Permission denied' ]]; then
+    state=denied mount_point=$(realpath -m "$directory")
+    while [ ! -d "$mount_point/" ]; do mount_point=${mount_point%/*}; done
   fi
   while IFS= read -r listed; do
     if [[ $directory/ == "${listed%/}"/* ]] && ! findmnt -M "$listed" >/dev/null; then

@@ -4,14 +4,14 @@
 # A plain bind mount would keep a file system that the host has mounted again since. So the container
 # gets an empty, read-only file system, and the host's directory is mounted on top of that. Such a
 # mount propagates into the running container, and so does its removal.
-: "${volumes?}"  # a line each: the directory, a colon, and the mount point of its file system
+: "${volumes?}"  # a line each: DIRECTORY:ACCESS:MOUNT_POINT of its file system; ACCESS is ro or rw
 
 # The mounted file system of each volume, by its number.
 passed=()
 
 for_each_volume() {
-  local directory mount_point number=0
-  while IFS=: read -r directory mount_point; do
+  local directory access mount_point number=0
+  while IFS=: read -r directory access mount_point; do
     [ -z "$directory" ] || "$1" </dev/null
     number=$((number + 1))
   done <<< "$volumes"
@@ -22,14 +22,24 @@ identify_mount() {
   findmnt -r -n -C -t noautofs -o MAJ:MIN,FSROOT,SOURCE -M "$mount_point" | tail -n 1 || true
 }
 
-# Looking into the directory starts an automount.
-is_available() { [ -d "$directory/." ] && [ -n "$(identify_mount)" ]; }
+# The final slash starts an automount, and needs no permission on the directory (root_squash).
+is_available() { [ -d "$directory/" ] && [ -n "$(identify_mount)" ]; }
 
 require_volume() { is_available || { echo "waiting for $directory on the mount $mount_point"; exit 1; }; }
 
 create_placeholder() {
   mkdir -p "$runtime/volume$number" "$runtime/next"
   mount -t tmpfs -o ro,mode=0555,size=4k --make-shared onebaton "$runtime/volume$number"
+}
+
+bind_volume() {
+  if [ "$access" = ro ]; then
+    # Without the mounts below it, which would be writable.
+    mount --bind -o ro --make-private "$directory" "$runtime/next"
+  else
+    # As a slave it follows the host's mounts below the directory, but never unmounts them.
+    mount --rbind --make-rslave "$directory" "$runtime/next"
+  fi
 }
 
 update_volume() {
@@ -43,9 +53,7 @@ update_volume() {
     echo "$directory was unmounted"
   fi
   [ -n "$found" ] || return 0
-  # As a slave it follows the host's mounts below the directory, but never unmounts them.
-  mount --rbind --make-rslave "$directory" "$runtime/next" &&
-    mount --move "$runtime/next" "$runtime/volume$number" && passed[number]=$found
+  bind_volume && mount --move "$runtime/next" "$runtime/volume$number" && passed[number]=$found
 }
 
 watch_volumes() {
