@@ -177,6 +177,7 @@ def disk(case: DoctorInputs) -> Iterator[Finding]:
         machine = case.machines.get(name)
         taken = machine.database_bytes if machine is not None else None
         text = f"{name} {amount(free)} free, database {amount(taken)}"
+        yield from _check_uploads(name, machine, free) if machine is not None else ()
         if free < LEAST_FREE_BYTES:
             remedy = "Free space in MariaDB's data directory."
             yield blocker(f"the disk of {name} is full", text, remedy)
@@ -189,6 +190,15 @@ def disk(case: DoctorInputs) -> Iterator[Finding]:
     reason = "it could not be examined, or its database does not answer"
     yield from case.others_unknown(sizes, reason)
     yield seen("; ".join(sizes.values()))
+
+
+def _check_uploads(name: str, machine: Examination, free: int) -> Iterator[Finding]:
+    remedy = "Give /var/tmp a file system of its own; with podman, a volume (docs/podman.md)."
+    if machine.disk_alarm:
+        yield warning(f"the database's disk of {name} was nearly full", machine.disk_alarm, remedy)
+    elif machine.upload_bytes > free:
+        evidence = f"{amount(machine.upload_bytes)} in /var/tmp, and {amount(free)} free"
+        yield warning(f"uploads are filling the database's disk of {name}", evidence, remedy)
 
 
 @check("datastores", because="files on a front-end's own disk have to follow the leader")
@@ -377,7 +387,7 @@ def inventory(case: DoctorInputs) -> Iterator[Finding]:
         else:
             yield found(
                 f"{added.item} is not in the inventory, and new nodes would lack it",
-                f"{added.what} on {', '.join(added.servers)}",
+                f"{added.what} on {', '.join(added.servers)}{f'; {added.hint}' * bool(added.hint)}",
                 f"Put it into inventory.{added.proposed} or another list: `onebaton inventory` "
                 "prints the section with all proposals.",
             )

@@ -174,6 +174,7 @@ class Undecided:
     :param proposed: the suggested fate.
     :param problem: the error, unless the item merely has no fate.
     :param is_lost: new nodes would lack it; otherwise they get another version of it.
+    :param hint: what the operator has to know for the decision.
     """
 
     item: str
@@ -182,6 +183,7 @@ class Undecided:
     proposed: str = ""
     problem: str = ""
     is_lost: bool = True
+    hint: str = ""
 
     def __str__(self) -> str:
         return f"{self.item} ({self.what}) on {', '.join(self.servers)}"
@@ -251,6 +253,8 @@ class Examination:
     :param unreadable: a path in a datastore on its own disk that oneadmin cannot read.
     :param exported: a directory with such a datastore that it exports by NFS.
     :param topology: what :mod:`onebaton.model.topology` explains.
+    :param upload_bytes: in ``/var/tmp``, if that is on the database's file system.
+    :param disk_alarm: the last time in a week that this file system was nearly full.
     """
 
     clock_offset_s: float
@@ -277,6 +281,8 @@ class Examination:
     unreadable: str = ""
     exported: str = ""
     topology: Mapping[str, str] = field(default_factory=dict)
+    upload_bytes: int = 0
+    disk_alarm: str = ""
     misfits: tuple[str, ...] = ()
 
 

@@ -471,6 +471,8 @@ CASES = [
     ("disk", says_a2(disk_free_bytes=100 << 20), B, "z-a2 100.0 MiB free"),
     ("disk", on_a2(database_bytes=20 << 30), W, "database 20.0 GiB"),
     ("disk", on_a2(database_bytes=None), U, "z-a2"),
+    ("disk", on_a2(upload_bytes=1 << 40), W, "uploads are filling"),
+    ("disk", on_a2(disk_alarm="3 MiB free"), W, "was nearly full"),
     ("disk", no_ssh, U, "z-a2"),
     ("datastores", says_a2(local_datastores=True), W, "z-a2", "local-images"),
     ("datastores", says_a2(bound_objects=("host:0",)), B, "z-a2", "local-hypervisor"),

@@ -51,6 +51,11 @@ if uses_sqlite; then
   echo sqlite=yes
 fi
 echo "sizes=$sizes"
+echo "disk_alarm=$(find /run/onebaton-disk-alarm -mtime -7 -exec cat {} + 2>/dev/null || true)"
+# In a container, the two are different mounts of one file system.
+if [ "$(stat -f -c '%b %S' /var/lib/mysql 2>/dev/null)" = "$(stat -f -c '%b %S' /var/tmp)" ]; then
+  echo "uploads=$(timeout 5 du -s -x -B 1 /var/tmp 2>/dev/null | cut -f 1 || true)"
+fi
 read_storage "$database" 2>/dev/null || true
 echo "unreadable=$(find_unreadable)"
 echo "exported=$(find_export)"

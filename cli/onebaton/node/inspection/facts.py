@@ -202,6 +202,8 @@ def parse_examination(output: str, *, now: float, vip: str = "") -> Examination:
         unreadable=values.get("unreadable", ""),
         exported=values.get("exported", ""),
         topology=read_topology(values),
+        upload_bytes=int(values.get("uploads") or 0),
+        disk_alarm=values.get("disk_alarm", ""),
     )
 
 
