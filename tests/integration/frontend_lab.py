@@ -70,6 +70,15 @@ class Lab:
         """What a script prints on a machine, past ssh."""
         return run_in(host.name, script, timeout_s=60, check=check).stdout.strip()
 
+    def install(self, host: SshTarget, *packages: str) -> None:
+        script = f"""sed -i /srv.packages/d /etc/apt/sources.list.d/test.list; apt-get update -q &&
+            DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
+            -o Dpkg::Options::=--force-unsafe-io {" ".join(packages)}"""
+        run_in(host.name, script, timeout_s=600)
+
+    def put(self, host: SshTarget, path: str, text: str, mode: str = "644") -> None:
+        run_in(host.name, f"install -D -m {mode} /dev/stdin {path}", stdin=text, timeout_s=60)
+
     def call(
         self, host: SshTarget, method: str, *args: object, timeout_s: float = 10
     ) -> list[object]:

@@ -187,6 +187,16 @@ DEBIAN_NAMES = {
     "nginx-core": "nginx",
     "nginx-light": "nginx",
 }
+#: Where Debian's packages read what those of other distributions read in these directories.
+DEBIAN_PLACES = {
+    "/etc/httpd": "/etc/apache2/sites-enabled",
+    "/etc/nginx/default.d": "/etc/nginx/sites-enabled/default",
+    "/etc/haproxy/conf.d": "/etc/haproxy/haproxy.cfg",
+    "/etc/openldap": "/etc/ldap",
+    "/etc/php.d": "/etc/php",
+    "/etc/php-fpm.d": "/etc/php",
+    "/etc/exim": "/etc/exim4",
+}
 DEBIAN_UNITS = {"crond.service": "cron.service", "chronyd.service": "chrony.service"}
 
 #: The kernel's own file systems, and those of a machine's system disks and containers.

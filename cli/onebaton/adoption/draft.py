@@ -17,12 +17,13 @@ from onebaton.adoption.inventory import belongs_to_host
 from onebaton.adoption.item import Item
 from onebaton.adoption.kvm import draft_kvm
 from onebaton.adoption.losses import list_losses
+from onebaton.adoption.needs import Forecast
 from onebaton.adoption.network import bound_directory, is_shared_mount
 from onebaton.adoption.podman import Hosting, draft_hosts
 from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, vips_of
 from onebaton.config.packages import is_removed
-from onebaton.config.podman import PRIVILEGED_PACKAGES
+from onebaton.config.podman import PRIVILEGED_PACKAGES, find_covered
 from onebaton.config.schema import OnedConfig
 from onebaton.config.starter import GENERATIONS, HYPERVISORS, PLATFORMS, interface_of
 from onebaton.model.facts import VENDOR_HOOK, describe_bound
@@ -92,7 +93,14 @@ def describe(
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += list_losses(found)
     draft.notes += _notes(found)
-    draft.proposals = proposal.propose(_place_items(draft, found, platform))
+    items = {item.id: item for item in _place_items(draft, found, platform)}
+    mounts = [
+        item.id.removeprefix("mount:") for item in filter(is_shared_mount, found.inventory.items)
+    ]
+    unmet = Forecast(items, lambda _item: None, mounts, draft.version).list_unmet(
+        found.inventory.needs
+    )
+    draft.proposals = proposal.propose([*items.values(), *unmet])
     return draft
 
 
@@ -126,7 +134,10 @@ def _place_items(draft: Draft, found: ForeignZone, platform: str) -> Iterator[It
     is_moved = platform == "aws" and found.machine.virtualisation != "amazon"
     for item in fit_to_system(found.inventory.items, draft.system):
         kind, _, name = item.id.partition(":")
-        if has_hosts and is_shared_mount(item):
+        if platform == "podman" and kind == "mount" and (own := find_covered(name)):
+            doubt = f"each node needs its own {own}: put only the datastores into platform.volumes"
+            yield replace(item, fate="dropped", doubt=doubt)
+        elif has_hosts and is_shared_mount(item):
             volumes.append(f"{name}:{name}")
         elif has_hosts and belongs_to_host(item):
             continue

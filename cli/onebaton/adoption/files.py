@@ -145,12 +145,22 @@ class Files:
         if size > CARRIED_BYTES:
             doubt = f"{size >> 20} MiB is too much to carry: install it with image.scripts"
             return replace(item, fate="dropped", doubt=doubt)
-        if not self.scan.is_like_image and (is_changed or debian.is_delicate_file(item.id)):
-            doubt = f"written for {self.scan.distribution}: make the change in Debian's file"
+        if doubt := self._explain_other_system(item.id, is_changed=is_changed):
             return replace(item, fate="dropped", doubt=doubt)
         if debian.is_delicate_file(item.id):
             return replace(item, doubt="it may lock onebaton out of a node, or stop its database")
         return item
+
+    def _explain_other_system(self, path: str, *, is_changed: bool) -> str:
+        """Why Debian cannot use another distribution's file as it is; empty if it can."""
+        if self.scan.is_like_image:
+            return ""
+        for directory, place in debian.DEBIAN_PLACES.items():
+            if is_below(path, directory) and not path.endswith((".pem", ".crt", ".key")):
+                return f"Debian does not read {directory}: bake its content in {place}"
+        if is_changed or debian.is_delicate_file(path):
+            return f"written for {self.scan.distribution}: make the change in Debian's file"
+        return ""
 
     def _platform_area(self, path: str) -> str:
         """The topmost platform directory above a file: one entry drops all of it."""

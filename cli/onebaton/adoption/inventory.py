@@ -1,22 +1,27 @@
 """The inventory of a zone: what its front-ends have and an image lacks, and each item's fate."""
 
 import hashlib
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from onebaton.adoption import debian, network
+from onebaton.adoption import database, debian, network
 from onebaton.adoption.files import Files
+from onebaton.adoption.firewall.translate import find_firewall, is_firewall_tool, merge_firewalls
 from onebaton.adoption.interpreters import find_mismatch, fit_to_system
 from onebaton.adoption.item import Item
-from onebaton.adoption.scan import Scan, scan
+from onebaton.adoption.needs import PASSWORD_ITEM, Forecast, Need, parse_needs
+from onebaton.adoption.scan import Scan, scan, scan_needs
 from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
+from onebaton.config.firewall import FIREWALL_ITEM
 from onebaton.config.inventory import Fate
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.packages import is_removed
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig
+from onebaton.definition.settings import list_items
 from onebaton.errors import ConfigError
 from onebaton.image import baked
 from onebaton.lists import grouped, name_some
@@ -24,6 +29,7 @@ from onebaton.model.facts import Undecided, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.carried import debian_path
 from onebaton.node.config.configuration import File, has_digest, read_files
 
 #: How many items of a group a message names.
@@ -36,23 +42,39 @@ class Inventory:
 
     items: tuple[Item, ...]
     unread: Mapping[str, str]
+    needs: tuple[Need, ...] = ()
 
 
 def take(ssh: Ssh, hosts: Sequence[SshTarget], database: str = "opennebula") -> Inventory:
     """Read all machines in parallel; changes nothing."""
-    answers = query_each(hosts, lambda host: scan(ssh, host, database))
-    scans = {name: answer for name, answer in answers.items() if isinstance(answer, Scan)}
+
+    def read(host: SshTarget) -> tuple[list[Item], list[Need]]:
+        machine = scan(ssh, host, database)
+        items = [*find_items(machine)]
+        if machine.is_own:
+            return items, []
+        kept = {item.id for item in items if item.fate != "dropped" or item.doubt or item.package}
+        paths = (entry.path for entry in machine.entries if debian_path(entry.path) in kept)
+        return items, [*parse_needs(host.name, scan_needs(ssh, host, paths), machine)]
+
+    answers = query_each(hosts, read)
+    found = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
-    return Inventory(compare({name: find_items(found) for name, found in scans.items()}), unread)
+    needs = tuple(need for _, own in found.values() for need in own)
+    return Inventory(compare({name: items for name, (items, _) in found.items()}), unread, needs)
 
 
 def find_items(machine: Scan) -> Iterator[Item]:
     files = Files(machine)
     software = Software(machine, files.edited_packages)
     paths = {item.id: item for item in files.items(software)}
-    yield from software.items(paths)
-    yield from paths.values()
+    firewall = find_firewall(machine) if machine.rows("filter") else None
+    for item in (*software.items(paths), *paths.values()):
+        is_replaced = firewall and firewall.fate == "declared" and is_firewall_tool(item.id)
+        yield replace(item, fate="dropped", doubt="") if is_replaced else item
+    yield from filter(None, [firewall])
     yield from network.find_items(machine)
+    yield from database.find_items(machine)
 
 
 def compare(servers: Mapping[str, Iterable[Item]]) -> tuple[Item, ...]:
@@ -68,6 +90,8 @@ def _merge(versions: Mapping[str, Item], count: int) -> Item:
     # A file is baked only if no server's version of it may hold a secret.
     safest = max(versions.values(), key=lambda version: version.fate != "baked")
     item = replace(safest, servers=(*versions,))
+    if item.id == FIREWALL_ITEM:
+        return replace(merge_firewalls([*versions.values()], count), servers=item.servers)
     if item.doubt or item.fate == "dropped":
         return item
     if len({version.value for version in versions.values()}) > 1:
@@ -95,11 +119,22 @@ def fate_of(item: Item, config: ClusterConfig) -> Fate | None:
         return "baked"
     is_gone = kind == "package" and is_removed(name, config.image.version)
     is_gone |= bool(config.podman_hosts) and belongs_to_host(item)
-    if is_gone or (item.package and fates.fate_of(item.package) == "dropped"):
+    if is_gone or _fate_of_package(item, config) == "dropped":
         return "dropped"
-    if kind == "unit" and item.package.removeprefix("package:") in fates.packages:
+    if kind == "unit" and _name_package(item) in fates.packages:
         return "baked"  # Debian enables a package's units
     return "declared" if _is_given_elsewhere(item, config) else None
+
+
+def _name_package(item: Item) -> str:
+    return item.package.removeprefix("package:").rpartition("/")[2]
+
+
+def _fate_of_package(item: Item, config: ClusterConfig) -> Fate | None:
+    """Debian's package may be baked in place of another distribution's."""
+    if _name_package(item) in config.fates.baked_names("package"):
+        return "baked"
+    return config.fates.fate_of(item.package) if item.package else None
 
 
 def list_edited_paths(inventory: Inventory, config: ClusterConfig) -> list[str]:
@@ -123,6 +158,11 @@ def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
     """Whether a setting outside ``inventory`` provides an item."""
     kind, _, name = item.id.partition(":")
     platform = config.platform
+    if item.id == PASSWORD_ITEM:
+        return config.database.password is not None
+    if item.id == FIREWALL_ITEM:
+        # The rollout compares the effect of the baked tool.
+        return any(is_firewall_tool(e) and e[0] != "/" for e in config.fates.baked)
     if kind == "nameserver":
         return name in map(str, config.network.nameservers)
     if kind == "interface":
@@ -131,20 +171,41 @@ def _is_given_elsewhere(item: Item, config: ClusterConfig) -> bool:
         return item.value in subnets or name in {vip.interface for vip in config.zone.vips}
     if isinstance(platform, KvmConfig):
         return kind == "mount" and name in {share.path for share in platform.shares}
-    volumes = platform.volumes if isinstance(platform, PodmanConfig) else ()
-    return kind == "mount" and name in {volume.partition(":")[2] for volume in volumes}
+    volumes = platform.mounts if isinstance(platform, PodmanConfig) else ()
+    return kind == "mount" and name in {volume.mount_point for volume in volumes}
 
 
 def without_fate(inventory: Inventory, config: ClusterConfig) -> list[Item]:
-    items = fit_to_system(inventory.items, config.distribution)
-    return [_follow_package(item, config) for item in items if fate_of(item, config) is None]
+    fates = [(i, fate_of(i, config)) for i in fit_to_system(inventory.items, config.distribution)]
+    undecided = [_follow_package(item, config) for item, fate in fates if fate is None]
+    items = (*undecided, *(replace(item, fate=fate) for item, fate in fates if fate))
+    forecast = Forecast(
+        {item.id: item for item in items},
+        config.fates.fate_of,
+        [name.removeprefix("mount:") for name in list_items(config) if name.startswith("mount:")],
+        config.image.version,
+    )
+    unmet = forecast.list_unmet(need for need in inventory.needs if _is_in_copy(need, config))
+    return [*undecided, *(item for item in unmet if fate_of(item, config) is None)]
+
+
+def _is_in_copy(need: Need, config: ClusterConfig) -> bool:
+    """The operator may have removed the reference from the copy of a baked file."""
+    copy = baked.local_copy(config.fates, need.file)
+    if config.fates.fate_of(need.file) != "baked" or not copy.is_file():
+        return True
+    is_implied = need.kind == "password" or "/." in need.name or need.name == "cron"
+    return is_implied or need.name in re.sub(
+        r"(^|\s)#(?!!).*", "", copy.read_text(errors="replace")
+    )
 
 
 def _follow_package(item: Item, config: ClusterConfig) -> Item:
     """A file that was to be dropped with its package, which the operator has baked instead."""
     is_follower = item.fate == "dropped" and item.id.startswith("/") and not item.doubt
-    if is_follower and item.package and config.fates.fate_of(item.package) == "baked":
-        return replace(item, fate="carried", doubt=f"it belongs to the baked {item.package}")
+    if is_follower and _fate_of_package(item, config) == "baked":
+        doubt = f"it belongs to the baked package:{_name_package(item)}"
+        return replace(item, fate="carried", doubt=doubt)
     return item
 
 
@@ -155,7 +216,7 @@ def review(inventory: Inventory, config: ClusterConfig) -> tuple[Undecided, ...]
     # The fate of a package decides that of its units and files.
     lacking = [item for item in lacking if item.package not in dropped]
     found = [
-        Undecided(name, describe(items), servers_of(items), items[0].fate)
+        Undecided(name, describe(items), servers_of(items), items[0].fate, hint=items[0].doubt)
         for name, items in by_name(lacking).items()
     ]
     found += [

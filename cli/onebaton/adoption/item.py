@@ -13,7 +13,7 @@ class Item:
     :param what: a short description.
     :param doubt: why the operator must decide; empty if the proposed fate is obvious.
     :param value: compared between servers: a digest, the target of a link, the address of a host.
-    :param entry: for the fate ``declared``: the name of its list, and its entry there.
+    :param entry: for the fate ``declared``: the name of its list, and an entry or a tuple of them.
     :param group: an entry that stands for this item and others: a directory, or a pattern.
     :param package: the item of the package that it belongs to. It is dropped with that package.
     :param servers: those that have it.

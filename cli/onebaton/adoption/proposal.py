@@ -41,14 +41,16 @@ def propose(items: Iterable[Item]) -> list[Proposal]:
     """One proposal for each item or group, except those dropped with their package."""
     items = list(items)
     dropped = {item.id for item in items if item.fate == "dropped"}
-    proposals = []
+    proposals: list[Proposal] = []
     for name, group in by_name(item for item in items if item.package not in dropped).items():
         # A directory is baked only if all of it can be.
         first = max(group, key=lambda item: (item.fate != "baked", bool(item.doubt)))
         doubt = next((item.doubt for item in group if item.doubt), "")
         question = f"{describe(group)}; {doubt}" if doubt else ""
         if first.fate == "declared" and first.entry is not None:
-            proposals.append(Proposal(f"declared.{first.entry[0]}", first.entry[1], question))
+            key, value = first.entry
+            values = value if isinstance(value, tuple) else (value,)
+            proposals += (Proposal(f"declared.{key}", one, question) for one in values)
         else:
             proposals.append(Proposal(first.fate, name, question))
     return [*_join_hosts(proposals)]
@@ -85,10 +87,13 @@ def render(proposals: Sequence[Proposal], *, directory: str = "") -> str:
         if entries and section and f"  {section}:" not in lines:
             lines.append(f"  {section}:")
         lines += [f"{indent}{name}:"] if entries else []
+        asked = ""
         for entry in sorted(entries, key=lambda entry: bool(entry.question)):
             text = entry.value
             text = text if isinstance(text, str) and _PLAIN.fullmatch(text) else render_value(text)
-            if entry.question:
+            # The entries of the firewall are one decision.
+            if entry.question and (name, entry.question) != ("firewall", asked):
+                asked = entry.question
                 lines += _comment(f"DECIDE: {entry.question}", f"{indent}  ")
             lines.append(f"{indent}  {'# ' if entry.question else ''}- {text}")
     return "\n".join(lines) + "\n"

@@ -1,7 +1,7 @@
 """Reads the files, packages and settings of a front-end (``scan.sh``)."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -17,7 +17,7 @@ TIMEOUT_S = 300.0
 #: Limit on files and links in the searched directories.
 MAX_FILES = 200_000
 #: How many fields these kinds of records have; the last one is a path, and may hold tabs.
-_FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2, "needs": 3}
+_FIELDS = {"file": 5, "digest": 2, "owned": 2, "packaged": 2}
 _WHOLE = ("target", "secret", "certificate", "text", "directory", "bound", "local", "patched")
 
 
@@ -102,6 +102,14 @@ def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:
             resolution="Move data out of these directories, or onto a file system of its own.",
         )
     return found
+
+
+def scan_needs(ssh: Ssh, host: SshTarget, paths: Iterable[str]) -> Sequence[Sequence[str]]:
+    """The records of ``needs.sh`` for these files."""
+    script, what = shell.script("adoption/needs.sh"), "following references"
+    stdin = "".join(f"{path}\n" for path in paths)
+    done = ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what)
+    return parse_or_raise(host.name, lambda: parse(done.stdout, "")).rows("need")
 
 
 def parse(output: str, address: str) -> Scan:

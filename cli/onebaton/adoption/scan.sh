@@ -131,19 +131,7 @@ if [ -n "$resident_vms" ] || [[ ${vendor[*]} == *opennebula-node* ]]; then
 fi
 
 find /etc/systemd/system -mindepth 2 -maxdepth 2 -type l \( -path '*.wants/*' -o -path '*.requires/*' \) \
-  "${is_new[@]}" -printf '%f\n' | sort -u > "$scratch/units"
-records unit < "$scratch/units"
-# The programs and files that an operator's own units name, with their packages.
-while read -r unit; do
-  cat "/etc/systemd/system/"{"$unit","${unit%.*}.service","$unit.d/override.conf"} 2>/dev/null |
-    sed -n -E 's,^(Exec\w*|EnvironmentFile)=[@+!:]*/,/,p' | tr -s " \t\"';" '\n' | grep '^/' | sort -u |
-    while read -r path; do
-      [[ -f $path && ! $path =~ ^/(run|proc|sys|tmp|var/(log|tmp|lock|run))/ ]] || continue
-      real=$(realpath "$path")
-      package=$(package_of "$path" || package_of "$real" || package_of "${real#/usr}") 2>/dev/null || package=
-      printf '%s\t%s\t%s\n' "$unit" "${package##*$'\n'}" "$path"
-    done || true
-done < "$scratch/units" 2>/dev/null | records needs
+  "${is_new[@]}" -printf '%f\n' | sort -u | records unit
 listening | records port
 if is_recent /etc/passwd; then
   awk -F : '$3 >= 1000 && $3 < 60000 { print $1 }' /etc/passwd | records user
@@ -173,4 +161,18 @@ find /etc/chrony /etc/chrony.conf /etc/chrony.d /etc/ntp.conf /etc/ntpsec /etc/s
 ip -o address show scope global | awk '{ print $2 "\t" $4 }' | records address
 ip -4 route show | awk '$2 == "via" && $1 != "default" && !/proto (dhcp|bgp|ospf|bird|zebra)/ { print $1 "\t" $3 "\t" $5 }' |
   records route
+
+if [ ! -e $born ]; then
+  ip -4 route show default | sed -n -E 's/.* dev ([^ ]+).*/\1/p' | records uplink
+  print_filter() { ! command -v "$2" >/dev/null || printf 'filter\t%s\t%s\0' "$1" "$("${@:2}" 2>/dev/null | base64 -w 0)"; }
+  print_filter nft nft --json list ruleset
+  for tool in iptables-nft iptables-legacy; do print_filter $tool $tool-save; done
+  command -v iptables-nft-save >/dev/null || print_filter iptables-nft iptables-save
+fi
+if ! uses_sqlite; then
+  account=$(section /etc/one/oned.conf DB | sed -n -E 's/.*USER ?= ?"?([^", ]+).*/\1/Ip')
+  { sql "$database" 2>/dev/null | grep -v -x -F "database-user"$'\t'"${account:-oneadmin}" || true; } <<'SQL' | tr '\n' '\0'
+source database.sql
+SQL
+fi
 printf 'end\0'

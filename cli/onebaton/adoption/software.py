@@ -9,7 +9,6 @@ from functools import cached_property
 from onebaton.adoption import debian, services
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
-from onebaton.config.inventory import is_below
 from onebaton.image.recipe import debian_packages
 from onebaton.lists import grouped, name_some
 from onebaton.node.inspection.listening import is_operator_port
@@ -194,7 +193,8 @@ class Software:
         if name in debian.DEBIAN_NAMES:
             return replace(item, id=f"package:{debian.DEBIAN_NAMES[name]}")
         if name in self._active and not debian.is_platform_package(name):
-            doubt = f"configured or listening on {system}: to keep it, bake Debian's package"
+            instead = "package:apache2" if name == "httpd" else "Debian's package"
+            doubt = f"configured or listening on {system}: to keep it, bake {instead}"
             return replace(item, fate="dropped", doubt=doubt)
         doubt = "new nodes run Debian: bake its packages for those that you need"
         running = ", ".join(sorted(filter(None, self._unknown)))
@@ -223,7 +223,7 @@ class Software:
         """``files`` are the machine's items that are paths."""
         yield from self._chosen.values()
         found = ((unit, self._unit(unit)) for unit in self._units)
-        units = {unit: self._with_needs(unit, item, files) for unit, item in found if item}
+        units = {unit: self._with_files(unit, item, files) for unit, item in found if item}
         yield from units.values()
         yield from self._disabled()
         for port, _, unit in self._ports:
@@ -232,7 +232,11 @@ class Software:
                 doubt = "no systemd service listens there: bake a unit for it, and declare the port"
                 yield replace(item, what="port of a process", fate="dropped", doubt=doubt)
             elif (owner := units.get(unit)) is not None and owner.fate == "dropped":
-                yield replace(item, fate="dropped")
+                # The operator may replace the service, and then wants the port to be checked.
+                doubt = "its service is dropped; put it into declared.ports if new nodes serve it"
+                package = self.package_items.get(self._units[unit], owner)
+                is_decision = (owner.doubt or package.doubt) not in ("", SERVES_A_BRIDGE)
+                yield replace(item, fate="dropped", doubt=doubt * is_decision)
             else:
                 yield item
         for directory in self.scan.names("data"):
@@ -242,21 +246,10 @@ class Software:
             doubt = "a baked user has no password, no keys and an empty home directory"
             yield Item(f"user:{name}", "local user", "baked", doubt=doubt)
 
-    def _with_needs(self, unit: str, item: Item, files: Mapping[str, Item]) -> Item:
-        """A unit is baked only if new nodes get the programs and files that it names."""
-
-        def is_provided(package: str, path: str) -> bool:
-            if path in files:
-                return files[path].fate != "dropped"
-            if package in self._packages:
-                owner = self.package_items.get(package)
-                return owner is None or owner.fate == "baked"
-            return any(is_below(path, directory) for directory in debian.SEARCHED)
-
-        needs = (row[1:] for row in self.scan.rows("needs") if row[0] == unit)
-        lacking = [path for package, path in needs if not is_provided(package, path)]
+    def _with_files(self, unit: str, item: Item, files: Mapping[str, Item]) -> Item:
+        """A unit is baked only if new nodes get its unit files."""
         own = [files[path] for path in services.list_unit_files(unit) if path in files]
-        lacking += [file.id for file in own if file.fate == "dropped"]
+        lacking = [file.id for file in own if file.fate == "dropped"]
         # On onebaton's nodes, a file of the image is no item.
         if not (own or self._units[unit] or self.scan.is_own):
             lacking.append("its unit file")
@@ -308,6 +301,9 @@ def _propose_own_unit(unit: str, item: Item) -> Item:
         return replace(item, fate="dropped", group=f"unit:{snap[0]}", doubt=snap[1])
     if danger := services.find_danger(unit):
         return replace(item, fate="dropped", doubt=danger)
+    if unit.endswith(".timer"):
+        doubt = "baked, it moves to the new nodes; drop it if it serves the machine itself"
+        return replace(item, doubt=doubt)
     return replace(item, doubt=services.UNKNOWN)
 
 

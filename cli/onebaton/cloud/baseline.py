@@ -17,6 +17,7 @@ class Baseline:
     :param monitored: names of the hypervisors that were on, and that it could log in to.
     :param digest: the build of the rollout.
     :param is_verified: the cloud has worked on that build since.
+    :param sites: the URL and the HTTP status of each of its web sites.
     """
 
     passed: tuple[tuple[str, str], ...] = ()
@@ -25,6 +26,7 @@ class Baseline:
     monitored: tuple[str, ...] = ()
     digest: str = ""
     is_verified: bool = False
+    sites: tuple[tuple[str, int], ...] = ()
 
     def is_due(self, world: World) -> bool:
         """Whether a node of the rollout leads, and the cloud has not been seen to work since."""

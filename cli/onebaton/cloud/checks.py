@@ -62,6 +62,28 @@ _MESSAGES = {
         "port {name} does not answer on {node}",
         "Bake the package and the unit of its service, and carry its files: `onebaton inventory`.",
     ),
+    "reference": (
+        "{name} is missing on {node}",
+        "Bake or carry what is missing, or change the file that needs it. A proxy for the Ruby "
+        "Sunstone (9869, 29876) needs FireEdge's port 2616 from OpenNebula 7.0 on.",
+    ),
+    "database-user": (
+        "MariaDB on {node} lacks the account {name}",
+        "Let the job use `onedb backup`, or log in as root by the socket.",
+    ),
+    "mount": (
+        "oneadmin on {node} has less access to {name} than on the old leader",
+        "Check the export and the owner, or change oneadmin's uid with a script in image.scripts.",
+    ),
+    "site": (
+        "the site {name} answers differently on {node}",
+        "Check the web server's log there, and that its settings and certificate are kept.",
+    ),
+    "exposed": (
+        "no firewall protects port {name} of {node}",
+        "List what the nodes accept in inventory.declared.firewall, or give their addresses the "
+        "old servers' rules in your network's firewall.",
+    ),
     "monitoring": (
         "the monitoring of {name} does not reach {node}",
         "Check `onehost show`, /var/log/one/monitor.log there, and zone.monitor_address. If hosts "

@@ -1,6 +1,5 @@
 """Compares new nodes with the old leader, and verifies the cloud under a new one."""
 
-import socket
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,10 +16,13 @@ from onebaton.cloud.checks import (
     passed,
     without_local_files,
 )
+from onebaton.cloud.exposure import CONNECT_S, OPEN, knock
 from onebaton.cloud.guard import Cloud, Findings, Generations
 from onebaton.cloud.monitors import read_monitors
 from onebaton.cloud.old_servers import OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
+from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
+from onebaton.cloud.surface import EVERYWHERE, Surface
 from onebaton.cloud.survey import survey_cloud
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
@@ -39,13 +41,11 @@ from onebaton.zone.api import OneZone
 
 #: Before failed checks are repeated: a service may still be starting.
 PAUSE_S = 2.0
-CONNECT_S = 2.0
 WEB_LOGIN = ("web:fireedge", "")
 #: The part of a unit's item that says that it ran on the leader.
 _RUNNING = "running"
 #: The failing part of a host in that state. Waiting would not change it.
 _IN_ERROR = "state ERROR"
-_EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,22 @@ class SshCloud(Cloud):
         # An old server may have Sunstone instead, so only a login that fails there is excused.
         if self._log_in_to_web(ctx, leader).status != "fail":
             baseline = replace(baseline, passed=(*baseline.passed, WEB_LOGIN))
-        return baseline, self._classify(failures, checked=_count(seen.results[nodes[0]]))
+        ctx.reporter.progress("comparing web sites and open ports")
+        servers = [self.probe.ssh.resolve(server.address) for server in world.zone.servers]
+        witnesses = _reverse_login_hosts(seen, leader)[:2]
+        surface = Surface(
+            self.probe, leader, nodes, seen.services, witnesses, servers, self._is_required
+        )
+        differences, warnings = surface.compare()
+        if differences:
+            ctx.clock.sleep(PAUSE_S)
+            failures += confirmed(differences, surface.compare()[0])
+        sites = tuple((url, answer.status) for url, answer in surface.sites.items())
+        checked = _count(seen.results[nodes[0]]) + [plural(len(sites), "web site")] * bool(sites)
+        findings = self._classify(failures, checked=checked)
+        return replace(baseline, sites=sites), replace(
+            findings, warnings=(*findings.warnings, *warnings)
+        )
 
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
@@ -131,6 +146,10 @@ class SshCloud(Cloud):
         has_web = self._is_required(WEB_LOGIN[0]) and (strict or WEB_LOGIN in baseline.passed)
         if has_web and is_working():
             failures += self._wait(ctx, "a login to FireEdge", find_web_failure)
+        if is_working():
+            failures += self._wait(
+                ctx, "the web sites", partial(self._find_broken_sites, leader, baseline)
+            )
         canary = Findings()
         if is_working():
             # The hosts report on a timer, which runs meanwhile.
@@ -288,22 +307,23 @@ class SshCloud(Cloud):
         return left
 
     def _at_vip(self, services: Services) -> Iterator[tuple[int, str]]:
-        places = (*_EVERYWHERE, *(vip.address for vip in self.probe.config.zone.vips))
+        places = (*EVERYWHERE, *(vip.address for vip in self.probe.config.zone.vips))
         return ((port, unit) for port, address, unit in services.ports if address in places)
 
     def _answering(self, ports: Sequence[int]) -> list[int]:
         """Those ports of the virtual IP that accept a connection from this machine."""
+        config = self.probe.config
+        places = [(config.zone.vips[0].address, port) for port in ports]
+        try_port = partial(knock, timeout_s=CONNECT_S * config.deadline_factor)
+        return [*compress(ports, map(OPEN.__eq__, map_limited(try_port, places, at_once=16)))]
 
-        def accepts(port: int) -> bool:
-            try:
-                address = self.probe.config.zone.vips[0].address
-                timeout_s = CONNECT_S * self.probe.config.deadline_factor
-                socket.create_connection((address, port), timeout_s).close()
-            except OSError:
-                return False
-            return True
-
-        return [*compress(ports, map_limited(accepts, ports, at_once=16))]
+    def _find_broken_sites(self, leader: SshTarget, baseline: Baseline) -> list[Finding]:
+        zone = self.probe.config.zone
+        before = {url: Answer(status) for url, status in baseline.sites}
+        items = {url: (f"site:{url}", f"port:{port_of(url)}") for url in before}
+        urls = [url for url in before if all(map(self._is_required, items[url]))]
+        now = ask_sites(self.probe.ssh, leader, zone.vips[0].address, zone.port, urls=urls)
+        return [*compare_sites(leader.name, before, now, is_serving=True)]
 
     def _silent_ports(
         self,

@@ -194,6 +194,7 @@ class CloudGuard:
             ports=tuple(sorted({*unverified.ports, *baseline.ports})),
             answered=tuple(sorted({*unverified.answered, *baseline.answered})),
             monitored=tuple(sorted({*unverified.monitored, *baseline.monitored})),
+            sites=tuple((dict(baseline.sites) | dict(unverified.sites)).items()),
         )
 
     def has_compared(self, desired: DesiredState) -> bool:

@@ -1,8 +1,10 @@
 # shellcheck shell=bash
 # Check what the cloud needs on this front-end. Reads one kind and its fields per line. Prints one
 # line per result: item, part, ok|fail|absent, detail. "absent" fails only if the old leader has it.
-: "${database:?}"
+: "${database:?}" "${port:?}"
 source ../node/inspection/datastores.sh
+source needs.sh
+source ldap.sh
 source ../node/database/sqlite.sh
 
 read_storage "$database" </dev/null 2>/dev/null || true
@@ -28,66 +30,38 @@ check_datastore() {
   fi
 }
 
-# The words of a shell script that stand where a command does.
-commands_in() {
-  sed -E 's/(^|[ \t])#.*//' "$1" | sed -E 's/[|;&(`{]|\b(if|then|else|do|while|until|exec|sudo|xargs)\b/\n/g' |
-    sed -n -E 's,^[ \t!]*(/?[A-Za-z][A-Za-z0-9_./+-]*)([ \t)].*)?$,\1,p' | sort -u | sed -n '1,300 p'
+# check_mount DIRECTORY ro|rw
+check_mount() {
+  local right owner
+  owner="its owner has the uid $(stat -c '%u, its mode is %a' "$1" 2>/dev/null || echo unknown)"
+  for right in x:enter w:write; do
+    if as_oneadmin test "-${right%:*}" "$1"; then
+      result "mount:$1" "${right#*:}" ok
+    else
+      result "mount:$1" "${right#*:}" absent "$owner, and oneadmin has the uid $(id -u oneadmin)"
+    fi
+    [ "$2" != ro ] || break
+  done
 }
-check_program() {
-  if type -P -- "$2" >/dev/null; then result "$1" "$2" ok; else result "$1" "$2" "$3" "there is no $2"; fi
-}
+
 check_hook() {
-  local item=hook:$1 path=${2%% *} interpreter words=() word
+  local item=hook:$1 path=${2%% *}
   [[ $path == /* ]] || path=/var/lib/one/remotes/hooks/$path
-  if ! as_oneadmin test -f "$path" -a -x "$path"; then
+  if as_oneadmin test -f "$path" -a -x "$path"; then
+    result "$item" "" ok
+    needs+=$(follow "$item" "$path" /var/lib/one)$'\n'
+  else
     result "$item" "" fail "oneadmin cannot run $path"
-    return
-  fi
-  result "$item" "" ok
-  [ "$(head -c 2 "$path" | tr -d '\0')" = '#!' ] || return 0
-  read -r -a words < <(head -n 1 "$path" | cut -c 3-) || true
-  interpreter=${words[0]-}
-  if [[ $interpreter == */env ]]; then
-    for word in "${words[@]:1}"; do [[ $word == -* || $word == *=* ]] || { interpreter=$word; break; }; done
-  fi
-  check_program "$item" "$interpreter" fail
-  if [[ $interpreter == *sh ]]; then
-    for word in $(commands_in "$path"); do check_program "$item" "$word" absent; done
   fi
 }
 
-# Print host, port and hand-written group map of each server in ldap_auth.conf.
-ldap_servers() {
-  tr -d "\r'\"" < /etc/one/auth/ldap_auth.conf | awk '
-    function flush() { if (host != "") print host, port, (generated == "false" ? map : "") }
-    /^[^ \t#]/ { flush(); host = map = generated = ""; port = 389 }
-    $1 == ":host:" { host = $2 } $1 == ":port:" { port = $2 }
-    $1 == ":mapping_filename:" { map = $2 } $1 == ":mapping_generate:" { generated = $2 }
-    END { flush() }'
-}
-check_ldap() {
-  local said status=fail
-  # The packaged file names localhost.
-  [ "$1" != localhost ] || status=absent
-  # shellcheck disable=SC2016 # expanded by the shell that runs it
-  if said=$(timeout $((5 * ${DEADLINE_FACTOR:-1})) bash -c 'exec 3<>"/dev/tcp/$1/$2"' connect "$1" "$2" 2>&1); then
-    result "ldap:$1" "$2" ok
-  else
-    said=${said%%$'\n'*}
-    result "ldap:$1" "$2" $status "port $2: ${said:+${said##*: }}${said:+ }(no connection)"
-  fi
-  if [ -z "$3" ]; then return; fi
-  if [ -e "/var/lib/one/$3" ]; then
-    result "/var/lib/one/$3" "" ok
-  else
-    result "/var/lib/one/$3" "" $status "ldap_auth.conf names this group map"
-  fi
-}
-
+needs=$(follow_opennebula </dev/null)$'\n'
 while IFS=$'\t' read -r kind name value; do
   case $kind in
     datastore) check_datastore "$name" "$value" ;;
     hook) check_hook "$name" "$value" ;;
+    mount) check_mount "$name" "$value" ;;
+    kept) needs+=$(follow_kept "$name")$'\n' ;;
     server)
       if timeout $((5 * ${DEADLINE_FACTOR:-1})) getent hosts "$name" >/dev/null; then
         result "server:$name" "" ok
@@ -108,6 +82,5 @@ while IFS=$'\t' read -r kind name value; do
       fi ;;
   esac
 done
-if [ -e /etc/one/auth/ldap_auth.conf ]; then
-  while read -r host port map; do check_ldap "$host" "$port" "$map"; done < <(ldap_servers | sort -u)
-fi
+sed '/^$/ d' <<< "$needs" | judge_needs
+check_ldap_servers

@@ -13,12 +13,14 @@ from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.cloud.monitors import Monitor, run_monitors
 from onebaton.cloud.storage import Directory, parse_directories
+from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.lists import grouped
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.carried import with_rpm_places
 from onebaton.node.config.oned_conf import choose_hostname
 
 #: Logins at a time. Each is one ``ssh``, so this bounds the memory on the front-end.
@@ -174,22 +176,31 @@ class Probe:
         return Result("absent", reason) if status == "absent" else _result(status == "ok", reason)
 
     def check_local(self, host: SshTarget, targets: Targets, servers: Iterable[str]) -> Results:
-        fates = self.config.fates
+        fates, platform = self.config.fates, self.config.platform
+        volumes = platform.mounts if isinstance(platform, PodmanConfig) else ()
+        kept = with_rpm_places(entry for entry in (*fates.baked, *fates.carried) if entry[0] == "/")
         rows = [
             *(("datastore", number, path) for number, path in targets.datastores.items()),
             *(("hook", name, command) for name, command in targets.hooks.items()),
             *(("server", name) for name in servers if not _is_address(name)),
             *(("unit", name) for name in fates.baked_names("unit")),
             *(("interface", name) for name in fates.declared.interfaces),
+            *(("mount", one.mount_point, "ro" if one.is_read_only else "rw") for one in volumes),
+            *(("mount", one.path, "ro") for one in fates.declared.mounts),
+            *(("kept", path) for path in dict.fromkeys(kept)),
         ]
         output = self._run(
             host,
-            shell.script("cloud/local.sh", database=self.config.database.name),
-            "checking datastores, hooks and LDAP",
+            shell.script(
+                "cloud/local.sh", database=self.config.database.name, port=self.config.zone.port
+            ),
+            "checking datastores, LDAP, and what hooks and kept files need",
             stdin="".join("\t".join(row) + "\n" for row in rows),
             timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
         )
         results = parse_or_raise(host.name, lambda: dict(_parse_results(output)))
+        # A node gets that account when its oned is configured.
+        results.pop((f"database-user:{self.config.database.user}", ""), None)
         for number, names in targets.images.items():
             keys = ((f"datastore:{number}", name) for name in names)
             results |= {key: Result("fail") for key in keys if key not in results}

@@ -13,6 +13,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator
 
+from onebaton.config.firewall import FIREWALL_ITEM, Allowance
 from onebaton.config.types import (
     Address,
     DeviceName,
@@ -42,7 +43,8 @@ _BAKED = {
 _OTHER_KINDS = (
     *("host", "nameserver", "search", "time-server", "mount", "route", "interface", "port"),
     *("hypervisor", "bridge", "way-back", "drivers", "monitoring", "datastore", "hook", "ldap"),
-    *("server", "canary", "removed-driver", "web", "datastore-driver"),
+    *("server", "canary", "removed-driver", "web", "datastore-driver", "reference", "site"),
+    *("firewall", "exposed", "database", "database-user", "database-password"),
 )
 #: Each machine has its own of these, or onebaton writes them.
 _RESERVED = (
@@ -221,6 +223,9 @@ class DeclaredConfig(Section):
     """Additional interfaces from the platform. onebaton only checks that they have an address."""
     ports: Many[Port] = ()
     """Your TCP ports on the virtual IP: checked after a rollout, and opened to clients on AWS."""
+    firewall: Many[Annotated[str, AfterValidator(lambda text: str(Allowance.parse(text)))]] = ()
+    """What the nodes accept, e.g. 443/tcp, "22/tcp from 10.0.0.0/24" or "all from 10.0.0.5". The
+    zone's nodes always reach each other. Default: no filter."""
 
     def items(self) -> Iterator[tuple[str, str]]:
         """Each declared item with its value. In a file with errors, invalid entries are None."""
@@ -237,6 +242,8 @@ class DeclaredConfig(Section):
         yield from ((f"mount:{mount.path}", "") for mount in self.mounts if mount)
         yield from ((link.path, link.target) for link in self.links if link)
         yield from ((f"route:{route.split()[0]}", "") for route in self.routes if route)
+        if self.firewall:
+            yield FIREWALL_ITEM, ""
 
 
 class InventoryConfig(Section):

@@ -11,6 +11,8 @@ _REMOVED = {
     "opennebula-provision": ("7.0", ""),
     "opennebula-provision-data": ("7.0", ""),
 }
+#: The default ports of their services: Sunstone and its noVNC proxy.
+REMOVED_PORTS = dict.fromkeys(("9869", "29876"), "opennebula-sunstone")
 
 
 def is_removed(name: str, version: str) -> bool:

@@ -6,6 +6,7 @@ from tests.fakes.cluster_config import cluster_config
 
 from onebaton.adoption.interpreters import fit_to_system
 from onebaton.adoption.inventory import Inventory, compare, find_items, review
+from onebaton.adoption.needs import parse_needs
 from onebaton.adoption.scan import parse
 from onebaton.config.distributions import named_by_base
 from onebaton.config.inventory import InventoryConfig
@@ -41,10 +42,15 @@ class Machine:
         self.records += [("digest", "new", path), ("text", path)]
         self.records += [("packaged", "old", path)] * packaged
 
+    def need(self, file: str, path: str, package: str = "") -> None:
+        self.add("need", file, file, "path", path, path, "f", "10", package)
+
     @property
     def inventory(self) -> Inventory:
         output = "".join("\t".join(record) + "\0" for record in self.records)
-        return Inventory(compare({"fe1": find_items(parse(f"{output}end\0", "192.0.2.5"))}), {})
+        scan = parse(f"{output}end\0", "192.0.2.5")
+        needs = parse_needs("fe1", scan.rows("need"), scan)
+        return Inventory(compare({"fe1": find_items(scan)}), {}, (*needs,))
 
     @property
     def fates(self) -> dict[str, str]:
@@ -74,24 +80,6 @@ def test_units_are_judged_by_their_package_and_not_by_their_name(machine):
     units = {name: fate for name, fate in fates.items() if name.startswith("unit:")}
     assert units == {f"unit:{unit}": "baked" + "?" * (unit in own) for unit in (*add_on, *own)}
     assert (fates["port:9090"], fates["/var/lib/prometheus"]) == ("declared", "dropped?")
-
-
-@pytest.mark.parametrize(
-    ("package", "path", "fate"),
-    [
-        ("", "/usr/local/bin/report", "baked?"),
-        ("jq", "/usr/bin/jq", "baked?"),
-        ("", "/root/report.sh", "dropped?"),
-        ("lvm2", "/usr/sbin/lvs", "dropped?"),
-    ],
-)
-def test_a_unit_is_baked_only_with_what_it_needs(machine, package, path, fate):
-    machine.package("jq")
-    machine.package("lvm2")
-    machine.file("/usr/local/bin/report")
-    machine.unit("report.service")
-    machine.add("needs", "report.service", package, path)
-    assert machine.fates["unit:report.service"] == fate
 
 
 def test_what_serves_the_vms_stays_with_a_front_end_that_is_a_hypervisor(machine):

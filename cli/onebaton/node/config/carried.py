@@ -14,6 +14,8 @@ from onebaton.node.access.ssh import Ssh
 
 _CRONTABS, _AUTHORITIES = "/var/spool/cron/crontabs", "/usr/local/share/ca-certificates"
 _RPM_AUTHORITIES = "/etc/pki/ca-trust/source/anchors"
+#: Precedes the entries of an adopted machine's crontab that the nodes have taken over.
+STOPPED_JOB = "#onebaton-moved# "
 
 
 def debian_path(path: str) -> str:
@@ -34,7 +36,7 @@ def read_paths(
     ssh: Ssh, sources: Sequence[SshTarget], paths: Iterable[str], desired: Callable[[str], bool]
 ) -> bytes:
     """One archive of the ``desired`` files below these paths; the first machine's copy wins."""
-    stdin = "".join(f"{path}\n" for path in _with_rpm_places(paths)).encode()
+    stdin = "".join(f"{path}\n" for path in with_rpm_places(paths)).encode()
     script = shell.script("node/config/pack_files.sh")
     archives = (
         read_archive(ssh, host, script, f"reading files of {host.name}", stdin=stdin)
@@ -49,7 +51,7 @@ def read_carried(ssh: Ssh, sources: Sequence[SshTarget], fates: InventoryConfig)
     return read_paths(ssh, sources, fates.carried, lambda path: fates.fate_of(path) == "carried")
 
 
-def _with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
+def with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
     for path in paths:
         yield path
         if path.startswith(_CRONTABS):
@@ -59,7 +61,10 @@ def _with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
 
 
 def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
-    """One archive of the wanted members of several, under their Debian paths."""
+    """One archive of the wanted members of several, under their Debian paths.
+
+    A crontab is as the operator wrote it, even if its jobs are stopped there.
+    """
     packed, seen = io.BytesIO(), set[str]()
     with tarfile.open(fileobj=packed, mode="w") as merged:
         for archive in archives:
@@ -71,6 +76,9 @@ def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
                         continue
                     seen.add(path)
                     content = tar.extractfile(member) if member.isfile() else None
+                    if content is not None and path.startswith(("/etc/cron", _CRONTABS)):
+                        text = content.read().replace(STOPPED_JOB.encode(), b"")
+                        content, member.size = io.BytesIO(text), len(text)
                     member.name, member.pax_headers = path[1:], {}
                     merged.addfile(member, content)
     return packed.getvalue()
